@@ -35,6 +35,14 @@ use xenon_testkit::{
 pub const COMES_UP: Duration = Duration::from_secs(60);
 /// A cluster is whole again within this after a fault that a restart of a server follows.
 pub const HEALS: Duration = Duration::from_secs(60);
+/// A third of a story's processor time went into clearing memory for applier threads and statistics that it never uses.
+const FRUGAL: [&str; 5] = [
+    "loose-replica-parallel-workers=6",
+    "loose-performance-schema-digests-size=100",
+    "loose-performance-schema-error-size=0",
+    "loose-performance-schema-events-statements-history-long-size=100",
+    "innodb-log-buffer-size=8M",
+];
 /// A client counts as served again after so many inserts.
 const SERVED: u64 = 20;
 
@@ -365,13 +373,29 @@ pub fn patient(nodes: usize) -> Result<Options> {
     Ok(options)
 }
 
-/// What a story's cluster is made with.
+/// What a story's cluster is made with: servers of MySQL, or with `XENON_SERVER=mariadb` of MariaDB.
 ///
 /// # Errors
 /// There is no server, or our programs are not built.
 pub fn options(nodes: usize) -> Result<Options> {
+    match std::env::var("XENON_SERVER").as_deref() {
+        Ok("mariadb") => options_of(Family::MariaDb, nodes),
+        Ok("mysql" | "") | Err(_) => options_of(Family::MySql, nodes),
+        Ok(other) => bail!("XENON_SERVER is {other}, neither mysql nor mariadb"),
+    }
+}
+
+/// As [`options`], with servers of this family.
+///
+/// # Errors
+/// As there.
+pub fn options_of(family: Family, nodes: usize) -> Result<Options> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
-    Ok(Options::new(nodes, Base::for_workspace(Family::MySql, workspace)?, Bins::find()?))
+    let mut options = Options::new(nodes, Base::for_workspace(family, workspace)?, Bins::find()?);
+    if family == Family::MySql {
+        options.server_lines = FRUGAL.map(str::to_owned).into();
+    }
+    Ok(options)
 }
 
 /// Sends a signal to a process, and says when.

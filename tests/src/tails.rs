@@ -206,6 +206,6 @@ async fn waiting(admin: &mut Sql) -> Result<u64> {
 pub(crate) async fn written(admin: &mut Sql) -> Result<(String, u64)> {
     let (version,) = admin.row::<(String,)>("SELECT @@version", STATEMENT).await?;
     let status = Dialect::of(&version)?.words.binlog_status;
-    let row: (String, u64, String, String, String) = admin.row(status, STATEMENT).await?;
-    Ok((row.0, row.1))
+    let row: mysql_async::Row = admin.row(status, STATEMENT).await?;
+    row.get(0).zip(row.get(1)).context("a file and a position")
 }

@@ -11,7 +11,7 @@ const TRIES: usize = 40;
 const BLOCK: u8 = 16;
 
 /// The addresses of one cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Block {
     /// The address before the first node's.
     base: Ipv4Addr,
@@ -19,8 +19,9 @@ pub(crate) struct Block {
     pub(crate) agent_port: u16,
     /// Port of the servers.
     pub(crate) mysql_port: u16,
-    /// The nodes have hosts of their own, on which no other program listens.
-    on_hosts: bool,
+    /// Keeps other clusters away while the nodes' own ports are closed. `None` on hosts of their own, where no other
+    /// program listens.
+    reserved: Option<TcpListener>,
 }
 
 impl Block {
@@ -34,12 +35,9 @@ impl Block {
                 // Never 127.0.0.*, where other programs of this machine listen.
                 let third: u8 = rand::random_range(1..=254);
                 let last: u8 = rand::random_range(0..15) * BLOCK;
-                let block = Self {
-                    base: Ipv4Addr::new(127, 0, third, last),
-                    agent_port: ports.0,
-                    mysql_port: ports.1,
-                    on_hosts: false,
-                };
+                let base = Ipv4Addr::new(127, 0, third, last);
+                let Ok(reserved) = TcpListener::bind((base, ports.0)) else { continue };
+                let block = Self { base, agent_port: ports.0, mysql_port: ports.1, reserved: Some(reserved) };
                 if (0..nodes).all(|index| block.is_free(index)) {
                     return Ok(block);
                 }
@@ -55,7 +53,7 @@ impl Block {
     /// The addresses of the hosts of a [`Network`](crate::Network).
     pub(crate) fn on_hosts() -> Self {
         let (agent_port, mysql_port) = PORTS[0];
-        Self { base: Ipv4Addr::new(10, 77, 0, 0), agent_port, mysql_port, on_hosts: true }
+        Self { base: Ipv4Addr::new(10, 77, 0, 0), agent_port, mysql_port, reserved: None }
     }
 
     /// The address of one node, counted from 0.
@@ -67,7 +65,7 @@ impl Block {
 
     /// Whether all ports of a node's address are free.
     pub(crate) fn is_free(&self, index: usize) -> bool {
-        if self.on_hosts {
+        if self.reserved.is_none() {
             return true;
         }
         let address = self.address(index);

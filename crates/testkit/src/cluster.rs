@@ -202,7 +202,10 @@ impl LocalCluster {
     }
 
     /// Gives a node data with the accounts and no transaction.
-    pub(crate) fn fill(&self, node: &Node) -> Result<()> {
+    ///
+    /// # Errors
+    /// It has a data folder, or none can be written.
+    pub fn fill(&self, node: &Node) -> Result<()> {
         if let Some(binlog) = node.binlog() {
             make_private(&binlog)?;
         }

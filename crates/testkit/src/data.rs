@@ -283,10 +283,12 @@ fn copy_file(from: &Path, to: &Path) -> Result<()> {
         File::options().write(true).create_new(true).mode(metadata.permissions().mode() & 0o777).open(to)?;
     target.set_len(metadata.size())?;
     let mut buffer = vec![0_u8; STEP];
+    // Slices are compared by memcmp; a loop over bytes takes most of a second a node where it is not optimised.
+    let zeros = buffer.clone();
     loop {
         let length = source.read(&mut buffer)?;
         let Some(bytes) = buffer.get(..length).filter(|bytes| !bytes.is_empty()) else { return Ok(()) };
-        if keep_zeros || bytes.iter().any(|byte| *byte != 0) {
+        if keep_zeros || !zeros.starts_with(bytes) {
             target.write_all(bytes)?;
         } else {
             target.seek(SeekFrom::Current(i64::try_from(length)?))?;

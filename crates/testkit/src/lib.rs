@@ -35,6 +35,7 @@ mod sql;
 mod state;
 mod wait;
 mod watch;
+mod words;
 mod writers;
 
 pub use caller::Caller;

@@ -89,6 +89,7 @@ impl Sql {
         let Some(open) = conn.0.as_mut() else {
             return Err(mysql_async::DriverError::ConnectionClosed.into());
         };
+        let statement = crate::words::of(open.server_version(), statement);
         match tokio::time::timeout(deadline, open.query(statement)).await {
             Ok(Err(mysql_async::Error::Server(error))) => {
                 self.conn = conn.0.take();

@@ -25,7 +25,8 @@ pub struct Waited<T> {
     pub took: Duration,
 }
 
-/// Checks a condition every 20 ms until it returns a value.
+/// Checks a condition until it returns a value: every 20 ms, and up to every 100 in a long wait, whose questions
+/// would slow down what it waits for.
 ///
 /// # Errors
 /// The bound passes; `what` says what was waited for.
@@ -42,7 +43,7 @@ pub async fn wait_until<T>(
         if started.elapsed() >= bound {
             return Err(anyhow!("{what}: not within {} s", bound.as_secs_f64()));
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep((started.elapsed() / 20).clamp(EVERY, 5 * EVERY)).await;
     }
 }
 

@@ -19,7 +19,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ),
     ("chown ", "needs the user that the package makes: packaging/test looks at the owners"),
     ("export PATH", "is for a person's shell; tests name their programs"),
-    ("haproxy ", "tests/tests/http/haproxy.rs runs it with the sample"),
+    ("haproxy ", "tests/tests/stories/http/haproxy.rs runs it with the sample"),
     ("kubectl ", "needs Kubernetes"),
     (
         "make ",
@@ -31,29 +31,29 @@ const NOT_RUN: &[(&str, &str)] = &[
         "changes the rights of the installed program: packaging/test-systemd looks at what the unit gives",
     ),
     ("ssh ", "needs another host"),
-    ("xenoncli playground --server mariadb", "tests/tests/mariadb.rs runs one at night"),
+    ("xenoncli playground --server mariadb", "tests/tests/stories/mariadb.rs runs one at night"),
     ("systemctl ", "needs systemd: packaging/test-systemd runs the unit below a real one"),
     ("systemd-analyze ", "needs systemd"),
     ("xenon --check", "crates/agent/tests/check.rs runs it"),
     (
         "xenoncli cluster force-majority",
-        "is for hosts that are gone for good: tests/tests/majority_lost.rs takes them away",
+        "is for hosts that are gone for good: tests/tests/stories/majority_lost.rs takes them away",
     ),
     (
         "xenoncli mysql rebuildme --method xtrabackup",
-        "tests/tests/rebuild_streams.rs runs it with a stand-in for the tool",
+        "tests/tests/stories/rebuild_streams.rs runs it with a stand-in for the tool",
     ),
     (
         "xenoncli mysql rebuildme --force",
-        "is for a disk that is gone for good: tests/tests/own_disk.rs takes the disk away",
+        "is for a disk that is gone for good: tests/tests/stories/own_disk.rs takes the disk away",
     ),
     (
         "xenoncli raft trytoleader --with-errant",
-        "is for a primary that is gone for good: tests/tests/nobody_may_lead.rs takes it away",
+        "is for a primary that is gone for good: tests/tests/stories/nobody_may_lead.rs takes it away",
     ),
     ("xenoncli restore", "is `xenoncli mysql restore`, which the guides run"),
-    ("xenoncli playground --nodes", "tests/tests/playground.rs runs it"),
-    ("xenoncli playground stop --remove", "tests/tests/playground.rs runs it"),
+    ("xenoncli playground --nodes", "tests/tests/stories/playground.rs runs it"),
+    ("xenoncli playground stop --remove", "tests/tests/stories/playground.rs runs it"),
 ];
 
 /// Programs whose names begin a command in the text, too, and not only in blocks.

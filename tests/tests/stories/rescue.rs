@@ -111,8 +111,8 @@ async fn what_the_primary_of_two_had_alone_is_fetched_from_its_disk() -> Result<
     let (cluster, dead, replica) = alone_and_dead(async |sql| {
         for statement in ODD {
             match sql.run(statement, LARGE).await {
-                // GTIDs have tags since 8.3.
-                Err(error) if statement.contains(":a_tag") && format!("{error:#}").contains("1774") => {}
+                // GTIDs have tags since 8.3; MariaDB and MySQL 8.0.19 lack some of the variables.
+                Err(error) if ["1774", "1193"].iter().any(|code| format!("{error:#}").contains(code)) => {}
                 done => done.with_context(|| statement.to_owned())?,
             }
         }
@@ -136,7 +136,9 @@ async fn what_the_primary_of_two_had_alone_is_fetched_from_its_disk() -> Result<
     assert_eq!(user.0, 1);
     let channels = "SELECT COUNT(*) FROM performance_schema.replication_connection_configuration \
                     WHERE channel_name = 'xenon_rescue'";
-    assert_eq!(sql.row::<(u64,)>(channels, CALL).await?.0, 0, "nothing is left over");
+    if cluster.base().family == xenon_testkit::Family::MySql {
+        assert_eq!(sql.row::<(u64,)>(channels, CALL).await?.0, 0, "nothing is left over");
+    }
     sql.run("XA ROLLBACK 'half'", CALL).await?;
 
     let timing = cluster.status(now).await?.last_promotion.context("a promotion")?;

@@ -1,11 +1,9 @@
 //! The service address follows the primary, is held by one node at a time, and clients beyond a bridge find it.
 
-mod service;
-
+use crate::service::hooks::{self, NOTES, Told};
+use crate::service::keepalived::Keepalived;
+use crate::service::{SOON, V4, Watched, on_service_hosts, on_service_hosts_with};
 use anyhow::{Context, Result, ensure};
-use service::hooks::{self, NOTES, Told};
-use service::keepalived::Keepalived;
-use service::{SOON, V4, Watched, on_service_hosts, on_service_hosts_with};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, Level, Request, Response};
@@ -30,19 +28,19 @@ fn it_follows_the_primary() -> Result<()> {
         let target = (first + 1) % 3;
         let begun = story.hand_over(first, target).await?;
         watched.moved(&story, "switchover", begun, target).await?;
-        service::whole(&story).await?;
+        crate::service::whole(&story).await?;
 
         // The primary dies, and its agent gives the address up.
         let struck = story.strike(Fault::Kill(target, Whom::Mysqld)).await?;
         let now = watched.taken_over(&story, "kill -9 of mysqld", &struck, target).await?;
-        service::whole(&story).await?;
+        crate::service::whole(&story).await?;
 
         // Paused, nobody else can lead, and the address may stay for a minute without its agent. Not any more when
         // that is over.
         let hosts = story.cluster.network().context("hosts")?;
         let endpoint = story.cluster.node(now)?.endpoint;
         story.cluster.caller().demand(&endpoint, Request::Pause, SOON).await?;
-        service::may_outlive_its_agent(&story, hosts, now).await?;
+        crate::service::may_outlive_its_agent(&story, hosts, now).await?;
         story.cluster.caller().demand(&endpoint, Request::Resume, SOON).await?;
         // Answered when what follows from the one before is done.
         story.cluster.status(now).await?;
@@ -52,7 +50,7 @@ fn it_follows_the_primary() -> Result<()> {
         let struck = story.strike(Fault::Stop(now, Whom::Agent)).await?;
         let next = watched.taken_over(&story, "SIGSTOP of the agent", &struck, now).await?;
         story.heal(struck).await?;
-        service::whole(&story).await?;
+        crate::service::whole(&story).await?;
         watched.serves(&story, next).await?;
         let said = story.events(now).await?;
         ensure!(
@@ -61,7 +59,7 @@ fn it_follows_the_primary() -> Result<()> {
         );
 
         // Somebody removes it by hand: it is back at once.
-        service::ip(
+        crate::service::ip(
             story.cluster.network().context("hosts")?,
             next,
             "address del 10.77.0.100/32 dev eth0\n",
@@ -107,12 +105,12 @@ fn nightly_the_guard_is_killed_and_then_the_agent() -> Result<()> {
     on_service_hosts(3, async |mut story, leader, network| {
         let watched = Watched::begin(&story, network)?;
         watched.serves(&story, leader).await?;
-        let guard = service::guard(&story, leader)?.context("a guard")?;
+        let guard = crate::service::guard(&story, leader)?.context("a guard")?;
         guard.signal(xenon_testkit::Signal::KILL)?;
         let another = story
             .cluster
             .wait_until(SOON, "another guard", async || {
-                service::guard(&story, leader).ok().flatten().filter(|now| now.pid != guard.pid)
+                crate::service::guard(&story, leader).ok().flatten().filter(|now| now.pid != guard.pid)
             })
             .await?
             .value;
@@ -175,7 +173,7 @@ fn nightly_what_is_left_over_is_removed_at_the_start() -> Result<()> {
         let other = (leader + 1) % 3;
         story.cluster.stop_agent(other, SOON)?;
         let hosts = story.cluster.network().context("hosts")?;
-        service::ip(hosts, other, &format!("address add {V4}/24 dev eth0\n"))?;
+        crate::service::ip(hosts, other, &format!("address add {V4}/24 dev eth0\n"))?;
         story.cluster.start_agent(other)?;
         watched.wait_gone(&story, other).await?;
         let said = story.events(other).await?;
@@ -263,7 +261,7 @@ fn nightly_a_start_hook_alone_runs_each_time() -> Result<()> {
         hooks::started(&story, first, 1).await?;
         let target = (first + 1) % 3;
         for (from, to, times) in [(first, target, 1), (target, first, 2)] {
-            service::whole(&story).await?;
+            crate::service::whole(&story).await?;
             story.hand_over(from, to).await?;
             hooks::started(&story, to, times).await?;
         }
@@ -329,7 +327,7 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
         let target = (first + 1) % 3;
         let asked = story.hand_over(first, target).await?;
         at_most(story.taken_over(asked, SERVES_AGAIN).await?, SERVES_AGAIN)?;
-        service::whole(&story).await?;
+        crate::service::whole(&story).await?;
         kept_at(target).await?;
         let struck = story.strike(Fault::Kill(target, Whom::Mysqld)).await?;
         at_most(story.taken_over(struck.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
@@ -340,4 +338,24 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
         story.end_with_returned(target).await?;
         Ok(())
     })
+}
+
+/// The terminal that the leader's agent was started on is closed.
+#[tokio::test(flavor = "multi_thread")]
+async fn sighup_is_a_stop_with_its_hook() -> Result<()> {
+    // Below nohup the agents would inherit that it is ignored; a handler here they do not inherit.
+    let _handled = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup())?;
+    let mut options = xenon_tests::options(3)?;
+    hooks::give(&mut options, "leader-start-command", NOTES);
+    hooks::give(&mut options, "leader-stop-command", NOTES);
+    let (story, first) = Story::begin_with(options, xenon_tests::COMES_UP).await?;
+    hooks::started(&story, first, 1).await?;
+    let agent = story.cluster.node(first)?.agent().context("the agent")?;
+    story.taken_over(xenon_tests::strike(agent, xenon_testkit::Signal::HUP)?, HEALS).await?;
+    let ended =
+        story.cluster.wait_until(HEALS, "the agent ends", async || story.cluster.agent_exit(first)).await?;
+    ensure!(ended.value == "exit status: 0", "{}", ended.value);
+    ensure!(hooks::told(&story, first).last().is_some_and(|run| run["XENON_EVENT"] == "stop"));
+    story.cluster.start_agent(first)?;
+    story.end(2, Vec::new()).await.map(drop)
 }

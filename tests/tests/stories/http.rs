@@ -1,14 +1,9 @@
 //! The HTTP API of real agents: health checks, a real HAProxy that goes by them, changes asked of whichever node, events.
 
-#[path = "http/haproxy.rs"]
 mod haproxy;
-#[path = "http/hostile.rs"]
 mod hostile;
-#[path = "http/metrics.rs"]
 mod metrics;
-#[path = "http/operators.rs"]
 mod operators;
-#[path = "http/secrets.rs"]
 mod secrets;
 
 use anyhow::{Context, Result, ensure};
