@@ -33,6 +33,12 @@ impl Series {
         self.mariadb == source.mariadb && place(self) < place(source)
     }
 
+    /// The series of MySQL that lies between this one and a newer one: it upgrades and replicates from one to the next only.
+    pub fn skipped_before(self, newer: Series) -> Option<Series> {
+        let long_lived = [(8, 0), (8, 4)].map(|(major, minor)| Series { mariadb: false, major, minor });
+        long_lived.into_iter().find(|between| self.is_too_old_for(*between) && between.is_too_old_for(newer))
+    }
+
     /// Its numbers alone: `11.8`.
     pub fn numbers(self) -> String {
         format!("{}.{}", self.major, self.minor)

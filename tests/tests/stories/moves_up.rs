@@ -1,4 +1,4 @@
-//! A cluster goes from one series of MariaDB to the next under its agents, as docs/operate.md says: replicas first, the primary last.
+//! A cluster goes from one series to the next under its agents, as docs/operate.md says: replicas first, the primary last.
 
 use anyhow::{Context, Result, bail, ensure};
 use assert_cmd::Command;
@@ -8,35 +8,36 @@ use xenon_election::Series;
 use xenon_testkit::{Base, Bins, Family, Options, wait_until};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, at_most, configure, xenoncli};
 
-/// Names the base folder of the server that the cluster moves up to.
-const NEWER: &str = "MARIADB_NEWER_BASEDIR";
 /// The old primary follows within this, if it can.
 const SHORT: Duration = Duration::from_secs(10);
 /// The tables of the system are brought up to date within this.
 const UPGRADED: Duration = Duration::from_secs(120);
 
-/// The server to begin with, and the newer one; `None`, and a word about it, where one is missing.
-fn bases() -> Result<Option<[Base; 2]>> {
-    let newer = std::env::var_os(NEWER).filter(|dir| !dir.is_empty());
-    let (Some(old), Some(newer)) = (Base::from_environment(Family::MariaDb)?, newer) else {
-        eprintln!(
-            "SKIPPED: no two series of MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir) \
-             {NEWER}=$(scripts/mariadb newer)"
-        );
-        return Ok(None);
-    };
-    let newer =
-        Base::of(Family::MariaDb, Path::new(&newer)).with_context(|| format!("{NEWER} is of no use"))?;
-    let [from, to] = [series(&old)?, series(&newer)?];
-    if !from.is_too_old_for(to) {
-        eprintln!("SKIPPED: {NEWER} has {to}, which is no newer series than {from}");
-        return Ok(None);
+/// The servers in the folders that these variables name; `None`, and a word about it, where one is missing.
+fn bases(variables: &[&str]) -> Result<Option<Vec<Base>>> {
+    let mut bases: Vec<Base> = Vec::new();
+    for variable in variables {
+        let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) else {
+            eprintln!("SKIPPED: {variable} names no server; make nightly fetches one");
+            return Ok(None);
+        };
+        let base = Base::at(Path::new(&dir)).with_context(|| format!("{variable} is of no use"))?;
+        if let Some(before) = bases.last()
+            && !series(before)?.is_too_old_for(series(&base)?)
+        {
+            eprintln!(
+                "SKIPPED: {variable} has {}, which is no newer series than {}",
+                base.version, before.version
+            );
+            return Ok(None);
+        }
+        bases.push(base);
     }
-    Ok(Some([old, newer]))
+    Ok(Some(bases))
 }
 
 fn series(base: &Base) -> Result<Series> {
-    Series::of(&format!("{}-MariaDB", base.version))
+    Series::of(&format!("{}-{}", base.version, base.family))
         .with_context(|| format!("the series of {}", base.version))
 }
 
@@ -84,7 +85,8 @@ impl Upgrade {
         cluster.wait_until(HEALS, "the newer server runs", runs).await?;
         cluster.wait_all_following(2, HEALS).await?;
         let program = self.newer.client("mysqlupgrade");
-        if program.is_file() {
+        // MySQL brings its own tables up to date.
+        if self.newer.family == Family::MariaDb {
             let login = format!("--defaults-file={}", at.admin_login().display());
             let output = Command::new(program).args([&login, "--skip-ssl"]).timeout(UPGRADED).output()?;
             if !output.status.success() {
@@ -92,11 +94,6 @@ impl Upgrade {
                 let said: Vec<_> = said.lines().take(3).collect();
                 bail!("mariadb-upgrade: {}\n{}", said.join("; "), cluster.picture().await);
             }
-        } else {
-            println!(
-                "{} has no mariadb-upgrade: the system's tables stay as they are",
-                self.newer.dir.display()
-            );
         }
         xenoncli(cluster, node, &["maintenance", "--end"])?;
         cluster.wait_all_following(2, HEALS).await?;
@@ -110,13 +107,31 @@ impl Upgrade {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_from_one_series_to_the_next_replicas_first() -> Result<()> {
-    let Some([old, newer]) = bases()? else { return Ok(()) };
-    let (from, to) = (series(&old)?, series(&newer)?);
-    let mut options = Options::new(3, old.clone(), Bins::find()?);
+async fn nightly_mariadb_from_one_series_to_the_next() -> Result<()> {
+    through(&["MARIADB_BASEDIR", "MARIADB_NEWER_BASEDIR"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mysql_from_8_0_over_8_4_to_9() -> Result<()> {
+    through(&["MYSQL_80_BASEDIR", "MYSQL_84_BASEDIR", "MYSQL_BASEDIR"]).await
+}
+
+/// One cluster and one client all the way.
+async fn through(variables: &[&str]) -> Result<()> {
+    let Some(bases) = bases(variables)? else { return Ok(()) };
+    let mut options = Options::new(3, bases[0].clone(), Bins::find()?);
     // On a busy machine somebody else would be elected meanwhile, and that ends the session of mariadb-upgrade.
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
-    let (story, first) = Story::begin_with(options, COMES_UP).await?;
+    let (mut story, _) = Story::begin_with(options, COMES_UP).await?;
+    for pair in bases.windows(2) {
+        story = move_up(story, pair[0].clone(), pair[1].clone()).await?;
+    }
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+async fn move_up(story: Story, old: Base, newer: Base) -> Result<Story> {
+    let (from, to) = (series(&old)?, series(&newer)?);
+    let first = story.cluster.wait_all_following(2, HEALS).await?.value;
     let begun = Instant::now();
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
     let target = story.cluster.node(second)?.endpoint;
@@ -159,5 +174,5 @@ async fn nightly_from_one_series_to_the_next_replicas_first() -> Result<()> {
     story.cluster.wait_until(HEALS, "nobody is too old any more", is_well).await?;
     let gap = story.longest_gap(begun).context("the client was served")?;
     println!("from {from} to {to}: longest gap {:.1} ms", gap.as_secs_f64() * 1e3);
-    story.end(2, Vec::new()).await.map(drop)
+    Ok(story)
 }

@@ -2,6 +2,7 @@
 
 use super::{CheckUp, Finding, Level, NodeFacts};
 use std::collections::BTreeMap;
+use xenon_election::Series;
 
 /// Clocks that differ by more make logs hard to read, milliseconds. No decision depends on them.
 const CLOCKS_WARN_MS: u64 = 500;
@@ -130,6 +131,13 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
             format!("{} have the same name, {name}, so nobody can say which is meant", nodes.join(" and "));
         add("node-names", Level::Warn, text, "give each a server.name of its own, and restart its agent");
     }
+    let series = || answers.iter().filter_map(|answer| Series::of(&answer.check_up.facts.mysql_version));
+    let skips = |old: Series| series().find_map(|new| Some((old, old.skipped_before(new)?, new)));
+    if let Some((old, between, new)) = series().find_map(skips) {
+        let text =
+            format!("{old} and {new} in one cluster: MySQL replicates from one series to the next only");
+        add("series-skipped", Level::Error, text, &format!("bring all servers to {between} first"));
+    }
     clocks(answers, &mut add);
     found
 }
@@ -214,6 +222,15 @@ mod tests {
         let names = ["mysql-versions", "agent-versions", "table-names", "time-zones", "clocks"];
         let found: Vec<String> = bad(&[node(1), other]).into_iter().map(|(check, _)| check).collect();
         assert_eq!(found, names);
+        for (version, skips) in [("8.0.33", true), ("5.7.44", true), ("8.4.2", false), ("9.0.1", false)] {
+            let mut old = node(2);
+            old.check_up.facts.mysql_version = version.to_owned();
+            assert_eq!(
+                bad(&[node(1), old]).contains(&("series-skipped".to_owned(), Level::Error)),
+                skips,
+                "{version}"
+            );
+        }
         let maria = |number, domain| {
             let mut node = node(number);
             node.check_up.facts.mysql_version = "10.11.19-MariaDB".to_owned();
