@@ -251,6 +251,8 @@ fn server_state(state: &State, node: &Node) -> ServerState {
         synced: false,
         relay_logs_end_with_source: false,
         takes_in_order: false,
+        folder: None,
+        gtid_domain: 0,
         waits_for_one: false,
         unacknowledged_marker: None,
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },

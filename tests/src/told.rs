@@ -3,7 +3,7 @@
 use crate::{COMES_UP, Story, options};
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_api::{Event, Request, Response};
+use xenon_api::{Event, Finding, Level, Request, Response};
 use xenon_testkit::{LocalCluster, WriterWatch};
 
 /// An agent answers within this.
@@ -42,6 +42,25 @@ impl Story {
         let took = since.elapsed();
         println!("{:.1} s: node{} is in trouble: {}", took.as_secs_f64(), node + 1, found.value);
         Ok(took)
+    }
+
+    /// Waits until `xenoncli doctor` has this as an error of that node, with a hint, and fails by it.
+    ///
+    /// # Errors
+    /// It does not within the bound; with the logs.
+    pub async fn doctor_error(&self, node: usize, text: &str, bound: Duration) -> Result<()> {
+        let id = Some(self.cluster.node(node)?.id());
+        let is_it = |it: &Finding| {
+            it.level == Level::Error && it.node == id && it.text.contains(text) && !it.hint.is_empty()
+        };
+        let found = async || {
+            let output = self.xenoncli(node, &["doctor", "-o", "json"]).await.ok()?;
+            let mut json: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
+            let findings: Vec<Finding> = serde_json::from_value(json["findings"].take()).ok()?;
+            (findings.iter().any(is_it) && !output.status.success()).then_some(())
+        };
+        let what = format!("doctor has '{text}' as an error of node{}", node + 1);
+        self.cluster.wait_until(bound, &what, found).await.map(drop)
     }
 
     /// Waits until a node says that it may not lead, and why.

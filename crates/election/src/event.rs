@@ -195,6 +195,8 @@ pub struct ServerView {
     pub receiver_errno: u32,
     /// `server_uuid`.
     pub server_uuid: Uuid,
+    /// The mark of its data folder, where `server_uuid` does not tell folders apart; all zeros when none can be written.
+    pub folder: Option<Uuid>,
     /// received(n) of the protocol.
     pub received: GtidSet,
     /// The part of it that its binary logs do not have: it was purged, or came with a copy.

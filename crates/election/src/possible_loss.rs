@@ -79,6 +79,13 @@ impl Election {
                 );
             }
         }
+        let folder = server.folder.filter(|mark| *mark != Uuid::default());
+        if server.folder.is_some() && folder != self.record.folder {
+            self.dirty = true;
+            if std::mem::replace(&mut self.record.folder, folder).is_some() {
+                self.possible_loss("mysqld runs on another data folder", PossibleLoss::with_holes, out);
+            }
+        }
         if let Some((uuid, received)) = &self.last_received {
             // MariaDB: what a server had yet to apply and refuses for ever since its marker was no part of that term.
             let lost = applicable(received, &server.received).subtract(&server.received);
@@ -131,10 +138,10 @@ impl Election {
         self.observe_first = true;
         self.last_received = None;
         self.dirty = true;
-        self.record.server_uuid = match by {
+        (self.record.server_uuid, self.record.folder) = match by {
             // Any other one that turns up is a surprise as ever.
-            Replaced::Rewound { server_uuid } => Some(server_uuid),
-            Replaced::Copied => None,
+            Replaced::Rewound { server_uuid } => (Some(server_uuid), self.record.folder),
+            Replaced::Copied => (None, None),
         };
         self.possible_loss(reason, PossibleLoss::of_the_end, out);
     }

@@ -31,6 +31,9 @@ pub struct Record {
     /// `server_uuid` that was seen last: another one is another data folder (S3).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_uuid: Option<Uuid>,
+    /// The same by the mark in a MariaDB server's data folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<Uuid>,
     /// C5: the config that this node, leading, has seen settled. While it needs every voter, nobody can be elected
     /// without this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -9,7 +9,7 @@ use xenon_gtid::Uuid;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 use crate::link::{Link, Login, Over, Purpose, Rows, text, until};
-use crate::observe::replication_of;
+use crate::observe::{FILTERS, leaves_out, replication_of};
 use crate::{Dialect, MysqlClient, MysqlClientOptions, Secret, SqlError};
 
 const WHAT: &str = "checking mysqld's settings";
@@ -19,7 +19,7 @@ const THREADS: usize = 4096;
 /// A server's settings, plugins and grants.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServerSettings {
-    /// Global variables, names in lower case.
+    /// Global variables and replication filters, names in lower case.
     pub variables: BTreeMap<String, String>,
     /// Plugins that matter, lower case, with their status.
     pub plugins: BTreeMap<String, String>,
@@ -32,6 +32,11 @@ pub struct ServerSettings {
 }
 
 impl ServerSettings {
+    /// What its applier would leave out, also before it has ever been a replica; empty when nothing. Not known on 5.7.
+    pub fn left_out(&self) -> String {
+        leaves_out(|name| self.variables.get(&name.to_ascii_lowercase()).cloned(), &FILTERS)
+    }
+
     /// The server is MariaDB.
     pub fn is_mariadb(&self) -> bool {
         self.variables.get("version").is_some_and(|version| version.contains("MariaDB"))
@@ -49,6 +54,8 @@ pub struct ServerThread {
     pub session: String,
 }
 
+const GLOBAL_FILTERS: &str =
+    "SELECT FILTER_NAME, FILTER_RULE FROM performance_schema.replication_applier_global_filters";
 /// On MariaDB beside the settings. A role may have the right, too.
 const UNBOUND: &str = "SELECT DISTINCT GRANTEE FROM information_schema.USER_PRIVILEGES \
      WHERE PRIVILEGE_TYPE = 'READ_ONLY ADMIN' \
@@ -75,7 +82,14 @@ impl MysqlClient {
                WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync%' OR PLUGIN_NAME = 'clone'; \
              SHOW GRANTS; SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())";
         let more = if link.dialect().is_mariadb() { format!("; {UNBOUND}") } else { String::new() };
-        let sets = link.ask(WHAT, format!("{sql}{more}"), until).await?;
+        let mut sets = link.ask(WHAT, format!("{sql}{more}"), until).await?;
+        // MariaDB has them among its variables. An account that may not read them has a finding of its own.
+        if link.dialect().keeps_variables()
+            && let (Ok(filters), Some(variables)) =
+                (link.ask(WHAT, GLOBAL_FILTERS, until).await, sets.first_mut())
+        {
+            variables.extend(filters.into_iter().flatten());
+        }
         let pairs = |index: usize| -> BTreeMap<String, String> {
             let rows = sets.get(index).map(Vec::as_slice).unwrap_or_default();
             rows.iter()

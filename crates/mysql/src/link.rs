@@ -83,6 +83,8 @@ pub(crate) struct Link {
     pub(crate) notes: Arc<Notes>,
     /// Databases that a MariaDB server leaves out of its binary log, once it has said so.
     pub(crate) unlogged: Option<String>,
+    /// The mark of a MariaDB server's data folder, once it is read.
+    pub(crate) folder: Option<xenon_gtid::Uuid>,
     /// How far replication was behind, microseconds, and when that was measured; see `lag.rs`.
     pub(crate) lag: Option<(Instant, u64)>,
 }
@@ -123,6 +125,7 @@ impl Link {
             silence_is_bounded: false,
             notes: Arc::default(),
             unlogged: None,
+            folder: None,
             lag: None,
         };
         // Asked first and alone: an unsupported server gets a clear refusal and none of our session settings.

@@ -105,7 +105,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         Some(row) => (
             named(row, &["File"]).unwrap_or_default(),
             number(row, &["Position"])?,
-            leaves_out(row, &UNLOGGED),
+            leaves_out(|name| named(row, &[name]), &UNLOGGED),
         ),
         None => (String::new(), 0, String::new()),
     };
@@ -133,6 +133,8 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         commits: commit_sync(&column(14), &column(15)),
         relay_logs_end_with_source: false,
         takes_in_order: false,
+        folder: None,
+        gtid_domain: 0,
         waits_for_one: false,
         unacknowledged_marker: None,
         unlogged,
@@ -214,7 +216,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
             .map(|text| parse("the delay", &text))
             .transpose()?,
         lag_us: None,
-        left_out: leaves_out(row, &FILTERS),
+        left_out: leaves_out(|name| named(row, &[name]), &FILTERS),
         // Old servers say NULL before the applier has ever run.
         delay_s: named(row, &["SQL_Delay"]).and_then(|text| text.parse().ok()).unwrap_or(0),
         source_log_file: get(&["Source_Log_File", "Master_Log_File"]),
@@ -227,7 +229,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
 /// Filters: those that leave out all but what they name, or put it elsewhere; and those that leave out what they name.
 type Filters = (&'static [&'static str], &'static [&'static str]);
 /// What a replica applies.
-const FILTERS: Filters = (
+pub(crate) const FILTERS: Filters = (
     &[
         "Replicate_Do_DB",
         "Replicate_Do_Table",
@@ -241,10 +243,8 @@ const FILTERS: Filters = (
 pub(crate) const UNLOGGED: Filters = (&["Binlog_Do_DB"], &["Binlog_Ignore_DB"]);
 
 /// Accounts and settings of each server's own are kept out often, and cost no application its rows.
-pub(crate) fn leaves_out(row: &Row, (only, not): &Filters) -> String {
-    let of = |name: &&'static str| {
-        named(row, &[name]).filter(|value| !value.is_empty()).map(|value| (*name, value))
-    };
+pub(crate) fn leaves_out(value: impl Fn(&str) -> Option<String>, (only, not): &Filters) -> String {
+    let of = |name: &&'static str| value(name).filter(|value| !value.is_empty()).map(|value| (*name, value));
     let not =
         not.iter().filter_map(of).filter(|(_, value)| value.split(',').any(|name| !is_of_the_server(name)));
     only.iter()

@@ -23,6 +23,8 @@ pub struct Snapshot {
     pub data_voters: usize,
     /// What plans are made of.
     pub seen: Seen,
+    /// What may cost rows here.
+    pub dangers: Vec<xenon_plan::Danger>,
     /// Its cluster has never had a leader.
     pub never_led: bool,
     /// Why the last observation failed.
@@ -75,7 +77,14 @@ impl Node {
         let config = self.core.record().config.as_ref();
         let others = config.into_iter().flat_map(|config| config.members.keys());
         let others = others.filter(|id| *id != self.core.id());
+        // A node that follows for ever may leave out what it likes.
+        let may_lead = self.server().filter(|_| self.core.state() != xenon_election::State::Idle);
         Snapshot {
+            dangers: may_lead
+                .into_iter()
+                .flat_map(xenon_plan::dangers)
+                .chain(self.non_members.danger())
+                .collect(),
             status: self.status(),
             leads: self.core.state() == State::Leader,
             members: others.map(|id| (id.clone(), self.addresses.known(id).first().copied())).collect(),

@@ -30,8 +30,8 @@ pub fn unfit(seen: &Seen) -> Option<String> {
             _ => "its mysqld has not answered yet".to_owned(),
         });
     };
-    if !server.gtid_mode_on {
-        return Some("gtid_mode is not ON: set gtid_mode=ON and enforce_gtid_consistency=ON".to_owned());
+    if let Some(why) = never_follows(server) {
+        return Some(why);
     }
     if !server.log_bin {
         return Some("it has no binlog: set log_bin".to_owned());
@@ -39,14 +39,11 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     if !server.log_replica_updates {
         return Some("log_replica_updates is off: it could not pass on what it received".to_owned());
     }
-    if server.server_id == 0 {
-        return Some("server_id is 0: give every server its own".to_owned());
-    }
     if let Some(why) = seen.faults.cannot_serve() {
         return Some(why);
     }
     if let Some(why) = writes_unlogged(server).filter(|_| !seen.alone).or_else(|| lacks_rows(server)) {
-        return Some(why);
+        return Some(why.to_string());
     }
     if let Some(replication) = server.replication.as_ref().filter(|replication| replication.delay_s > 0) {
         return Some(format!("it is a delayed replica: SOURCE_DELAY is {} s", replication.delay_s));
@@ -57,43 +54,84 @@ pub fn unfit(seen: &Seen) -> Option<String> {
         .map(|error| format!("its applier has stopped: {error}"))
 }
 
+/// Why this server could not even be a replica; `None` when it could.
+pub fn never_follows(server: &ServerState) -> Option<String> {
+    if !server.gtid_mode_on {
+        return Some(match server.takes_in_order {
+            true => "gtid_strict_mode is not ON: SET GLOBAL gtid_strict_mode = ON, and in its option file"
+                .to_owned(),
+            false => "gtid_mode is not ON: set gtid_mode=ON and enforce_gtid_consistency=ON".to_owned(),
+        });
+    }
+    if server.gtid_domain != 0 {
+        return Some(format!(
+            "gtid_domain_id is {}, and elections compare domain 0: SET GLOBAL gtid_domain_id = 0, and in its option file",
+            server.gtid_domain
+        ));
+    }
+    (server.server_id == 0).then(|| "server_id is 0: give every server its own".to_owned())
+}
+
+/// Something that costs acknowledged rows, and that only an operator can end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Danger {
+    /// Its name among the checks of `doctor`.
+    pub check: &'static str,
+    /// What is so.
+    pub what: String,
+    /// What to do.
+    pub hint: &'static str,
+}
+
+impl std::fmt::Display for Danger {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.what, self.hint)
+    }
+}
+
+/// The settings of a server that would cost rows if it were the primary.
+pub fn dangers(server: &ServerState) -> impl Iterator<Item = Danger> {
+    writes_unlogged(server).into_iter().chain(lacks_rows(server))
+}
+
 /// As the primary it would keep from the others what clients write; `None` when it would not. One that leads already
 /// leads on: what only it has would be gone for its clients with a handover.
-fn writes_unlogged(server: &ServerState) -> Option<String> {
-    (!server.unlogged.is_empty()).then(|| {
-        format!(
-            "its binary log leaves out databases ({}), which no replica would get: remove binlog-do-db and \
-             binlog-ignore-db from its option file, and restart mysqld (xenoncli mysql shutdown, then xenoncli mysql \
-             start)",
-            server.unlogged
-        )
+fn writes_unlogged(server: &ServerState) -> Option<Danger> {
+    (!server.unlogged.is_empty()).then(|| Danger {
+        check: "binlog-filters",
+        what: format!("its binary log leaves out databases ({}), which no replica would get", server.unlogged),
+        hint: "remove binlog-do-db and binlog-ignore-db from its option file, and restart mysqld (xenoncli mysql \
+               shutdown, then xenoncli mysql start)",
     })
 }
 
 /// GTIDs say nothing of rows that were filtered out or passed over: it would be elected as one that has everything.
-fn lacks_rows(server: &ServerState) -> Option<String> {
+fn lacks_rows(server: &ServerState) -> Option<Danger> {
     let filters =
         server.replication.as_ref().map(|replication| replication.left_out.as_str()).unwrap_or_default();
     if !filters.is_empty() {
-        return Some(format!(
-            "its replication filters leave out what others have ({filters}): remove them (CHANGE REPLICATION FILTER, \
-             and the option file), then xenoncli mysql rebuildme"
-        ));
+        return Some(Danger {
+            check: "replication-filters",
+            what: format!("its replication filters leave out what others have ({filters})"),
+            hint: match server.takes_in_order {
+                true => "remove them from its option file, restart mysqld, then xenoncli mysql rebuildme",
+                false => {
+                    "remove them (CHANGE REPLICATION FILTER, and the option file), then xenoncli mysql rebuildme"
+                }
+            },
+        });
     }
-    (!server.passes_over.is_empty()).then(|| {
-        format!(
-            "its applier skips errors ({}), so it may lack rows: remove that from its option file, restart mysqld, \
-             then xenoncli mysql rebuildme",
-            server.passes_over
-        )
+    (!server.passes_over.is_empty()).then(|| Danger {
+        check: "skipped-errors",
+        what: format!("its applier skips errors ({}), so it may lack rows", server.passes_over),
+        hint: "remove that from its option file, restart mysqld, then xenoncli mysql rebuildme",
     })
 }
 
 /// Whatever this node is to be: at the next failover it is too late to hear of it.
 pub(crate) fn tell_settings(seen: &Seen, plan: &mut Plan) {
     let Some(server) = &seen.server else { return };
-    let found = writes_unlogged(server).into_iter().chain(lacks_rows(server));
-    plan.warnings.extend(found.map(|why| format!("this node should not be the primary: {why}")));
+    plan.warnings.extend(dangers(server).map(|why| format!("this node should not be the primary: {why}")));
 }
 
 /// What the applier has stopped with, now or at its last attempt.

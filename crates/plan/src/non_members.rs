@@ -130,13 +130,17 @@ impl NonMembers {
     }
 
     /// The same where commits wait for one acknowledgement, whoever gives it (MariaDB).
-    pub fn warning_of_one(&self) -> Option<String> {
+    pub fn danger_of_one(&self) -> Option<crate::Danger> {
         let found = self.named()?;
-        Some(format!(
-            "{found} acknowledges commits and is no voter of this cluster: a row that only it has received is told to \
-             be committed, and a failover loses it. Switch that off there: SET GLOBAL rpl_semi_sync_slave_enabled = OFF; \
-             STOP SLAVE IO_THREAD; START SLAVE IO_THREAD, and in its option file"
-        ))
+        Some(crate::Danger {
+            check: "outside-replicas",
+            what: format!(
+                "{found} acknowledges commits and is no voter of this cluster, so a failover loses a row that only it \
+                 has received"
+            ),
+            hint: "there, SET GLOBAL rpl_semi_sync_slave_enabled = OFF; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD, \
+                   and in its option file",
+        })
     }
 
     fn named(&self) -> Option<String> {

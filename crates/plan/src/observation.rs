@@ -9,6 +9,12 @@ use xenon_gtid::{GtidSet, Uuid};
 pub struct ServerState {
     /// `@@server_uuid`.
     pub server_uuid: Uuid,
+    /// The agent's mark in the data folder, where `server_uuid` does not tell folders apart (MariaDB).
+    #[serde(default)]
+    pub folder: Option<Uuid>,
+    /// `@@gtid_domain_id` (MariaDB).
+    #[serde(default)]
+    pub gtid_domain: u32,
     /// `@@version`, as printed (`9.7.4-1`).
     pub version: String,
     /// `@@server_id`; replication needs it non-zero and different on every node.

@@ -52,7 +52,7 @@ fn where_one_acknowledgement_is_enough_the_warning_says_what_is_lost() {
     let mut list = list(0, &[1, 2, 9], "");
     list.replicas[2].server_uuid = xenon_gtid::mariadb::uuid_of(0, 9);
     non_members.on_list(&list, &voters(), &all(), 3);
-    let told = non_members.warning_of_one().expect("it is named");
+    let told = non_members.danger_of_one().expect("it is named").to_string();
     assert!(told.starts_with("10.0.0.9 (server_id 9) acknowledges"), "{told}");
     assert!(told.contains("SET GLOBAL rpl_semi_sync_slave_enabled = OFF"), "{told}");
 }

@@ -16,22 +16,24 @@ cases! {
     events_after_a_failover: Case {
         setting: "Scheduled events (`CREATE EVENT`)",
         outcome: "The new primary runs those that were enabled on the old one; those that somebody had disabled stay so.",
-        options: &[],
+        options: &["event-scheduler=ON"],
         steps: &[
             Sql(On::Primary, EVENTS),
             Noted(On::Replicas, "tick"),
             Kill(On::Primary),
             Served,
-            Sql(On::Primary, "CREATE TABLE app.former SELECT MAX(id) AS id FROM app.ticks"),
+            Sql(On::Primary, "CREATE TABLE app.former (id INT); INSERT INTO app.former SELECT MAX(id) FROM app.ticks"),
             Gives(On::Primary, STATES, "off`ed 1,tick 0"),
             Gives(On::Primary, TICKS, "yes"),
             Gives(On::Replicas, "SELECT IF(STATUS = 'ENABLED', 'runs', 'rests') FROM information_schema.EVENTS WHERE EVENT_NAME = 'tick'", "rests"),
+            // Tables are compared at the end.
+            Sql(On::Primary, "DROP EVENT app.tick"),
         ],
     },
     events_and_channels_after_a_switchover: Case {
         setting: "Replication from another system by a channel of its own (`FOR CHANNEL 'legacy'`)",
         outcome: "A planned switchover's `--dry-run` names it, and so does the status of the new primary until it is set up there.",
-        options: &[],
+        options: &["event-scheduler=ON"],
         steps: &[
             Sql(On::Primary, EVENTS),
             Sql(On::Primary, "SET GLOBAL event_scheduler = OFF"),

@@ -4,15 +4,17 @@ use crate::Step::{Gives, Hold, Kill, Served, Sql, Status};
 use crate::{Case, On, cases};
 
 /// The applier of a replica, or one of its workers.
-const WAITS: &str = "SELECT IF(COUNT(*) > 0, 'waits', 'works') FROM performance_schema.threads \
-     WHERE NAME REGEXP 'sql/(replica|slave)_(sql|worker)$' AND PROCESSLIST_STATE LIKE 'Waiting for % lock'";
-const WAITS_FOR_A_ROW: &str =
-    "SELECT IF(COUNT(*) > 0, 'waits', 'works') FROM performance_schema.data_lock_waits";
-const BACKUP_LOCK: &str = "SELECT IF(COUNT(*) > 0, 'locked', 'free') FROM performance_schema.metadata_locks WHERE OBJECT_TYPE = 'BACKUP LOCK'";
+pub(crate) const WAITS: &str = "SELECT IF(COUNT(*) > 0, 'waits', 'works') FROM performance_schema.processlist \
+     WHERE USER = 'system user' AND STATE LIKE 'Waiting for % lock'";
+const WAITS_FOR_A_ROW: &str = "SELECT IF(VARIABLE_VALUE > 0, 'waits', 'works') FROM performance_schema.global_status \
+     WHERE VARIABLE_NAME = 'Innodb_row_lock_current_waits'";
+/// A session has got its lock, and sleeps with it.
+pub(crate) const HELD: &str = "SELECT IF(COUNT(*) > 0, 'held', 'free') FROM performance_schema.processlist \
+     WHERE INFO IN ('SELECT SLEEP(110)', 'SELECT SLEEP(15)')";
 const REPORT: &str =
     "CREATE TABLE app.report (id INT PRIMARY KEY, n INT); INSERT INTO app.report VALUES (1, 1)";
 const ROWS: &str = "SELECT CAST(COUNT(*) AS CHAR) FROM app.report";
-const ENDED: &str = "Its session is ended if that replica is elected and has to wait for it, and only then. The events name it.";
+pub(crate) const ENDED: &str = "Its session is ended if that replica is elected and has to wait for it, and only then. The events name it.";
 
 cases! {
     a_read_lock_on_all_replicas: Case {
@@ -43,7 +45,7 @@ cases! {
         options: &[],
         steps: &[
             Hold(On::Replicas, "LOCK INSTANCE FOR BACKUP; SELECT SLEEP(110)"),
-            Gives(On::Replicas, BACKUP_LOCK, "locked"),
+            Gives(On::Replicas, HELD, "held"),
             Kill(On::Primary),
             Served,
         ],
@@ -54,7 +56,7 @@ cases! {
         options: &[],
         steps: &[
             Hold(On::Replicas, "LOCK INSTANCE FOR BACKUP; SELECT SLEEP(110)"),
-            Gives(On::Replicas, BACKUP_LOCK, "locked"),
+            Gives(On::Replicas, HELD, "held"),
             Sql(On::Primary, REPORT),
             Gives(On::Replicas, WAITS, "waits"),
             Kill(On::Primary),
@@ -70,11 +72,7 @@ cases! {
             Sql(On::Primary, REPORT),
             Gives(On::Replicas, ROWS, "1"),
             Hold(On::Replicas, "BEGIN; SELECT * FROM app.report; SELECT SLEEP(110)"),
-            Gives(
-                On::Replicas,
-                "SELECT IF(COUNT(*) > 0, 'read', 'free') FROM performance_schema.metadata_locks WHERE OBJECT_NAME = 'report'",
-                "read",
-            ),
+            Gives(On::Replicas, HELD, "held"),
             Sql(On::Primary, "ALTER TABLE app.report ADD m INT"),
             Gives(On::Replicas, WAITS, "waits"),
             Kill(On::Primary),
@@ -88,12 +86,8 @@ cases! {
         steps: &[
             Sql(On::Primary, REPORT),
             Gives(On::Replicas, ROWS, "1"),
-            Hold(On::Replicas, "BEGIN; SELECT * FROM app.report FOR SHARE; SELECT SLEEP(110)"),
-            Gives(
-                On::Replicas,
-                "SELECT IF(COUNT(*) > 0, 'locked', 'free') FROM performance_schema.data_locks WHERE OBJECT_NAME = 'report'",
-                "locked",
-            ),
+            Hold(On::Replicas, "BEGIN; SELECT * FROM app.report LOCK IN SHARE MODE; SELECT SLEEP(110)"),
+            Gives(On::Replicas, HELD, "held"),
             Sql(On::Primary, "UPDATE app.report SET n = 2"),
             Gives(On::Replicas, WAITS_FOR_A_ROW, "waits"),
             Kill(On::Primary),
@@ -108,8 +102,7 @@ cases! {
         steps: &[
             Hold(On::Primary, "FLUSH TABLES WITH READ LOCK; SELECT SLEEP(15)"),
             Status(On::Primary, "which holds FLUSH TABLES WITH READ LOCK"),
-            Gives(On::Primary, "SELECT IF(COUNT(*) = 0, 'free', 'held') FROM performance_schema.metadata_locks \
-                WHERE OBJECT_TYPE = 'GLOBAL' AND LOCK_TYPE = 'SHARED'", "free"),
+            Gives(On::Primary, HELD, "free"),
             Served,
         ],
     },

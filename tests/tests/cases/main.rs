@@ -7,6 +7,7 @@
 mod duties;
 mod locks;
 mod manual;
+mod mariadb;
 mod run;
 mod settings;
 mod statements;
@@ -42,6 +43,8 @@ pub(crate) enum On {
 #[derive(Debug, Clone, Copy)]
 #[allow(dead_code, reason = "a table says what it needs")]
 pub(crate) enum Step {
+    /// Only servers of this family have it. The first step of its case; other cases run on what `XENON_SERVER` names.
+    Only(xenon_testkit::Family),
     /// The administrator runs statements; they succeed.
     Sql(On, &'static str),
     /// The administrator begins something in a session that stays open to the end: a lock, a long report.
@@ -62,7 +65,7 @@ pub(crate) enum Step {
     Noted(On, &'static str),
     /// Nobody was rebuilt.
     NoRebuild,
-    /// The cluster is not formed, for this reason. The only step of its case.
+    /// The cluster is not formed, for this reason. The last step of its case.
     Refused(&'static str),
 }
 

@@ -12,6 +12,7 @@ const TABLES: &[(&str, &[Case])] = &[
     ("Lines of option files", crate::settings::CASES),
     ("What people and their tools run", crate::statements::CASES),
     ("Locks that clients hold", crate::locks::CASES),
+    ("On MariaDB", crate::mariadb::CASES),
 ];
 
 /// The page is written by hand down to here, and made of the tables below it.

@@ -4,7 +4,7 @@ use crate::{Case, On, Step};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::NodeStatus;
-use xenon_testkit::{Fault, LocalCluster, Sql, Struck, Whom};
+use xenon_testkit::{Base, Fault, LocalCluster, Sql, Struck, Whom};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
 
 /// A statement of the administrator's ends within this.
@@ -17,14 +17,24 @@ pub(crate) fn run(case: &Case) -> Result<()> {
 }
 
 async fn play(case: &Case) -> Result<()> {
-    let mut made = options(3)?;
+    let (mut made, mut steps) = (options(3)?, case.steps);
+    if let [Step::Only(family), rest @ ..] = steps {
+        if *family != made.base.family {
+            let Some(base) = Base::from_environment(*family)? else {
+                eprintln!("SKIPPED: no {family}; {} names its folder", family.variable());
+                return Ok(());
+            };
+            made.base = base;
+        }
+        steps = rest;
+    }
     made.server_lines.extend(case.options.iter().map(|line| (*line).to_owned()));
-    if let [Step::Refused(why)] = case.steps {
+    if let [Step::Refused(why)] = steps {
         return is_not_formed(LocalCluster::create(made)?, why).await;
     }
     let (story, leader) = Story::begin_with(made, COMES_UP).await?;
     let mut scene = Scene { story, leader, former: None, fault: None, struck: Vec::new(), held: Vec::new() };
-    for step in case.steps {
+    for step in steps {
         println!("-- {step:?}");
         scene.play(*step).await.with_context(|| format!("{step:?}"))?;
     }
@@ -115,7 +125,12 @@ impl Scene {
                 }
             }
             Step::Status(on, text) => self.says(on, &["cluster", "status"], text).await?,
-            Step::DoctorError(on, text) => self.says(on, &["doctor"], text).await?,
+            Step::DoctorError(on, text) => {
+                for node in self.nodes(on)? {
+                    self.story.doctor_error(node, text, SEEN).await?;
+                }
+            }
+            Step::Only(_) => bail!("the family is named first"),
             Step::Noted(on, text) => {
                 for node in self.nodes(on)? {
                     let file = self.story.cluster.node(node)?.meta().join("duties.json");

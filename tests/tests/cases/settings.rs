@@ -1,7 +1,8 @@
 //! Lines of option files.
 
-use crate::Step::{DoctorError, Gives, Kill, Refused, Served, Sql};
+use crate::Step::{DoctorError, Gives, Kill, Only, Refused, Served, Sql};
 use crate::{Case, On, cases};
+use xenon_testkit::Family::MySql;
 
 cases! {
     databases_left_out_of_the_binary_log: Case {
@@ -14,14 +15,30 @@ cases! {
     errors_passed_over: Case {
         setting: "`replica-skip-errors`, `replica_exec_mode=IDEMPOTENT`",
         outcome: "Such a replica may lack rows that its GTIDs promise. It is never elected; `cluster status` says how to make it sound.",
-        options: &["loose-replica-skip-errors=1062"],
-        steps: &[Refused("replica_skip_errors=1062")],
+        options: &["loose-replica-skip-errors=1062", "loose-slave-skip-errors=1062"],
+        steps: &[Refused("_skip_errors=1062")],
+    },
+    databases_left_out_by_the_applier: Case {
+        setting: "`replicate-ignore-db`, and the other filters of the applier",
+        outcome: "`cluster add` refuses it. A member that gets one later is never elected: an error of `xenoncli doctor`.",
+        options: &["replicate-ignore-db=stock"],
+        steps: &[Refused("=stock")],
+    },
+    a_filter_that_comes_later: Case {
+        setting: "`CHANGE REPLICATION FILTER`",
+        outcome: "`cluster add` refuses it. A member that gets one later is never elected: an error of `xenoncli doctor`.",
+        options: &[],
+        steps: &[
+            Only(MySql),
+            Sql(On::Replica, "STOP REPLICA SQL_THREAD; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (stock)"),
+            DoctorError(On::Replica, "its replication filters leave out"),
+        ],
     },
     nothing_measured: Case {
         setting: "`performance_schema=OFF`",
         outcome: "Failovers work. Commits that hang and clients' work before a switchover are not seen: an error of `xenoncli doctor`.",
         options: &["performance-schema=OFF"],
-        steps: &[DoctorError(On::All, "performance_schema is OFF"), Kill(On::Primary), Served],
+        steps: &[Only(MySql), DoctorError(On::All, "performance_schema is OFF"), Kill(On::Primary), Served],
     },
     the_servers_own_schema_left_out: Case {
         setting: "`binlog-ignore-db=mysql`",
@@ -34,6 +51,7 @@ cases! {
         outcome: "The replication account is excepted from it, and repaired where it has expired all the same.",
         options: &["default-password-lifetime=90"],
         steps: &[
+            Only(MySql),
             Sql(
                 On::Primary,
                 "UPDATE mysql.user SET password_lifetime = NULL, password_last_changed = NOW() - INTERVAL 100 DAY WHERE user = 'repl'; \

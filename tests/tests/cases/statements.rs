@@ -1,7 +1,8 @@
 //! What people and their tools run.
 
-use crate::Step::{Gives, Kill, NoRebuild, Served, Sql};
+use crate::Step::{Gives, Kill, NoRebuild, Only, Served, Sql};
 use crate::{Case, On, cases};
+use xenon_testkit::Family::MySql;
 
 cases! {
     flush_logs: Case {
@@ -31,6 +32,7 @@ cases! {
         outcome: "The server starts read-only all the same, and its agent opens the primary.",
         options: &[],
         steps: &[
+            Only(MySql),
             Sql(On::Primary, "SET PERSIST read_only = 0; SET PERSIST super_read_only = 0"),
             Kill(On::Primary),
             Served,

@@ -78,6 +78,27 @@ async fn three_serve_hand_over_and_survive_a_killed_primary() -> Result<()> {
     end(story).await
 }
 
+/// S3: the same `server_id` on a new data folder. With its vote the third node would be elected, and lack rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_folder_that_was_initialised_again_elects_nobody() -> Result<()> {
+    let Some((story, leader)) = begin(3).await? else { return Ok(()) };
+    let (only, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    story.cluster.switch_off(away)?;
+    story.some_more().await?;
+    story.cluster.switch_off(leader)?;
+    story.cluster.switch_off(only)?;
+    let emptied = story.cluster.node(only)?;
+    std::fs::remove_dir_all(emptied.data())?;
+    story.cluster.fill(&emptied)?;
+    let begun = Instant::now();
+    story.cluster.start_agent(only)?;
+    story.cluster.start_agent(away)?;
+    story.event(only, "another data folder", begun, HEALS).await?;
+    story.event(away, "must come back, too", begun, HEALS).await?;
+    story.cluster.start_agent(leader)?;
+    end(story).await
+}
+
 /// Prints what the client sees, ten times each.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_ten_switchovers_and_ten_killed_primaries() -> Result<()> {

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, Signal, Whom};
-use xenon_tests::{COMES_UP, HEALS, Story, xenoncli};
+use xenon_testkit::{Family, Fault, Signal, Whom};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of, xenoncli};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 
@@ -95,5 +95,14 @@ async fn one_that_reads_is_named_when_the_primary_changes() -> Result<()> {
     };
     let now = story.cluster.wait_until(HEALS, "another one leads", now).await?.value;
     story.warning(now, "read the binary log of the former primary", began, HEALS).await?;
+    story.cluster.end()
+}
+
+/// Commits cannot wait for one more there.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_on_mariadb_it_is_an_error() -> Result<()> {
+    let (story, leader) = Story::begin_with(options_of(Family::MariaDb, 3)?, COMES_UP).await?;
+    follows_from_outside(&story, leader, true).await?;
+    story.doctor_error(leader, "is no voter of this cluster", HEALS).await?;
     story.cluster.end()
 }

@@ -324,3 +324,32 @@ async fn a_server_that_does_not_let_its_agent_in_is_refused() -> Result<()> {
     ensure!(cluster.mysqld(1)?.pid == mysqld, "it runs on");
     Ok(())
 }
+
+/// Each server is sound by itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_servers_that_cannot_follow_each_other_are_refused() -> Result<()> {
+    let cluster = LocalCluster::create(xenon_tests::options_of(xenon_testkit::Family::MariaDb, 2)?)?;
+    let file = cluster.node(1)?.defaults_file();
+    std::fs::write(&file, std::fs::read_to_string(&file)? + "lower-case-table-names=1\n")?;
+    cluster.start_agents()?;
+    for index in 0..2 {
+        connected(&cluster, index).await?;
+    }
+    let refusal = cluster.form().await.err().context("it is refused")?.to_string();
+    ensure!(refusal.contains("lower_case_table_names differ"), "{refusal}");
+    cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_others_would_start_open_is_refused() -> Result<()> {
+    let mut options = xenon_tests::options_of(xenon_testkit::Family::MySql, 1)?;
+    options.server_lines.push("persisted-globals-load=OFF".to_owned());
+    let cluster = servers_with(options).await?;
+    cluster.kill_agent(0)?;
+    xenon_tests::configure(&cluster, "mysql.monitor-disabled", |_, _| true.into())?;
+    cluster.start_agent(0)?;
+    cluster.wait_for_agents(COMES_UP).await?;
+    let refusal = cluster.form().await.err().context("it is refused")?.to_string();
+    ensure!(refusal.contains("persisted_globals_load is OFF"), "{refusal}");
+    cluster.end()
+}

@@ -48,6 +48,7 @@ struct Order {
     mysqld: Option<MysqldOptions>,
     leads: bool,
     status: NodeStatus,
+    dangers: Vec<xenon_plan::Danger>,
 }
 
 pub(super) async fn check_up(
@@ -70,6 +71,7 @@ pub(super) async fn check_up(
         data_dir: known.data_dir,
         leads: known.leads,
         status: known.status,
+        dangers: known.dangers,
         context,
     };
     Reply::Ok(Response::CheckUp(Box::new(order.carry_out().await)))
@@ -94,6 +96,9 @@ impl Order {
         };
         let mut found = Findings::default();
         judge::now::check(&self.status, &mut found);
+        for danger in &self.dangers {
+            found.add(danger.check, Level::Error, &danger.what, danger.hint);
+        }
         let known = settings.as_ref().and_then(|settings| settings.as_ref().ok());
         let host = self.host(known).await;
         match &settings {
@@ -222,7 +227,7 @@ impl Order {
             config: self.context.config_path.clone(),
             mysqld: self.mysqld.clone(),
             started_by_others: settings
-                .filter(|settings| settings.is_mariadb() || judge::mysql57::is_so(settings))
+                .filter(|settings| settings.is_mariadb())
                 .filter(|_| self.mysqld.is_none())
                 .map(|_| self.context.mysqld_options(data.clone())),
             socket: self.context.config.mysql.socket.clone().filter(|_| settings.is_some()),
@@ -370,7 +375,7 @@ fn same(a: &Path, b: &Path) -> bool {
     a.components().eq(b.components())
 }
 
-fn facts(settings: Option<&ServerSettings>, config: &Config) -> NodeFacts {
+pub(super) fn facts(settings: Option<&ServerSettings>, config: &Config) -> NodeFacts {
     let of = |name: &str| settings.and_then(|settings| settings.variables.get(name)).cloned();
     NodeFacts {
         // Last, so that it is as young as can be when the answer arrives.

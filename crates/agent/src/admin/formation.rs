@@ -1,14 +1,14 @@
 //! What this node would bring into a cluster, and what is against its coming.
 
+use super::{doctor, judge};
 use crate::io::Context;
-use crate::storage::events::unix_ms;
 use std::time::Duration;
-use xenon_api::{DataSummary, FormationFacts, NodeFacts, Reply, Response, ServerData};
-use xenon_mysql::{MysqlClient, SqlError};
+use xenon_api::{DataSummary, FormationFacts, Reply, Response, ServerData};
+use xenon_mysql::SqlError;
 use xenon_node::{Snapshot, wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
-use xenon_plan::{Faults, Process, Seen, unfit};
+use xenon_plan::{Faults, Process, Seen, never_follows, unfit};
 
 /// Shorter than the wait of the agent that asks.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(1300);
@@ -21,8 +21,7 @@ pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
     let mut facts = FormationFacts { wish, never_led, ..FormationFacts::default() };
     if !facts.wish.witness {
         // Of a server that does not answer in time, only the last observation's error counts.
-        let asked =
-            tokio::time::timeout(QUERY_TIMEOUT, read(&context.mysql_client, known.seen, &mut facts)).await;
+        let asked = tokio::time::timeout(QUERY_TIMEOUT, read(context, known.seen, &mut facts)).await;
         facts.never_follows = match asked {
             Ok(Err(SqlError::Unsupported { why, .. })) => Some(why),
             // Its agent could neither close nor open it, and a server that cannot be closed is killed (D3).
@@ -40,18 +39,21 @@ fn not_let_in(error: &dyn std::fmt::Display) -> String {
     format!("it denies its own agent access: {error}")
 }
 
-async fn read(mysql_client: &MysqlClient, seen: Seen, facts: &mut FormationFacts) -> Result<(), SqlError> {
+async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Result<(), SqlError> {
+    let mysql_client = &context.mysql_client;
     let server = mysql_client.observe(QUERY_TIMEOUT).await?;
     facts.never_leads = never_leads(seen, &server);
-    facts.never_follows = never_follows(&server);
-    facts.facts = NodeFacts {
-        unix_ms: unix_ms(),
-        agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-        mysql_version: server.version.clone(),
-        server_id: Some(server.server_id.into()),
-        server_uuid: server.server_uuid.to_string(),
-        ..NodeFacts::default()
-    };
+    let settings = mysql_client.settings(QUERY_TIMEOUT).await?;
+    let left_out = settings.left_out();
+    if !left_out.is_empty() {
+        facts.never_leads.get_or_insert(format!(
+            "as a replica it would leave out what others have ({left_out}): remove these filters from its option \
+             file, and restart mysqld"
+        ));
+    }
+    let open_start = judge::open_start(&settings).filter(|_| context.config.mysql.monitor_disabled);
+    facts.never_follows = never_follows(&server).or(open_start.map(|danger| danger.to_string()));
+    facts.facts = doctor::facts(Some(&settings), &context.config);
     // A receiver that an agent has stopped for an election has no error.
     let well =
         server.replication.as_ref().filter(|it| it.receiver_error.is_empty() && it.applier_error.is_empty());
@@ -92,11 +94,4 @@ fn never_leads(seen: Seen, server: &ServerState) -> Option<String> {
         faults: Faults::default(),
         ..seen
     })
-}
-
-fn never_follows(server: &ServerState) -> Option<String> {
-    if !server.gtid_mode_on {
-        return Some("gtid_mode is not ON: set gtid_mode=ON and enforce_gtid_consistency=ON".to_owned());
-    }
-    (server.server_id == 0).then(|| "server_id is 0: give every server its own".to_owned())
 }

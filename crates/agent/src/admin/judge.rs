@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use xenon_api::Level;
 use xenon_config::{ClusterSecretSource, Config};
 use xenon_mysql::{ServerSettings, ServerVersion};
+use xenon_plan::Danger;
 
 /// Free space below which a disk counts as nearly full, and as full, percent.
 const ROOM_WARN: u64 = 15;
@@ -308,10 +309,28 @@ pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Be
         },
         "install the server's package that holds mysql_clone.so, or a backup tool: a rebuild needs one of them",
     );
+    if let Some(danger) = open_start(settings).filter(|_| !beside.agent_starts) {
+        found.add(danger.check, Level::Error, danger.what, danger.hint);
+    }
     if mysql57::is_so(settings) {
         mysql57::server(settings, found);
     }
     rights::administrator(settings, found);
+}
+
+/// L5: why a MySQL server must not be started by anything but its agent.
+pub(super) fn open_start(settings: &ServerSettings) -> Option<Danger> {
+    let (why, hint) = if mysql57::is_so(settings) {
+        ("MySQL 5.7 keeps no variables", "let the agent start it (no mysql.monitor-disabled)")
+    } else if settings.variables.get("persisted_globals_load").is_some_and(|value| !is_on(value)) {
+        ("persisted_globals_load is OFF", "remove that line from its option file, and restart mysqld")
+    } else {
+        return None;
+    };
+    let what = format!(
+        "its agent does not start mysqld, and {why}, so it could come up writable beside the primary"
+    );
+    Some(Danger { check: "closed-start", what, hint })
 }
 
 fn semi_sync(plugins: &BTreeMap<String, String>, files: bool, found: &mut Findings) {

@@ -251,6 +251,26 @@ fn s3_a_server_with_another_uuid_has_another_data_folder_and_must_not_stand() {
     assert!(node.core.record().server_uuid.is_some());
 }
 
+#[test]
+fn s3_a_data_folder_with_another_mark_or_none_is_another_one() {
+    let [ours, other] = [8, 9].map(|number| Some(show::server_uuid(number)));
+    let unwritable = Some(Default::default());
+    for (known, found, is_another) in [
+        (ours, ours, false),
+        (ours, other, true),
+        (ours, unwritable, true),
+        (None, ours, false),
+        (None, unwritable, false),
+    ] {
+        let mut node = Node::start("n1", Record { folder: known, ..record(1, None, Some(three())) }, "");
+        let mut seen = view("n1", "");
+        seen.server.as_mut().unwrap().folder = found;
+        node.step(Event::Observed(Box::new(seen)));
+        assert_eq!(may_have_lost_some(&node), is_another, "{known:?}, then {found:?}");
+        assert_eq!(node.core.record().folder, found.filter(|_| found != unwritable));
+    }
+}
+
 fn replaced(node: &mut Node, by: Replaced) {
     let reason = "its data was replaced".to_owned();
     node.step(Event::DataReplaced { by, reason });

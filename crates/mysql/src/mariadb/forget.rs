@@ -119,7 +119,7 @@ async fn remove(data_dir: &str) {
     on_disk(move || std::fs::remove_file(path)).await;
 }
 
-async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+pub(super) async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(work)).await.ok()?.ok()
 }
 

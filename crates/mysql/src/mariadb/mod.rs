@@ -3,6 +3,7 @@
 //! | MySQL | MariaDB |
 //! |---|---|
 //! | GTID sets, by `server_uuid` | the last number of each server in a domain ([`xenon_gtid::mariadb`]) |
+//! | `server_uuid` tells data folders apart | a mark of the agent's ([`folder`]) |
 //! | the marker is a GTID of its own | the term stands in the numbers |
 //! | relay logs survive a change of source | they are applied first |
 //! | `super_read_only` | `read_only` alone |
@@ -12,6 +13,7 @@
 
 mod account;
 pub(crate) mod copies;
+mod folder;
 mod forget;
 pub(crate) mod locks;
 pub(crate) mod log_readers;

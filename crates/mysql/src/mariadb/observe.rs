@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use mysql_async::Row;
 use tokio::time::Instant;
-use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{last_of_domains, set_of, term_of, uuid_of};
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 
 use super::forget::noted;
@@ -26,7 +26,7 @@ const STATEMENTS: &str = "SHOW SLAVE STATUS FOR CHANNEL ''; \
      @@global.read_only, @@pid_file, @@datadir, @@global.log_bin, @@global.log_slave_updates, \
      @@global.relay_log_recovery, @@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit, \
      @@global.sync_relay_log, @@global.slave_skip_errors, @@global.slave_exec_mode, @@global.relay_log_index, \
-     @@global.init_connect; \
+     @@global.init_connect, @@global.gtid_domain_id; \
      SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'; \
      SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
      'Rpl_semi_sync_master_status', 'Rpl_semi_sync_slave_status', 'Threads_connected', 'Binlog_snapshot_file', \
@@ -59,7 +59,12 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         Some(row) => replication_of(row)?,
         None => None,
     };
+    if link.folder.is_none_or(|mark| mark == Uuid::default()) {
+        link.folder = Some(super::folder::mark(&data_dir).await?);
+    }
     let mut state = ServerState {
+        folder: link.folder,
+        gtid_domain: parse("gtid_domain_id", &column(18))?,
         // A server that is open was opened behind its marker's acknowledgement (L2).
         unacknowledged_marker: if read_only { link.notes.unacknowledged(&applied, server_id) } else { None },
         executed: link.notes.with_terms(applied.clone()),
@@ -111,7 +116,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         // A link that got no answer is not used again.
         if let Ok(sets) = link.ask(WHAT, "SHOW MASTER STATUS", until).await {
             let row = sets.first().and_then(|rows| rows.first());
-            link.unlogged = row.map(|row| leaves_out(row, &UNLOGGED));
+            link.unlogged = row.map(|row| leaves_out(|name| named(row, &[name]), &UNLOGGED));
         }
     }
     state.unlogged = link.unlogged.clone().unwrap_or_default();

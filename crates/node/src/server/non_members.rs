@@ -24,7 +24,12 @@ impl NonMemberWatch {
     }
 
     pub(crate) fn warning(&self) -> Option<String> {
-        if self.waits_for_one { self.watch.warning_of_one() } else { self.watch.warning() }
+        self.danger().map(|danger| danger.to_string()).or_else(|| self.watch.warning())
+    }
+
+    /// Where commits cannot wait for more acknowledgements, such a replica stands in for a voter.
+    pub(crate) fn danger(&self) -> Option<xenon_plan::Danger> {
+        self.watch.danger_of_one().filter(|_| self.waits_for_one)
     }
 
     /// Takes an observation: asks who acknowledges, when that is due.

@@ -19,6 +19,7 @@ const OBSERVE_OFTEN_WINDOW: Duration = Duration::from_secs(1);
 pub(crate) fn server_view(state: &ServerState) -> ServerView {
     ServerView {
         server_uuid: state.server_uuid,
+        folder: state.folder,
         received: state.received(),
         purged: state.purged.clone(),
         unapplied: state.unapplied().count(),

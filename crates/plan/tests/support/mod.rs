@@ -67,6 +67,8 @@ pub(crate) fn fresh_server() -> ServerState {
         offline_mode: false,
         relay_logs_end_with_source: false,
         takes_in_order: false,
+        folder: None,
+        gtid_domain: 0,
         waits_for_one: false,
         unacknowledged_marker: None,
         relay_log_recovery: false,

@@ -54,6 +54,14 @@ fn wanted(beside: &Beside) -> Vec<Setting> {
             "gtid_strict_mode = ON in the option file, and SET GLOBAL gtid_strict_mode = ON",
         ),
         setting(
+            "gtid-domain",
+            "gtid_domain_id",
+            |value| value == "0",
+            Level::Error,
+            "elections compare domain 0",
+            "gtid_domain_id = 0 in the option file, and SET GLOBAL gtid_domain_id = 0",
+        ),
+        setting(
             "server-id",
             "server_id",
             |value| value != "0",

@@ -1,6 +1,6 @@
 //! Asks the nodes that are to join a cluster, and determines how they may join, or why not.
 
-use super::seen::{Seen, refusal, twins};
+use super::seen::{Seen, misfits, refusal};
 use super::words::{around, choose};
 use crate::input::Input;
 use crate::io::Context;
@@ -73,7 +73,7 @@ impl Inspection<'_> {
         for node in &asked.seen {
             self.may_form(node, idle && node.status.id != self.known.me).map_err(Reply::Refused)?;
         }
-        if let Some(why) = twins(&asked.seen) {
+        if let Some(why) = misfits(&asked.seen) {
             return Err(Reply::Refused(why));
         }
         let entry = self.beginning(&asked, idle, keep).await?;
@@ -274,12 +274,12 @@ impl Inspection<'_> {
         let answers = futures_util::stream::iter(members).map(|id| async move { self.inspect(&id).await });
         let members: Vec<_> = answers.buffer_unordered(ASKED_AT_ONCE).collect().await;
         let members: Vec<Seen> = members.into_iter().flatten().filter_map(|(_, node)| node).collect();
-        if twins(&members).is_some() {
+        if misfits(&members).is_some() {
             // A newcomer changes nothing about that.
             return Ok(());
         }
         newcomers.extend(members);
-        twins(&newcomers).map_or(Ok(()), Err)
+        misfits(&newcomers).map_or(Ok(()), Err)
     }
 
     /// With these transactions, empty ones here, its replicas have nothing any more that this server lacks (F2). What

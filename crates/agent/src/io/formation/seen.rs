@@ -3,9 +3,8 @@
 use xenon_api::{Answered, CheckUp, FormationFacts, Level, NodeStatus, Refusal, ServerData, compare_nodes};
 use xenon_plan::formation::Server;
 
-/// Findings of [`compare_nodes`] that keep a node out: replicas with the same id disconnect each other from their
-/// source.
-const TWINS: [&str; 2] = ["server-ids", "server-uuids"];
+/// Findings of [`compare_nodes`] that keep a node out: replication between such servers breaks, or never begins.
+const MISFITS: [&str; 4] = ["server-ids", "server-uuids", "server-families", "table-names"];
 
 pub(super) struct Seen {
     pub(super) status: NodeStatus,
@@ -82,8 +81,8 @@ impl Seen {
     }
 }
 
-/// Servers that replication cannot tell apart.
-pub(super) fn twins(seen: &[Seen]) -> Option<Refusal> {
+/// Servers that cannot replicate from each other.
+pub(super) fn misfits(seen: &[Seen]) -> Option<Refusal> {
     let answers: Vec<Answered> = seen
         .iter()
         .filter_map(|node| {
@@ -95,6 +94,6 @@ pub(super) fn twins(seen: &[Seen]) -> Option<Refusal> {
         .collect();
     let found = compare_nodes(&answers)
         .into_iter()
-        .find(|finding| finding.level == Level::Error && TWINS.contains(&finding.check.as_str()))?;
+        .find(|finding| finding.level == Level::Error && MISFITS.contains(&finding.check.as_str()))?;
     Some(refusal(format!("{}. Nothing was changed", found.text), found.hint))
 }
