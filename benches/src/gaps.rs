@@ -1,26 +1,24 @@
 //! The gap that a client sees when something happens to the primary.
 
-use crate::cut_off;
 use crate::numbers::{Numbers, shown};
+use crate::page::Page;
 use crate::phases::Phases;
-use anyhow::{Context, Result, anyhow, bail};
+use crate::system::{COMES_UP, Kind, STATEMENT, System};
+use crate::{Arguments, cut_off};
+use anyhow::{Context, Result, bail};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use xenon_api::{Request, TimingStatus};
-use xenon_testkit::{
-    Base, Bins, Check, History, Inserter, InserterOptions, LocalCluster, Options, Signal, check, wait_until,
-};
+use xenon_testkit::{Check, History, Inserter, InserterOptions, LocalCluster, Signal, check, wait_until};
 
-/// A cluster comes up, or heals, within this.
-pub(crate) const COMES_UP: Duration = Duration::from_secs(90);
 /// Quiet time before a fault: what the last change left to do is done.
-pub(crate) const SETTLES: Duration = Duration::from_millis(1_500);
+const SETTLES: Duration = Duration::from_millis(1_200);
 /// Clients beside the one that is measured.
-pub(crate) const CROWD: usize = 64;
+const CROWD: usize = 64;
 /// A replica that lags beside them is close enough within this.
 const CATCHES_UP: Duration = Duration::from_secs(20);
 /// A client that waits longer than this is not served any more.
-pub(crate) const SERVED: Duration = Duration::from_secs(60);
+const SERVED: Duration = Duration::from_secs(60);
 
 /// What happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,157 +79,191 @@ impl Fault {
         }
     }
 
-    /// What the median is to be at most, and the worst, milliseconds.
-    pub(crate) fn targets(self) -> (f64, Option<f64>) {
+    /// What the median is to be at most.
+    pub(crate) fn target_ms(self) -> f64 {
         match self {
-            Fault::Switchover => (12.0, Some(50.0)),
-            Fault::SwitchoverBusy => (10.0, Some(50.0)),
-            Fault::SwitchoverMany => (100.0, None),
-            Fault::Killed | Fault::KilledOfFive => (120.0, None),
-            Fault::ShutDown => (100.0, None),
-            Fault::Hung => (2_500.0, None),
-            Fault::HostLost | Fault::CutOff | Fault::AgentKilled => (1_800.0, None),
+            Fault::Switchover => 12.0,
+            Fault::SwitchoverBusy => 10.0,
+            Fault::SwitchoverMany | Fault::ShutDown => 100.0,
+            Fault::Killed | Fault::KilledOfFive => 120.0,
+            Fault::Hung => 2_500.0,
+            Fault::HostLost | Fault::CutOff | Fault::AgentKilled => 1_800.0,
         }
+    }
+
+    pub(crate) fn runs(self, arguments: &Arguments) -> u32 {
+        arguments.runs * if self.is_planned() { 4 } else { 1 }
+    }
+
+    /// Group Replication notices a hung server and a lost host as it does a killed one, in half a minute a run.
+    fn strikes(self, kind: Kind) -> bool {
+        kind == Kind::Agents || self.is_planned() || matches!(self, Fault::Killed | Fault::ShutDown)
     }
 
     pub(crate) fn every(self) -> Duration {
         Duration::from_millis(if self == Fault::SwitchoverBusy { 2 } else { 10 })
     }
 
-    fn nodes(self) -> usize {
-        if self == Fault::KilledOfFive { 5 } else { 3 }
-    }
-
-    fn is_planned(self) -> bool {
+    pub(crate) fn is_planned(self) -> bool {
         matches!(self, Fault::Switchover | Fault::SwitchoverBusy | Fault::SwitchoverMany)
     }
 }
 
 /// What came of all runs of one fault.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Gaps {
-    pub(crate) fault: Fault,
     /// Milliseconds.
     pub(crate) numbers: Numbers,
-    /// Rows that clients were told OK for and that the survivors have.
+    /// Rows that were acknowledged to clients, and that the survivors have.
     pub(crate) acknowledged: usize,
-    /// What the checker found, of all runs.
-    pub(crate) violations: Vec<String>,
     /// How the promotions went, by the agents' own words.
     pub(crate) phases: Phases,
-    /// So many were refused or given up, while the old primary went on serving.
-    pub(crate) refused: u32,
+    /// The most terms that one change of the primary took.
+    pub(crate) terms_max: u64,
+    has_failed: bool,
 }
 
-/// Runs a fault so often.
-pub(crate) async fn measure(
+impl Gaps {
+    pub(crate) fn cell(&self) -> String {
+        if self.has_failed { "failed".to_owned() } else { self.numbers.times() }
+    }
+}
+
+/// Runs a fault so often on each system, in turns: what else the machine does meanwhile meets all alike.
+pub(crate) async fn in_turns(
+    page: &mut Page,
     fault: Fault,
     runs: u32,
-    pause: Duration,
-    base: &Base,
-    bins: &Bins,
-) -> Result<Gaps> {
-    let mut gaps = Gaps {
-        fault,
-        numbers: Numbers::default(),
-        acknowledged: 0,
-        violations: Vec::new(),
-        phases: Phases::default(),
-        refused: 0,
-    };
-    let mut values = Vec::new();
-    let mut cluster = None;
-    for run in 1..=runs {
-        if fault == Fault::CutOff {
-            let gap = tokio::task::block_in_place(|| cut_off::once(&mut gaps))
-                .with_context(|| format!("{}, run {run}", fault.title()))?;
-            eprintln!("{}: run {run} of {runs}: {}", fault.title(), shown(gap));
-            values.push(gap);
-            continue;
-        }
-        // A planned change harms nothing, so the next one can follow it. After a crash everything is made anew.
-        let current = match cluster.take() {
-            Some(cluster) => cluster,
-            None => fresh(fault.nodes(), base, bins).await?,
-        };
-        let gap = match once(fault, &current, pause, &mut gaps).await {
-            Ok(gap) => gap,
-            // Beside a crowd the target may be too far behind. That is an answer, too, if it is not the usual one.
-            Err(error) if fault == Fault::SwitchoverMany && gaps.refused < runs / 2 => {
-                eprintln!("{}: run {run} of {runs}: {error:#}", fault.title());
-                gaps.refused += 1;
-                current.end()?;
-                continue;
+    arguments: &Arguments,
+    systems: &[System],
+) -> Vec<Gaps> {
+    let mut all: Vec<(Gaps, Option<LocalCluster>)> = systems.iter().map(|_| Default::default()).collect();
+    let obstacle = xenon_testkit::Network::obstacle().filter(|_| fault == Fault::CutOff);
+    obstacle.iter().for_each(|why| eprintln!("{}: not measured: {why}", fault.title()));
+    for _ in (0..runs).filter(|_| obstacle.is_none()) {
+        for (system, (gaps, kept)) in systems.iter().zip(&mut all) {
+            if fault.strikes(system.kind) && !gaps.has_failed {
+                let done = turn(fault, system.clone(), kept, arguments, gaps).await;
+                gaps.has_failed = page.keep(&format!("{}, {}", system.name, fault.title()), done).is_none();
             }
-            Err(error) => return Err(error.context(format!("{}, run {run}", fault.title()))),
-        };
-        eprintln!("{}: run {run} of {runs}: {}", fault.title(), shown(gap));
-        values.push(gap);
-        if fault.is_planned() {
-            cluster = Some(current);
-        } else {
-            current.end()?;
         }
     }
-    gaps.numbers = Numbers::new(values);
-    Ok(gaps)
+    all.into_iter().map(|(gaps, _)| gaps).collect()
 }
 
-/// One of the [`CROWD`].
-pub(crate) fn one_of_many(pause: Duration) -> InserterOptions {
-    InserterOptions { every: pause, ..InserterOptions::one_of_many() }
+/// A planned change harms nothing, so its cluster is kept for the next one. Every other fault strikes a new one.
+async fn turn(
+    fault: Fault,
+    mut system: System,
+    kept: &mut Option<LocalCluster>,
+    arguments: &Arguments,
+    gaps: &mut Gaps,
+) -> Result<()> {
+    match fault {
+        Fault::CutOff => return tokio::task::block_in_place(|| cut_off::once(system.options, gaps)),
+        Fault::KilledOfFive => system.options.nodes = 5,
+        _ => {}
+    }
+    let cluster = match kept.take() {
+        Some(cluster) => cluster,
+        None => system.start().await?,
+    };
+    once(fault, &system, &cluster, arguments, gaps).await?;
+    *kept = fault.is_planned().then_some(cluster);
+    Ok(())
 }
 
-/// A cluster that serves.
-pub(crate) async fn fresh(nodes: usize, base: &Base, bins: &Bins) -> Result<LocalCluster> {
-    let cluster = LocalCluster::create(Options::new(nodes, base.clone(), bins.clone()))?;
-    cluster.serve(COMES_UP).await?;
-    Ok(cluster)
-}
-
-async fn once(fault: Fault, cluster: &LocalCluster, pause: Duration, gaps: &mut Gaps) -> Result<f64> {
-    let followers = cluster.nodes().len() - 1;
-    let leader = cluster.wait_all_following(followers, COMES_UP).await?.value;
+/// One run. A row that is lost is an error.
+pub(crate) async fn once(
+    fault: Fault,
+    system: &System,
+    cluster: &LocalCluster,
+    arguments: &Arguments,
+    gaps: &mut Gaps,
+) -> Result<()> {
+    let leader = system.primary(cluster).await?;
+    let term = if system.kind == Kind::Agents { cluster.status(leader).await?.view_id } else { 0 };
     let options = InserterOptions { every: fault.every(), ..InserterOptions::default() };
-    let client = Inserter::start(cluster, options).await?;
+    let client = Inserter::start_at(cluster, leader, options).await?;
     let mut crowd = Vec::new();
-    if fault == Fault::SwitchoverMany {
-        for _ in 0..CROWD {
-            crowd.push(Inserter::start(cluster, one_of_many(pause)).await?);
-        }
+    for _ in (0..CROWD).filter(|_| fault == Fault::SwitchoverMany) {
+        let every = Duration::from_millis(arguments.crowd_pause);
+        crowd.push(
+            Inserter::start_at(cluster, leader, InserterOptions { every, ..InserterOptions::one_of_many() })
+                .await?,
+        );
     }
-    tokio::time::sleep(SETTLES).await;
-    // The fault comes at any moment between two inserts.
-    tokio::time::sleep(Duration::from_micros(rand::random_range(0..20_000))).await;
+    // The fault comes at any moment between two inserts, heartbeats and probes.
+    tokio::time::sleep(SETTLES + Duration::from_micros(rand::random_range(0..250_000))).await;
 
-    let begun = strike(fault, cluster, leader).await?;
-    let what = format!("{}: another node serves the client", fault.title());
-    wait_until(SERVED, &what, async || client.history().takeover(begun)).await?;
-    client.wait_acknowledged(20, SERVED).await?;
-    let now = cluster.wait_for_leader(COMES_UP).await?.value;
-    if let Some(TimingStatus { phases, .. }) = cluster.status(now).await?.last_promotion {
+    let begun = match system.kind {
+        Kind::Group if fault.is_planned() => set_as_primary(cluster, leader).await?,
+        _ => strike(fault, cluster, leader).await?,
+    };
+    let taken_over = async || client.seen(|history| history.takeover(begun));
+    let gap_ms =
+        wait_until(SERVED, "another node serves the client", taken_over).await?.value.as_secs_f64() * 1e3;
+    eprintln!("{}, {}: {}", system.name, fault.title(), shown(gap_ms));
+    gaps.numbers.push(gap_ms);
+    client.wait_acknowledged(5, SERVED).await?;
+    if system.kind != Kind::Agents {
+        return Ok(());
+    }
+    let status = cluster.status(cluster.wait_for_leader(COMES_UP).await?.value).await?;
+    gaps.terms_max = gaps.terms_max.max(status.view_id.saturating_sub(term));
+    if let Some(TimingStatus { phases, .. }) = status.last_promotion {
         let told: Vec<_> = phases.iter().map(|(name, ms)| format!("{name} {ms:.1}")).collect();
-        eprintln!("  milliseconds since the new leader heard of it: {}", told.join(", "));
+        eprintln!("  {}", told.join(", "));
         gaps.phases.add(&phases);
     }
     let without = if fault.is_planned() { Vec::new() } else { vec![leader] };
     if without.is_empty() {
-        cluster.wait_all_following(followers, COMES_UP).await?;
+        system.primary(cluster).await?;
     }
-    let history: History = client.finish()?;
-    let crowd: Vec<History> = crowd.into_iter().map(Inserter::finish).collect::<Result<_>>()?;
-    let gap = history.takeover(begun).ok_or_else(|| anyhow!("the history has no gap"))?;
-    let what = Check {
-        histories: std::iter::once(&history).chain(&crowd).collect(),
-        without,
-        bound: COMES_UP,
-        ..Check::default()
-    };
-    match check(cluster, what).await {
-        Ok(checked) => gaps.acknowledged += checked.acknowledged,
-        Err(error) => gaps.violations.push(format!("{error:#}")),
+    crowd.push(client);
+    // Each ends after its next pause: all at once.
+    let ending: Vec<_> =
+        crowd.into_iter().map(|client| tokio::task::spawn_blocking(|| client.finish())).collect();
+    let mut histories: Vec<History> = Vec::new();
+    for client in ending {
+        histories.push(client.await??);
     }
-    Ok(gap.as_secs_f64() * 1e3)
+    let what = Check { histories: histories.iter().collect(), without, bound: COMES_UP, ..Check::default() };
+    gaps.acknowledged += check(cluster, what).await?.acknowledged;
+    Ok(())
+}
+
+/// Kills the primary of a cluster that is used again, and waits until that server follows.
+pub(crate) async fn kill_and_heal(
+    system: &System,
+    cluster: &LocalCluster,
+    arguments: &Arguments,
+    gaps: &mut Gaps,
+    meanwhile: impl Sized,
+) -> Result<()> {
+    let killed = system.primary(cluster).await?;
+    once(Fault::Killed, system, cluster, arguments, gaps).await?;
+    drop(meanwhile);
+    heal(cluster, killed).await
+}
+
+/// Waits until a killed server follows again, and its vote counts.
+pub(crate) async fn heal(cluster: &LocalCluster, killed: usize) -> Result<()> {
+    // One that dies again and again is started rarely, unless somebody asks.
+    cluster.caller().call(&cluster.node(killed)?.endpoint, Request::MysqlStart, STATEMENT).await?;
+    cluster.wait_all_following(cluster.nodes().len() - 1, COMES_UP).await?;
+    let is_trusted = async || cluster.status(killed).await.ok()?.possible_loss.is_none().then_some(());
+    cluster.wait_until(COMES_UP, "its vote counts", is_trusted).await.map(drop)
+}
+
+/// The switchover of Group Replication; says when it began.
+async fn set_as_primary(cluster: &LocalCluster, primary: usize) -> Result<Instant> {
+    let next = (primary + 1) % cluster.nodes().len();
+    let uuid: String = cluster.admin(next).await?.row("SELECT @@server_uuid", STATEMENT).await?;
+    let mut sql = cluster.admin(primary).await?;
+    let begun = Instant::now();
+    sql.run(&format!("SELECT group_replication_set_as_primary('{uuid}')"), STATEMENT).await?;
+    Ok(begun)
 }
 
 /// Does it, and says when.

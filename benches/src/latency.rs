@@ -1,31 +1,21 @@
 //! How long `xenoncli cluster status` takes, and a load balancer's check.
 
-use crate::gaps::COMES_UP;
 use crate::numbers::{Numbers, shown};
+use crate::page::{Page, judged};
+use crate::system::COMES_UP;
 use anyhow::{Result, bail};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use xenon_testkit::{Base, Bins, LocalCluster, Options, Signal};
+use xenon_testkit::{LocalCluster, Options, Signal};
 use xenon_tests::http;
 
-/// Its name on the command line.
-pub(crate) const NAME: &str = "status";
 /// So often.
 const RUNS: usize = 20;
 /// Checks of a node whose mysqld hangs, one after the other: from before its agent knows until well after.
 const CHECKS: usize = 500;
 
-/// Milliseconds: with all nodes up, with one agent killed, and with one that hangs; `/ready` of a node whose mysqld hangs.
-#[derive(Debug)]
-pub(crate) struct Latency {
-    pub(crate) up: Numbers,
-    pub(crate) one_down: Numbers,
-    pub(crate) one_hung: Numbers,
-    pub(crate) check: Numbers,
-}
-
-pub(crate) async fn measure(base: &Base, bins: &Bins) -> Result<Latency> {
-    let mut options = Options::new(3, base.clone(), bins.clone());
+pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
+    let mut options = options.clone();
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let cluster = LocalCluster::create(options)?;
     cluster.serve(COMES_UP).await?;
@@ -39,9 +29,18 @@ pub(crate) async fn measure(base: &Base, bins: &Bins) -> Result<Latency> {
     let one_down = runs(&cluster)?;
     let check = checks(&cluster).await?;
     cluster.end()?;
-    eprintln!("cluster status: {}, one node hung: {}", shown(up.median()), shown(one_hung.median()));
-    eprintln!("/ready while mysqld hangs: {}, worst {}", shown(check.median()), shown(check.max()));
-    Ok(Latency { up, one_down, one_hung, check })
+    let row = |(what, numbers, target): (&str, Numbers, f64)| {
+        vec![what.to_owned(), shown(target), judged(numbers.times(), numbers.max() <= target)]
+    };
+    let rows = [
+        ("`xenoncli cluster status`", up, 100.0),
+        ("the same, one agent killed", one_down, 1_000.0),
+        ("the same, one agent hung", one_hung, 1_000.0),
+        ("`GET /ready` while mysqld hangs", check, 10.0),
+    ];
+    page.section("Questions", "The whole command 20 times, the request 500 times.");
+    page.table(&["", "target for the worst", "takes"], &rows.map(row));
+    Ok(())
 }
 
 fn runs(cluster: &LocalCluster) -> Result<Numbers> {

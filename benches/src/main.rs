@@ -1,41 +1,49 @@
-//! `bench`: how long clients wait when something happens to the primary, and what an agent costs when nothing does.
+//! `bench`: how long clients wait when something happens to the primary, and what it costs while nothing does.
 //!
 //! All of it on real servers of this machine; the numbers go to a Markdown file and a picture beside it.
 
-mod busy;
+mod cost;
 mod cut_off;
 mod gaps;
-mod group;
-mod idle;
+mod growth;
 mod latency;
-mod mha;
+mod load;
 mod numbers;
+mod page;
 mod phases;
 mod picture;
+mod pressure;
 mod rejoin;
-mod report;
+mod system;
 mod through;
+mod waits;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use gaps::Fault;
+use page::Page;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use xenon_testkit::{Base, Bins, Family};
+use xenon_testkit::{Base, Bins, Family, Options};
 
-/// Measures failover, switchover and idle cost of three real servers on this machine.
+/// What is measured beside the faults, in the order of the page.
+const SECTIONS: [&str; 7] = ["pressure", "mariadb", "cost", "growth", "client-port", "rejoin", "status"];
+
+/// Measures failover, switchover and running cost of real servers on this machine.
 #[derive(Parser)]
 #[command(name = "bench", version)]
 struct Arguments {
-    /// Runs of every fault.
-    #[arg(long, default_value_t = 10, env = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    /// Runs of every fault; four times as many of switchovers and under pressure.
+    #[arg(long, default_value_t = 5, env = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     runs: u32,
-    /// The Markdown file; the picture is written beside it, with the ending svg.
-    #[arg(long, default_value = "docs/bench.md")]
-    out: PathBuf,
-    /// Only these faults, by their names, which --list lists; `group-replication`, `mha`, `rejoin`, `rebuild-large`, `idle`, `status` and `client-port` are names, too.
+    /// The Markdown file, with the picture beside it; docs/bench.md for a whole run, else target/bench.md.
+    #[arg(long)]
+    out: Option<PathBuf>,
+    /// Only these faults and sections, by the names that --list lists; with `group-replication`, faults strike that, too.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Another build of the agent, which meets the same faults in turns with this one: NAME=PATH.
+    #[arg(long)]
+    beside: Option<String>,
     /// Milliseconds between two rows of each of the 64 clients of `switchover-64`.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     crowd_pause: u64,
@@ -49,80 +57,86 @@ struct Arguments {
 
 impl Arguments {
     fn wants(&self, name: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|wanted| wanted == name)
+        self.only.is_empty() || self.only.iter().any(|wanted| section_of(wanted) == name)
+    }
+}
+
+/// Parts of sections have names, too.
+fn section_of(name: &str) -> &str {
+    match name {
+        "idle" => "growth",
+        "mha" | "rebuild-large" => "rejoin",
+        name => name,
     }
 }
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    let names = Fault::ALL.iter().map(|fault| fault.name()).chain([
-        group::NAME,
-        mha::NAME,
-        rejoin::NAME,
-        rejoin::NAME_LARGE,
-        idle::NAME,
-        latency::NAME,
-        through::NAME,
-    ]);
+    let known: Vec<&str> =
+        Fault::ALL.map(Fault::name).into_iter().chain([waits::PEER]).chain(SECTIONS).collect();
     if arguments.list {
-        names.for_each(|name| println!("{name}"));
+        println!("{}", known.join("\n"));
         return Ok(());
     }
-    let known: Vec<&str> = names.collect();
-    if let Some(wrong) = arguments.only.iter().find(|name| !known.contains(&name.as_str())) {
-        anyhow::bail!("there is nothing named {wrong} to measure; there are: {}", known.join(", "));
+    for name in &arguments.only {
+        ensure!(
+            known.contains(&section_of(name)),
+            "there is nothing named {name} to measure; there are: {}",
+            known.join(", ")
+        );
     }
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
-    let programs = (Base::for_workspace(Family::MySql, workspace)?, Bins::find()?);
+    let options = Options::new(3, Base::for_workspace(Family::MySql, workspace)?, Bins::find()?);
+    let usual = if arguments.only.is_empty() { "docs/bench.md" } else { "target/bench.md" };
+    let out = arguments.out.clone().unwrap_or_else(|| usual.into());
     // The clients under measurement have runtimes of their own.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let busy = busy::Busy::start(arguments.busy)?;
-    let measured = runtime.block_on(measure(&arguments, programs))?;
-    drop(busy);
-    let text = report::markdown(&measured, &arguments.out);
-    write(&arguments.out, &text)?;
-    write(&arguments.out.with_extension("svg"), &picture::svg(&measured))?;
+    let _busy = pressure::Busy::start(arguments.busy)?;
+    let page = runtime.block_on(Box::pin(measure(&arguments, &options, &out)))?;
+    let text = page.over(&std::fs::read_to_string(&out).unwrap_or_default());
+    write(&out, &text)?;
     println!("{text}");
-    let failed = &measured.failed.0;
-    anyhow::ensure!(failed.is_empty(), "not measured: {}", failed.join("; "));
+    ensure!(page.failed.is_empty(), "not measured: {}", page.failed.join("; "));
     Ok(())
 }
 
-async fn measure(arguments: &Arguments, (base, bins): (Base, Bins)) -> Result<report::Measured> {
-    let pause = Duration::from_millis(arguments.crowd_pause);
-    let mut measured = report::Measured::new(&base, arguments.runs, arguments.busy);
-    for fault in Fault::ALL.into_iter().filter(|fault| arguments.wants(fault.name())) {
-        if let Some(obstacle) = cut_off::obstacle().filter(|_| fault == Fault::CutOff) {
-            eprintln!("{}: not measured: {obstacle}", fault.title());
-            continue;
-        }
-        let gaps = gaps::measure(fault, arguments.runs, pause, &base, &bins).await;
-        measured.gaps.extend(measured.failed.keep(fault.name(), gaps));
+async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result<Page> {
+    let mut page = Page::default();
+    page.paragraph(&heading(arguments, &options.base));
+    let gaps = waits::on_mysql(&mut page, arguments, options).await?;
+    if !gaps.is_empty() {
+        write(&out.with_extension("svg"), &picture::svg(&gaps, &options.base.version))?;
     }
-    if arguments.wants(group::NAME) {
-        let peer = group::measure(arguments.runs, pause, &base, &bins).await;
-        measured.peer = measured.failed.keep(group::NAME, peer).unwrap_or_default();
+    for name in SECTIONS.into_iter().filter(|name| arguments.wants(name)) {
+        let done = match name {
+            "pressure" => pressure::measure(&mut page, arguments, options).await,
+            "mariadb" => waits::on_mariadb(&mut page, arguments, options).await,
+            "cost" => cost::measure(&mut page, options).await,
+            "growth" => growth::measure(&mut page, arguments, options).await,
+            "client-port" => through::measure(&mut page, arguments.runs, options).await,
+            "rejoin" => Box::pin(rejoin::measure(&mut page)).await,
+            _ => latency::measure(&mut page, options).await,
+        };
+        page.keep(name, done);
     }
-    if arguments.wants(mha::NAME) {
-        measured.mha = measured.failed.keep(mha::NAME, mha::measure(arguments.runs).await);
-    }
-    if arguments.wants(rejoin::NAME) {
-        measured.rejoin = measured.failed.keep(rejoin::NAME, rejoin::measure().await);
-    }
-    if arguments.wants(rejoin::NAME_LARGE) {
-        measured.large = measured.failed.keep(rejoin::NAME_LARGE, rejoin::measure_large().await);
-    }
-    if arguments.wants(idle::NAME) {
-        measured.idle = measured.failed.keep(idle::NAME, idle::measure(&base, &bins).await);
-    }
-    if arguments.wants(latency::NAME) {
-        measured.latency = measured.failed.keep(latency::NAME, latency::measure(&base, &bins).await);
-    }
-    if arguments.wants(through::NAME) {
-        let through = through::measure(arguments.runs, &base, &bins).await;
-        measured.through = measured.failed.keep(through::NAME, through);
-    }
-    Ok(measured)
+    Ok(page)
+}
+
+fn heading(arguments: &Arguments, base: &Base) -> String {
+    let cores = std::thread::available_parallelism().map_or(0, usize::from);
+    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let busy = match arguments.busy {
+        0 => String::new(),
+        threads => format!(" with {threads} threads a core that only compute"),
+    };
+    format!(
+        "# Measured\n\nOne run of `make bench` on {}: MySQL {} on one machine of {cores} cores ({}), which all servers, agents and\n\
+         clients share{busy}. Cells have the median, and in brackets the least and the greatest value. **Bold** misses its target.",
+        jiff::Zoned::now().date(),
+        base.version,
+        model.map_or("of no name", |(_, name)| name),
+    )
 }
 
 fn write(path: &Path, text: &str) -> Result<()> {

@@ -10,6 +10,31 @@ impl Numbers {
         Self(values)
     }
 
+    pub(crate) fn push(&mut self, value: f64) {
+        self.0.insert(self.0.partition_point(|other| *other < value), value);
+    }
+
+    /// Its median is no greater, or there is none.
+    pub(crate) fn is_within(&self, target: f64) -> bool {
+        self.0.is_empty() || self.median() <= target
+    }
+
+    /// Milliseconds as a cell: the median, the least and the greatest in one unit.
+    pub(crate) fn times(&self) -> String {
+        let (by, digits) = match self.median() {
+            ms if ms.is_nan() => return shown(ms),
+            1_000.0.. => (1e3, 2),
+            100.0.. => (1.0, 0),
+            _ => (1.0, 1),
+        };
+        format!("{} ({:.digits$}–{:.digits$})", shown(self.median()), self.min() / by, self.max() / by)
+    }
+
+    /// The same of whole numbers.
+    pub(crate) fn counts(&self) -> String {
+        format!("{:.0} ({:.0}–{:.0})", self.median(), self.min(), self.max())
+    }
+
     pub(crate) fn values(&self) -> &[f64] {
         &self.0
     }
@@ -52,6 +77,9 @@ mod tests {
         let numbers = Numbers::new(vec![3.0, 1.0, 2.0, 10.0]);
         assert_eq!((numbers.min(), numbers.median(), numbers.max()), (1.0, 2.5, 10.0));
         assert_eq!(Numbers::new(vec![3.0, 1.0, 2.0]).median(), 2.0);
+        let mut pushed = Numbers::default();
+        [1_500.0, 900.0, 1_200.0].into_iter().for_each(|value| pushed.push(value));
+        assert_eq!(pushed.times(), "1.20 s (0.90–1.50)");
         assert!(Numbers::default().median().is_nan());
         assert_eq!([shown(1.26), shown(123.4), shown(1_234.0)], ["1.3 ms", "123 ms", "1.23 s"]);
     }

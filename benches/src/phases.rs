@@ -20,15 +20,13 @@ impl Phases {
         }
     }
 
-    /// Each phase with how long it took, milliseconds.
-    pub(crate) fn numbers(&self) -> Vec<(&str, Numbers)> {
-        self.0.iter().map(|(name, values)| (name.as_str(), Numbers::new(values.clone()))).collect()
-    }
-
-    /// The phase with the greatest median.
-    pub(crate) fn longest(&self) -> Option<(&str, f64)> {
-        let medians = self.numbers().into_iter().map(|(name, numbers)| (name, numbers.median()));
-        medians.max_by(|one, two| one.1.total_cmp(&two.1))
+    /// Each phase with the median of how long it took, milliseconds.
+    pub(crate) fn told(&self) -> String {
+        let each = self
+            .0
+            .iter()
+            .map(|(name, values)| format!("{name} {:.1}", Numbers::new(values.clone()).median()));
+        each.collect::<Vec<_>>().join(", ")
     }
 }
 
@@ -41,9 +39,6 @@ mod tests {
         let mut phases = Phases::default();
         phases.add(&[("frozen".to_owned(), 2.0), ("elected".to_owned(), 10.0)]);
         phases.add(&[("frozen".to_owned(), 4.0), ("elected".to_owned(), 16.0)]);
-        let medians: Vec<_> =
-            phases.numbers().iter().map(|(name, n)| ((*name).to_owned(), n.median())).collect();
-        assert_eq!(medians, [("frozen".to_owned(), 3.0), ("elected".to_owned(), 10.0)]);
-        assert_eq!(phases.longest(), Some(("elected", 10.0)));
+        assert_eq!(phases.told(), "frozen 3.0, elected 10.0");
     }
 }

@@ -1,17 +1,15 @@
 //! How long it takes until a node that failed follows again, beside what it takes without us.
 
 use crate::numbers::{Numbers, shown};
+use crate::page::{Page, judged};
 use anyhow::{Context, Result, bail};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use xenon_testkit::Signal;
-use xenon_tests::{HEALS, REBUILT, Story, strike};
+use xenon_tests::{FourPositions, HEALS, REBUILT, Story, options, strike};
 
-/// Its names on the command line.
-pub(crate) const NAME: &str = "rejoin";
-pub(crate) const NAME_LARGE: &str = "rebuild-large";
 /// Of what takes seconds.
-const RUNS: usize = 5;
+const RUNS: usize = 3;
 /// Of a copy of some hundred MB.
 const COPIES: usize = 3;
 /// The rows of the copied table are doubled so often: 64 KB times 4096.
@@ -22,35 +20,44 @@ const STATEMENT: Duration = Duration::from_secs(10);
 /// A CLONE, or the end of a server.
 const LONG: Duration = Duration::from_secs(120);
 
-/// A copy of a node beside the server's own, milliseconds.
-#[derive(Debug)]
-pub(crate) struct Copies {
-    /// From `xenoncli mysql rebuildme` until the node follows.
-    pub(crate) rebuilt: Numbers,
-    /// From CLONE in place until the server answers with the donor's data: the restart is in it, following is not.
-    pub(crate) cloned: Numbers,
+pub(crate) async fn measure(page: &mut Page) -> Result<()> {
+    let mut rows = Vec::new();
+    let mut row = |what: &str, measured: Result<(Numbers, Numbers)>, target: fn(f64) -> f64| {
+        let Some((ours, by_hand)) = page.keep(what, measured) else { return };
+        let target = target(by_hand.median());
+        rows.push(vec![
+            what.to_owned(),
+            shown(target),
+            judged(ours.times(), ours.is_within(target)),
+            by_hand.times(),
+        ]);
+    };
+    row("a crashed primary follows again, rewound", crashes().await, |restart| restart + 3_000.0);
+    row("a rebuilt node follows, 260 MB", copies(0).await, |clone| clone * 1.2);
+    row("a rebuilt node follows, 2.1 GB", copies(MORE_TABLES).await, |clone| clone * 1.2);
+    row(
+        "MHA's scenario: four servers at four positions, until one has all and takes writes",
+        four_positions().await,
+        |_| 1_500.0,
+    );
+    page.section(
+        "Repairs",
+        "Three runs each. By hand: a killed server is started at once, or runs its own CLONE and is started, until it answers. The targets\n\
+         are 3 s more than the one and 1.2 times the other.",
+    );
+    page.table(&["", "target", "Xenon", "by hand"], &rows);
+    Ok(())
 }
 
-/// Milliseconds.
-#[derive(Debug)]
-pub(crate) struct Rejoin {
-    /// From the death of a primary with an unacknowledged transaction until it follows, rewound.
-    pub(crate) rewound: Numbers,
-    /// From `kill -9` until the same server answers, started at once and by nobody's agent.
-    pub(crate) restarted: Numbers,
-    /// Of 260 MB.
-    pub(crate) copies: Copies,
-}
-
-pub(crate) async fn measure() -> Result<Rejoin> {
-    let (rewound, restarted) = crashes().await?;
-    eprintln!("rejoin: rewound {}, a bare restart {}", shown(rewound.median()), shown(restarted.median()));
-    Ok(Rejoin { rewound, restarted, copies: copies(0).await? })
-}
-
-/// A rebuild of 2.1 GB.
-pub(crate) async fn measure_large() -> Result<Copies> {
-    copies(MORE_TABLES).await
+/// The preferred new primary is not the most recent, and the dead one has a transaction that nobody else has.
+async fn four_positions() -> Result<(Numbers, Numbers)> {
+    let mut took = Numbers::default();
+    for _ in 0..RUNS {
+        let scenario = FourPositions::begin(options(4)?).await?;
+        took.push(ms(scenario.took));
+        scenario.end()?;
+    }
+    Ok((took, Numbers::default()))
 }
 
 fn ms(took: Duration) -> f64 {
@@ -87,7 +94,7 @@ async fn crashes() -> Result<(Numbers, Numbers)> {
     Ok((Numbers::new(rewound), Numbers::new(restarted)))
 }
 
-async fn copies(more_tables: u32) -> Result<Copies> {
+async fn copies(more_tables: u32) -> Result<(Numbers, Numbers)> {
     let (story, leader) = Story::quiet(3).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
     story.fill(leader, DOUBLINGS).await?;
@@ -108,9 +115,7 @@ async fn copies(more_tables: u32) -> Result<Copies> {
         story.cluster.wait_all_following(2, REBUILT).await?;
     }
     story.cluster.end()?;
-    let copies = Copies { rebuilt: Numbers::new(rebuilt), cloned: Numbers::new(cloned) };
-    eprintln!("rebuilt {}, bare CLONE {}", shown(copies.rebuilt.median()), shown(copies.cloned.median()));
-    Ok(copies)
+    Ok((Numbers::new(rebuilt), Numbers::new(cloned)))
 }
 
 /// As a person would do it: CLONE in place, and the server started again.

@@ -1,120 +1,72 @@
 //! Through the client port: what it costs, beside HAProxy and MySQL Router, and what a client meets when the primary changes.
 
-use crate::gaps::COMES_UP;
-use crate::numbers::{Numbers, shown};
+use crate::gaps::heal;
+use crate::growth::resident_kib;
+use crate::load::{ANSWER_TIMEOUT, INSERT, Served, TABLE, applied, connect, server};
+use crate::numbers::Numbers;
+use crate::page::{Page, judged};
+use crate::system::{COMES_UP, Kind, System};
 use anyhow::{Context, Result, bail};
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, OptsBuilder};
+use std::cell::Cell;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use xenon_api::{Reply, Request};
-use xenon_testkit::{Account, Base, Bins, LocalCluster, Options, Signal, wait_until};
+use xenon_testkit::{Base, LocalCluster, Options, Signal, wait_until};
 
-/// Its name on the command line.
-pub(crate) const NAME: &str = "client-port";
-const TABLE: &str = "CREATE TABLE through (id BIGINT AUTO_INCREMENT PRIMARY KEY, text VARCHAR(100))";
 /// Every way is measured so often, in turns.
 const ROUNDS: usize = 5;
-/// Statements one after the other.
-const ONE_BY_ONE: u32 = 2000;
-/// Clients at once, and for how long.
-const CLIENTS: usize = 16;
-const AT_ONCE: Duration = Duration::from_secs(2);
+const BY_KEY: &str = "SELECT text FROM notes WHERE id = 1";
+/// Clients at once, and what they send.
+const LOADS: [(usize, &str); 4] =
+    [(1, BY_KEY), (16, BY_KEY), (16, "SELECT MAX(text) FROM notes WHERE id <= 1000"), (16, INSERT)];
+const FILL: &str = "INSERT INTO app.notes (text) SELECT 'one' FROM information_schema.columns LIMIT 1000";
 /// Idle clients for the memory of one.
 const IDLE: usize = 400;
 /// Of each run on the command line so many switchovers and kills.
-const SWITCHOVERS: u32 = 10;
-const KILLS: u32 = 2;
-const ANSWER: Duration = Duration::from_secs(30);
+const SWITCHOVERS: u32 = 20;
+const KILLS: u32 = 4;
+const OURS: &str = "client port";
 
-/// What a way to the primary costs.
-#[derive(Debug)]
-pub(crate) struct Way {
-    pub(crate) name: &'static str,
-    /// Microseconds a statement.
-    pub(crate) latency: Numbers,
-    /// Statements a second.
-    pub(crate) reads: Numbers,
-    pub(crate) inserts: Numbers,
-}
-
-/// What clients met while the primary changed: the longest wait of each time, milliseconds, and errors.
+/// What a client met while the primary changed: the longest wait of each time, milliseconds, and errors.
 #[derive(Debug, Default)]
-pub(crate) struct Met {
-    pub(crate) waits: Numbers,
-    pub(crate) errors: usize,
+struct Met {
+    waits: Numbers,
+    errors: usize,
 }
 
-#[derive(Debug)]
-pub(crate) struct Through {
-    pub(crate) ways: Vec<Way>,
-    /// KiB a client, of the agent.
-    pub(crate) memory: f64,
-    pub(crate) switchovers: Met,
-    pub(crate) kills: Met,
-}
-
-pub(crate) async fn measure(runs: u32, base: &Base, bins: &Bins) -> Result<Through> {
-    let mut options = Options::new(3, base.clone(), bins.clone());
-    options.leads_clients = true;
-    let cluster = LocalCluster::create(options)?;
-    cluster.serve(COMES_UP).await?;
-    cluster.wait_all_following(2, COMES_UP).await?;
-    let leader = cluster.leader().await.context("a leader")?;
-    let node = cluster.node(leader)?;
-    let direct = format!("{}:{}", node.address, node.mysql_port);
-    let mut client = connect(&cluster, &direct).await?;
-    client.query_drop(TABLE).await?;
-    client.query_drop("INSERT INTO through (text) VALUES ('one')").await?;
-
-    let peers = [haproxy(cluster.folder(), &direct)?, router(cluster.folder(), base, &direct)?];
-    let mut addresses = vec![("direct", direct), ("client port", node.clients())];
-    addresses.extend(peers.iter().flatten().map(|peer| (peer.name, peer.address.clone())));
-    let ways = ways(&cluster, &addresses).await?;
-    drop(peers);
-    let memory = memory(&cluster, leader).await?;
-    let switchovers = through_changes(&cluster, runs * SWITCHOVERS, "switchover", hand_over).await?;
-    cluster.end()?;
-    let mut kills = Met::default();
-    for _ in 0..runs {
-        // A server that dies again and again is not started at once any more.
-        let mut options = Options::new(3, base.clone(), bins.clone());
-        options.leads_clients = true;
-        let cluster = LocalCluster::create(options)?;
-        cluster.serve(COMES_UP).await?;
-        connect(&cluster, &cluster.node(0)?.clients()).await?.query_drop(TABLE).await?;
-        kills.add(through_changes(&cluster, KILLS, "kill -9", kill).await?);
-        cluster.end()?;
+pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Result<()> {
+    let system = System::of(Kind::Agents, &Options { leads_clients: true, ..options.clone() });
+    let (mut switchovers, mut kills) = (Met::default(), Met::default());
+    for run in 0..runs {
+        let cluster = system.start().await?;
+        let leader = system.primary(&cluster).await?;
+        cluster.admin(leader).await?.run(&format!("{TABLE}; {FILL}"), ANSWER_TIMEOUT).await?;
+        if run == 0 {
+            ways(page, &cluster, leader).await?;
+        }
+        for _ in 0..SWITCHOVERS {
+            switchovers.during(&cluster, system.primary(&cluster).await?, hand_over).await?;
+        }
+        for _ in 0..KILLS {
+            let leader = system.primary(&cluster).await?;
+            kills.during(&cluster, leader, kill).await?;
+            heal(&cluster, leader).await?;
+        }
     }
-    Ok(Through { ways, memory, switchovers, kills })
-}
-
-impl Met {
-    fn add(&mut self, other: Met) {
-        self.waits = Numbers::new([self.waits.values(), other.waits.values()].concat());
-        self.errors += other.errors;
-    }
-}
-
-async fn connect(cluster: &LocalCluster, address: &str) -> Result<Conn> {
-    let Account { user, password } = cluster.accounts().app;
-    let (host, port) = address.rsplit_once(':').context("host and port")?;
-    let options = OptsBuilder::default()
-        .ip_or_hostname(host)
-        .tcp_port(port.parse()?)
-        .user(Some(user))
-        .pass(Some(password))
-        .db_name(Some("app"))
-        .prefer_socket(false)
-        .max_allowed_packet(Some(64 << 20))
-        .wait_timeout(Some(28_800));
-    Ok(timeout(ANSWER, Conn::new(options)).await??)
+    let row = |(what, met): (&str, Met)| {
+        vec![what.to_owned(), met.waits.values().len().to_string(), met.errors.to_string(), met.waits.times()]
+    };
+    page.paragraph(
+        "One client inserts without a pause through the same node's port. A statement that was under way at a killed server gets an error:\n\
+         it may have been executed.",
+    );
+    let rows = [("planned switchover", switchovers), ("`kill -9` of the primary's mysqld", kills)];
+    page.table(&["", "times", "errors", "longest wait"], &rows.map(row));
+    Ok(())
 }
 
 /// A program between client and server, ended with this value.
@@ -194,158 +146,111 @@ fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Peer>> {
     )
 }
 
-async fn ways(cluster: &LocalCluster, addresses: &[(&'static str, String)]) -> Result<Vec<Way>> {
-    let mut values = vec![[const { Vec::new() }; 3]; addresses.len()];
-    for round in 0..ROUNDS {
-        for place in 0..addresses.len() {
-            // Whoever comes first has the server's caches to fill.
-            let place = (place + round) % addresses.len();
-            let (Some((name, address)), Some([latency, reads, inserts])) =
-                (addresses.get(place), values.get_mut(place))
-            else {
-                continue;
-            };
-            let ready = async || connect(cluster, address).await.ok();
-            let mut conn = wait_until(ANSWER, name, ready).await?.value;
-            let begun = Instant::now();
-            for _ in 0..ONE_BY_ONE {
-                conn.query_drop("SELECT text FROM through WHERE id = 1").await?;
+async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<()> {
+    let memory = memory(cluster, leader).await?;
+    let direct = server(cluster, leader)?;
+    let peers = [haproxy(cluster.folder(), &direct)?, router(cluster.folder(), cluster.base(), &direct)?];
+    let mut addresses = vec![("direct", direct), (OURS, cluster.node(leader)?.clients())];
+    for peer in peers.iter().flatten() {
+        let ready =
+            wait_until(ANSWER_TIMEOUT, "it listens", async || connect(cluster, &peer.address).await.ok())
+                .await;
+        addresses.extend(page.keep(peer.name, ready).map(|_| (peer.name, peer.address.clone())));
+    }
+    let mut served: Vec<_> = addresses.iter().map(|_| LOADS.map(|_| Served::default())).collect();
+    for (column, (clients, statement)) in LOADS.into_iter().enumerate() {
+        for _ in 0..ROUNDS {
+            for ((name, address), served) in addresses.iter().zip(&mut served) {
+                let round = served[column].round(cluster, address, clients, statement).await;
+                page.keep(name, round);
+                applied(cluster, leader).await?;
             }
-            latency.push(begun.elapsed().as_secs_f64() * 1e6 / f64::from(ONE_BY_ONE));
-            reads.push(at_once(cluster, address, "SELECT text FROM through WHERE id = 1").await?);
-            inserts.push(
-                at_once(cluster, address, "INSERT INTO through (text) VALUES ('a row of some length')")
-                    .await?,
-            );
         }
     }
-    let way = |((name, _), values): (&(&'static str, String), [Vec<f64>; 3])| {
-        let [latency, reads, inserts] = values.map(Numbers::new);
-        eprintln!(
-            "{name}: {:.0} µs, {:.0} reads/s, {:.0} inserts/s",
-            latency.median(),
-            reads.median(),
-            inserts.median()
-        );
-        Way { name, latency, reads, inserts }
-    };
-    Ok(addresses.iter().zip(values).map(way).collect())
-}
-
-/// Statements a second of many clients.
-async fn at_once(cluster: &LocalCluster, address: &str, statement: &'static str) -> Result<f64> {
-    let mut clients = Vec::new();
-    for _ in 0..CLIENTS {
-        clients.push(connect(cluster, address).await?);
+    let mut rows = Vec::new();
+    for ((name, _), [one, many @ ..]) in addresses.iter().zip(&served) {
+        let [direct, directs @ ..] = &served[0];
+        let (ms, is_peer) = (one.usual_ms.median(), *name != OURS);
+        let mut row = vec![
+            (*name).to_owned(),
+            judged(format!("{:.0} µs", ms * 1e3), is_peer || ms < direct.usual_ms.median() + 0.1),
+        ];
+        row.extend(many.iter().zip(directs).map(|(this, direct)| {
+            let share = this.rate.median() / direct.rate.median() * 100.0;
+            format!("{}, {}", this.rate.counts(), judged(format!("{share:.0} %"), is_peer || share >= 95.0))
+        }));
+        rows.push(row);
     }
-    let begun = Instant::now();
-    let mut tasks = JoinSet::new();
-    for mut client in clients {
-        tasks.spawn(async move {
-            let mut count = 0_u32;
-            while begun.elapsed() < AT_ONCE {
-                client.query_drop(statement).await?;
-                count += 1;
-            }
-            anyhow::Ok(count)
-        });
-    }
-    let counts: Vec<u32> = tasks.join_all().await.into_iter().collect::<Result<_>>()?;
-    Ok(f64::from(counts.iter().sum::<u32>()) / begun.elapsed().as_secs_f64())
+    page.section(
+        "Through the client port",
+        &format!(
+            "Each way to the same primary in turns, five rounds of a second, without TLS: one client's read, then statements a second of 16\n\
+             clients. The targets are 0.1 ms more, and 95 %. Reads take all cores, so whatever stands between takes its time from the server's.\n\
+             An idle client takes {memory:.0} KiB of the agent's memory."
+        ),
+    );
+    page.table(&["", "a read", "reads of one row", "reads over 1,000 rows", "inserts"], &rows);
+    Ok(())
 }
 
-/// What the agent keeps in memory, KiB.
-fn resident(cluster: &LocalCluster, node: usize) -> Result<f64> {
-    let agent = cluster.node(node)?.agent().context("the agent")?;
-    let text = std::fs::read_to_string(format!("/proc/{}/status", agent.pid))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("VmRSS")?;
-    Ok(line.trim().trim_end_matches("kB").trim().parse()?)
-}
-
+/// KiB a client, of the agent.
 async fn memory(cluster: &LocalCluster, leader: usize) -> Result<f64> {
-    let address = cluster.node(leader)?.clients();
+    let node = cluster.node(leader)?;
+    let (address, agent) = (node.clients(), node.agent().context("the agent")?);
     // The first ones pay for what all of them share.
     let mut clients = vec![connect(cluster, &address).await?, connect(cluster, &address).await?];
-    let before = resident(cluster, leader)?;
+    let before = resident_kib(&agent)?;
     for _ in 0..IDLE {
         clients.push(connect(cluster, &address).await?);
     }
-    let each = (resident(cluster, leader)? - before) / IDLE as f64;
-    eprintln!("client port: {each:.1} KiB a client");
-    Ok(each)
+    Ok((resident_kib(&agent)? - before) / IDLE as f64)
 }
 
-/// How long each answer took that a client got last, milliseconds, and its errors.
-#[derive(Default)]
-struct Log {
-    longest: f64,
-    errors: usize,
-    done: u64,
-}
-
-/// Inserts without a pause by one connection through a node's port; after an error by the next one.
-async fn through_changes(
-    cluster: &LocalCluster,
-    times: u32,
-    what: &str,
-    change: impl AsyncFn(&LocalCluster, usize) -> Result<()>,
-) -> Result<Met> {
-    let log = Arc::new(Mutex::new(Log::default()));
-    let ends = Arc::new(AtomicBool::new(false));
-    let address = cluster.node(0)?.clients();
-    let mut conn = connect(cluster, &address).await?;
-    let (told, noted) = (Arc::clone(&ends), Arc::clone(&log));
-    let options = conn.opts().clone();
-    let client = tokio::spawn(async move {
-        while !told.load(Ordering::Relaxed) {
-            let begun = Instant::now();
-            let mut errors = 0;
-            while conn.query_drop("INSERT INTO through (text) VALUES ('a row of some length')").await.is_err()
-            {
-                errors += 1;
-                match Conn::new(options.clone()).await {
-                    Ok(again) => conn = again,
-                    Err(_) => sleep(Duration::from_millis(5)).await,
+impl Met {
+    /// Inserts without a pause by one connection, after an error by the next, until well after the primary has changed.
+    async fn during(
+        &mut self,
+        cluster: &LocalCluster,
+        leader: usize,
+        change: impl AsyncFn(&LocalCluster, usize) -> Result<()>,
+    ) -> Result<()> {
+        let address = cluster.node(0)?.clients();
+        let mut conn = connect(cluster, &address).await?;
+        let (done, enough) = (Cell::new(0_u64), Cell::new(u64::MAX));
+        let client = async {
+            let mut longest = Duration::ZERO;
+            while done.get() < enough.get() {
+                let begun = Instant::now();
+                while conn.query_drop(INSERT).await.is_err() {
+                    self.errors += 1;
+                    conn = connect(cluster, &address).await?;
                 }
+                longest = longest.max(begun.elapsed());
+                done.set(done.get() + 1);
             }
-            let mut log = noted.lock().unwrap_or_else(PoisonError::into_inner);
-            log.longest = log.longest.max(begun.elapsed().as_secs_f64() * 1e3);
-            log.errors += errors;
-            log.done += 1;
-        }
-    });
-    let read = || std::mem::take(&mut *log.lock().unwrap_or_else(PoisonError::into_inner));
-    let (mut waits, mut errors) = (Vec::new(), 0);
-    for run in 1..=times {
-        cluster.wait_all_following(2, COMES_UP).await?;
-        let leader = cluster.leader().await.context("a leader")?;
-        read();
-        change(cluster, leader).await.with_context(|| format!("{what} {run} of {times}"))?;
-        let next = async || cluster.leader().await.filter(|next| *next != leader);
-        cluster.wait_until(COMES_UP, "another node leads", next).await?;
-        let served = async || (log.lock().unwrap_or_else(PoisonError::into_inner).done > 20).then_some(());
-        cluster.wait_until(ANSWER, "the client is served", served).await?;
-        let seen = read();
-        waits.push(seen.longest);
-        errors += seen.errors;
+            anyhow::Ok(longest)
+        };
+        let changed = async {
+            wait_until(ANSWER_TIMEOUT, "the client is served", async || (done.get() > 100).then_some(()))
+                .await?;
+            change(cluster, leader).await?;
+            let next = async || cluster.leader().await.filter(|next| *next != leader);
+            cluster.wait_until(COMES_UP, "another node leads", next).await?;
+            enough.set(done.get() + 100);
+            Ok(())
+        };
+        let (longest, ()) = timeout(2 * COMES_UP, async { tokio::try_join!(client, changed) }).await??;
+        self.waits.push(longest.as_secs_f64() * 1e3);
+        Ok(())
     }
-    ends.store(true, Ordering::Relaxed);
-    client.await?;
-    let waits = Numbers::new(waits);
-    eprintln!(
-        "{what} through the client port: {}, worst {}, {errors} errors",
-        shown(waits.median()),
-        shown(waits.max())
-    );
-    Ok(Met { waits, errors })
 }
 
 async fn hand_over(cluster: &LocalCluster, leader: usize) -> Result<()> {
     let (leader, target) = (cluster.node(leader)?, cluster.node((leader + 1) % 3)?);
-    let until = Instant::now() + ANSWER;
+    let until = Instant::now() + ANSWER_TIMEOUT;
     loop {
         let request = Request::HandOver { target: Some(target.id()) };
-        match cluster.caller().call(&leader.endpoint, request, ANSWER).await? {
+        match cluster.caller().call(&leader.endpoint, request, ANSWER_TIMEOUT).await? {
             Reply::Ok(_) => return Ok(()),
             Reply::Refused(refusal) if refusal.is_for_the_moment() && Instant::now() < until => {
                 sleep(Duration::from_millis(20)).await;

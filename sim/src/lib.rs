@@ -18,7 +18,7 @@ mod world;
 pub use batch::{Batch, Summary};
 pub use invariants::Violation;
 pub use run::{Outcome, Subject, View, run, schedule_of};
-pub use scale::{SIZES, Scale, scale};
+pub use scale::{Fleet, SIZES, Scale, fleet, scale};
 pub use scenario::Scenario;
 pub use schedule::shrink::shrink;
 pub use schedule::{Schedule, Wanted};

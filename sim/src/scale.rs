@@ -35,7 +35,7 @@ pub struct Scale {
 
 /// Looks at clusters of this size.
 pub fn scale(nodes: usize) -> Scale {
-    let mut runs: Vec<Scale> = (1..=seeds(nodes)).map(|seed| one(seed, nodes)).collect();
+    let mut runs: Vec<Scale> = (1..=seeds(nodes)).map(|seed| one(seed, nodes, 0).0).collect();
     let mut median = |value: fn(&Scale) -> u64| {
         runs.sort_by_key(value);
         runs.get(runs.len() / 2).map_or(0, value)
@@ -50,7 +50,30 @@ pub fn scale(nodes: usize) -> Scale {
     }
 }
 
-fn one(seed: u64, nodes: usize) -> Scale {
+/// Many clusters of three with clients, whose leaders' hosts all lose power at one moment.
+#[derive(Debug, Default)]
+pub struct Fleet {
+    /// Until the next leader is open, milliseconds, of each cluster that got one.
+    pub failovers_ms: Vec<u64>,
+    /// Messages a second of all of them before.
+    pub idle_messages_a_second: u64,
+    /// Clusters that broke an invariant.
+    pub broken: u64,
+}
+
+/// Runs so many. They share nothing, so one after the other is the same as all at once.
+pub fn fleet(groups: u64) -> Fleet {
+    let mut fleet = Fleet::default();
+    for seed in 1..=groups {
+        let (scale, world) = one(seed, 3, 3);
+        fleet.failovers_ms.extend((world.opened >= 2).then_some(scale.failover_ms));
+        fleet.idle_messages_a_second += scale.idle_messages_a_second;
+        fleet.broken += u64::from(world.history.violation.is_some());
+    }
+    fleet
+}
+
+fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
     let entries = vec![Entry { at_ms: LOSS_MS, fault: Fault::LeaderLost }];
     let schedule = Schedule {
         seed,
@@ -63,7 +86,7 @@ fn one(seed: u64, nodes: usize) -> Scale {
         entries,
     };
     // Every server is up by then.
-    let setup = Setup { clients: 0, forms_at_us: 4 * SECOND, ..Setup::new(seed) };
+    let setup = Setup { clients, forms_at_us: 4 * SECOND, ..Setup::new(seed) };
     let mut world = World::new(&schedule, setup, Log::new(false));
     world.run_until(|world| world.now >= 4 * SECOND);
     let (began, sent) = (world.now, world.messages);
@@ -75,14 +98,15 @@ fn one(seed: u64, nodes: usize) -> Scale {
     let idle_messages_a_second = (world.messages - before) / 2;
     let (began, sent) = (world.now, world.messages);
     world.run_until(|world| world.opened >= 2);
-    Scale {
+    let scale = Scale {
         nodes,
         forming_ms,
         forming_messages,
         failover_ms: (world.now - began) / MS,
         failover_messages: world.messages - sent,
         idle_messages_a_second,
-    }
+    };
+    (scale, world)
 }
 
 impl fmt::Display for Scale {

@@ -1,0 +1,53 @@
+//! What it costs to be safe: commits of one server, with asynchronous replicas, under the agents, and in Group Replication.
+
+use crate::load::{ANSWER_TIMEOUT, Served, TABLE};
+use crate::page::Page;
+use crate::system::{Kind, System};
+use anyhow::Result;
+use xenon_testkit::Options;
+
+const CLIENTS: [usize; 3] = [1, 16, 64];
+const ROUNDS: usize = 5;
+
+pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
+    let mut running = Vec::new();
+    for kind in [Kind::Single, Kind::Asynchronous, Kind::Agents, Kind::Group] {
+        let system = System::of(kind, options);
+        let started = async {
+            let cluster = system.start().await?;
+            let primary = system.primary(&cluster).await?;
+            cluster.admin(primary).await?.run(TABLE, ANSWER_TIMEOUT).await?;
+            Ok((system.name.clone(), cluster, primary, CLIENTS.map(|_| Served::default())))
+        };
+        running.extend(page.keep(&system.name, started.await));
+    }
+    for (column, clients) in CLIENTS.into_iter().enumerate() {
+        for _ in 0..ROUNDS {
+            for (name, cluster, primary, mut served) in std::mem::take(&mut running) {
+                if page.keep(&name, served[column].commits(&cluster, primary, clients).await).is_some() {
+                    running.push((name, cluster, primary, served));
+                }
+            }
+        }
+    }
+    let cell = |served: &Served| {
+        format!(
+            "{}; {:.1}, {:.1} ms",
+            served.rate.counts(),
+            served.usual_ms.median(),
+            served.slow_ms.median()
+        )
+    };
+    let rows: Vec<Vec<String>> = running
+        .iter()
+        .map(|(name, .., served)| [name.clone()].into_iter().chain(served.iter().map(cell)).collect())
+        .collect();
+    page.section(
+        "What it costs to be safe",
+        "Clients insert a row a commit without a pause, in five rounds of a second in turns. All servers sync binary log and redo log, and\n\
+         none its relay log. Replicas share the primary's cores and disk here, so compare with the asynchronous ones. Commits a second; then\n\
+         the median and the 99th percentile of a commit's time.",
+    );
+    page.table(&["", "1 client", "16 clients", "64 clients"], &rows);
+    Ok(())
+}

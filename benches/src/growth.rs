@@ -1,0 +1,116 @@
+//! What an idle agent costs, and how everything grows with the nodes of a cluster and the clusters of a fleet.
+
+use crate::Arguments;
+use crate::gaps::{Fault, Gaps, kill_and_heal, once};
+use crate::load::{ANSWER_TIMEOUT, Served, TABLE, connect};
+use crate::numbers::Numbers;
+use crate::page::{Page, judged};
+use crate::system::{Kind, System};
+use anyhow::{Context, Result};
+use rustix::param::clock_ticks_per_second;
+use std::time::Duration;
+use xenon_testkit::{LocalCluster, Options, Process};
+
+/// For so long idle agents are watched.
+const WATCHED: Duration = Duration::from_secs(20);
+/// Before that, what the start left to do is done.
+const SETTLES: Duration = Duration::from_secs(3);
+/// Of an agent of three: percent of a core, and MB.
+const TARGET: (f64, f64) = (0.3, 20.0);
+const ROUNDS: usize = 3;
+const GROUPS: u64 = 1_000;
+
+pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
+    let mut rows = Vec::new();
+    for nodes in [3, 5, 7, 9] {
+        let system = System::of(Kind::Agents, &Options { nodes, leads_clients: true, ..options.clone() });
+        let row = row(&system, arguments).await;
+        rows.extend(page.keep(&format!("{nodes} nodes"), row));
+    }
+    page.section(
+        "From three nodes to nine, and a fleet",
+        "Idle agents with their client ports, over 20 s, in percent of a core; the target for three nodes is 0.3 % and 20 MB. Then three\n\
+         rounds of the rest, with all servers on the same cores.",
+    );
+    let head = [
+        "nodes",
+        "idle leader",
+        "idle follower",
+        "a commit",
+        "commits a second, 16 clients",
+        "switchover",
+        "`kill -9`",
+    ];
+    page.table(&head, &rows);
+    let fleet = xenon_sim::fleet(GROUPS);
+    let waits = Numbers::new(fleet.failovers_ms.iter().map(|ms| *ms as f64).collect());
+    page.paragraph(&format!(
+        "Clusters share nothing. In the simulator {GROUPS} clusters of three send {} messages a second in all. When each loses its\n\
+         primary's host at the same moment, {} take writes again, after {}; {} lose a row or break another promise.",
+        fleet.idle_messages_a_second,
+        waits.values().len(),
+        waits.times(),
+        fleet.broken
+    ));
+    Ok(())
+}
+
+async fn row(system: &System, arguments: &Arguments) -> Result<Vec<String>> {
+    let cluster = system.start().await?;
+    let leader = system.primary(&cluster).await?;
+    let mut row = vec![system.options.nodes.to_string()];
+    row.extend(idle(&cluster, leader).await?);
+    cluster.admin(leader).await?.run(TABLE, ANSWER_TIMEOUT).await?;
+    let (mut one, mut many) = (Served::default(), Served::default());
+    let (mut planned, mut killed) = (Gaps::default(), Gaps::default());
+    for _ in 0..ROUNDS {
+        let leader = system.primary(&cluster).await?;
+        one.commits(&cluster, leader, 1).await?;
+        many.commits(&cluster, leader, 16).await?;
+        once(Fault::Switchover, system, &cluster, arguments, &mut planned).await?;
+        kill_and_heal(system, &cluster, arguments, &mut killed, ()).await?;
+    }
+    row.extend([one.usual_ms.times(), many.rate.counts(), planned.cell(), killed.cell()]);
+    Ok(row)
+}
+
+/// The cells of the leader's agent and of another, each with a client that does nothing.
+async fn idle(cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
+    let nodes = cluster.nodes();
+    let (mut agents, mut clients) = (Vec::new(), Vec::new());
+    for node in nodes.iter().cycle().skip(leader).take(2) {
+        agents.push(node.agent().context("an agent")?);
+        clients.push(connect(cluster, &node.clients()).await?);
+    }
+    tokio::time::sleep(SETTLES).await;
+    let before = agents.iter().map(ticks).collect::<Result<Vec<_>>>()?;
+    tokio::time::sleep(WATCHED).await;
+    let cell = |(agent, before): (&Process, f64)| {
+        let percent =
+            (ticks(agent)? - before) * 100.0 / clock_ticks_per_second() as f64 / WATCHED.as_secs_f64();
+        let mb = resident_kib(agent)? * 1024.0 / 1e6;
+        let of = |cell, is_met| judged(cell, is_met || nodes.len() > 3);
+        Ok(format!(
+            "{}, {}",
+            of(format!("{percent:.2} %"), percent <= TARGET.0),
+            of(format!("{mb:.1} MB"), mb <= TARGET.1)
+        ))
+    };
+    agents.iter().zip(before).map(cell).collect()
+}
+
+/// Processor time that a process has used, in the clock's ticks.
+fn ticks(process: &Process) -> Result<f64> {
+    let text = std::fs::read_to_string(format!("/proc/{}/stat", process.pid))?;
+    let (_, rest) = text.rsplit_once(')').context("a name in parentheses")?;
+    let mut fields = rest.split_ascii_whitespace().skip(11);
+    let mut next = || fields.next().and_then(|field| field.parse::<f64>().ok()).context("a number of ticks");
+    Ok(next()? + next()?)
+}
+
+/// Its memory.
+pub(crate) fn resident_kib(process: &Process) -> Result<f64> {
+    let text = std::fs::read_to_string(format!("/proc/{}/status", process.pid))?;
+    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("VmRSS")?;
+    line.trim().trim_end_matches(" kB").parse().context("a number of KiB")
+}
