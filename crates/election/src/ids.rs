@@ -5,13 +5,13 @@ use std::fmt;
 
 /// A node, named by its endpoint `host:port`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct NodeId(String);
+#[serde(from = "String", into = "String")]
+pub struct NodeId(std::sync::Arc<str>);
 
 impl NodeId {
     /// A node of this name.
     pub fn new(endpoint: impl Into<String>) -> Self {
-        NodeId(endpoint.into())
+        NodeId(endpoint.into().into())
     }
 
     /// The endpoint, `host:port`.
@@ -34,7 +34,19 @@ impl fmt::Debug for NodeId {
 
 impl From<&str> for NodeId {
     fn from(endpoint: &str) -> Self {
-        NodeId(endpoint.to_owned())
+        NodeId(endpoint.into())
+    }
+}
+
+impl From<String> for NodeId {
+    fn from(endpoint: String) -> Self {
+        NodeId(endpoint.into())
+    }
+}
+
+impl From<NodeId> for String {
+    fn from(id: NodeId) -> Self {
+        id.as_str().to_owned()
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::ops::Deref;
+use std::sync::Arc;
 
 use crate::gtid::{Gtid, NUMBER_MAX};
 use crate::interval::{self, Interval};
@@ -24,7 +26,35 @@ pub(crate) type Source = (Uuid, Option<Tag>);
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct GtidSet {
     /// Of each source the canonical intervals, never none.
-    sources: BTreeMap<Source, Vec<Interval>>,
+    sources: Sources,
+}
+
+/// Shared until one of its owners changes it: every heartbeat and observation hands the same sets on. `None` when empty.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+struct Sources(Option<Arc<BTreeMap<Source, Vec<Interval>>>>);
+
+impl Sources {
+    /// The caller must leave it filled.
+    fn entry(&mut self, source: Source) -> Entry<'_, Source, Vec<Interval>> {
+        Arc::make_mut(self.0.get_or_insert_default()).entry(source)
+    }
+}
+
+impl Deref for Sources {
+    type Target = BTreeMap<Source, Vec<Interval>>;
+
+    fn deref(&self) -> &Self::Target {
+        static EMPTY: BTreeMap<Source, Vec<Interval>> = BTreeMap::new();
+        self.0.as_deref().unwrap_or(&EMPTY)
+    }
+}
+
+impl FromIterator<(Source, Vec<Interval>)> for Sources {
+    fn from_iter<T: IntoIterator<Item = (Source, Vec<Interval>)>>(sources: T) -> Self {
+        let mut all = BTreeMap::new();
+        all.extend(sources);
+        Sources((!all.is_empty()).then(|| Arc::new(all)))
+    }
 }
 
 /// Some successive GTIDs of a set: the numbers from `first` to `last`, both included.
@@ -44,7 +74,7 @@ impl GtidSet {
     /// The empty set.
     #[must_use]
     pub const fn new() -> Self {
-        GtidSet { sources: BTreeMap::new() }
+        GtidSet { sources: Sources(None) }
     }
 
     /// The set of these intervals, which may have any order and overlap.
@@ -96,6 +126,9 @@ impl GtidSet {
     /// The GTIDs that are in `self`, in `other`, or in both.
     #[must_use]
     pub fn union(&self, other: &GtidSet) -> GtidSet {
+        if self.contains_set(other) {
+            return self.clone();
+        }
         let mut united = self.clone();
         united.union_with(other);
         united
@@ -104,7 +137,7 @@ impl GtidSet {
     /// Adds the GTIDs of `other` to `self`. Allocates nothing where `self` has them already, as is the rule when
     /// successive observations of one server are united.
     pub fn union_with(&mut self, other: &GtidSet) {
-        for (source, theirs) in &other.sources {
+        for (source, theirs) in other.sources.iter() {
             match self.sources.entry(*source) {
                 Entry::Vacant(absent) => {
                     absent.insert(theirs.clone());
@@ -124,6 +157,9 @@ impl GtidSet {
     /// The GTIDs that are in `self` and not in `other`. `GTID_SUBTRACT(self, other)` in SQL.
     #[must_use]
     pub fn subtract(&self, other: &GtidSet) -> GtidSet {
+        if other.is_empty() {
+            return self.clone();
+        }
         self.combine(|source, ours| match other.of(source) {
             [] => ours.to_vec(),
             theirs => interval::subtract(walk(ours), walk(theirs)),

@@ -211,10 +211,10 @@ impl World {
             return;
         }
         let Some(receiver) = self.nodes[to].agent.as_ref().map(|agent| agent.number) else { return };
-        let times = 1 + u32::from(self.network.repeats(&mut self.rng));
-        for _ in 0..times {
+        let times = 1 + usize::from(self.network.repeats(&mut self.rng));
+        for envelope in std::iter::repeat_n(envelope, times) {
             let delay = self.network.agent_delay(&mut self.rng);
-            let input = Box::new(Input::Peer(Box::new(envelope.clone()), address(at)));
+            let input = Box::new(Input::Peer(Box::new(envelope), address(at)));
             self.plan(delay, Happening::Input { at: to, agent: receiver, input });
         }
     }

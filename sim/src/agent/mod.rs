@@ -105,7 +105,12 @@ impl World {
     }
 
     pub(crate) fn on_agent_wakes(&mut self, at: usize, number: u64) {
-        let Some(agent) = self.agent(at, number) else { return };
+        let now = self.now;
+        // One that an earlier one has replaced is void: it would plan the next, and the two would go on side by side.
+        let Some(agent) = self.agent(at, number).filter(|agent| agent.wakes_at.is_some_and(|at| at <= now))
+        else {
+            return;
+        };
         agent.wakes_at = None;
         self.run_agent(at);
     }

@@ -2,7 +2,7 @@
 
 use crate::agent::Copying;
 use crate::mysqld::Tx;
-use std::cmp::Ordering;
+use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use xenon_node::{Caller, Input, KnownCluster, Newcomers};
 
@@ -86,53 +86,35 @@ pub(crate) enum Happening {
     Client { client: usize, turn: u64 },
 }
 
-struct Planned {
-    at_us: Us,
-    number: u64,
-    what: Happening,
-}
-
-/// The queue, and the present.
+/// The queue. Its heap has time, number and slot only, since events are large.
 #[derive(Default)]
 pub(crate) struct Queue {
-    heap: BinaryHeap<Planned>,
+    heap: BinaryHeap<Reverse<(Us, u64, usize)>>,
+    slots: Vec<Option<Happening>>,
+    free: Vec<usize>,
     planned: u64,
 }
 
 impl Queue {
     pub(crate) fn plan(&mut self, at_us: Us, what: Happening) {
         self.planned += 1;
-        self.heap.push(Planned { at_us, number: self.planned, what });
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
+        });
+        self.slots[slot] = Some(what);
+        self.heap.push(Reverse((at_us, self.planned, slot)));
     }
 
     pub(crate) fn next(&mut self) -> Option<(Us, Happening)> {
-        self.heap.pop().map(|planned| (planned.at_us, planned.what))
+        let Reverse((at_us, _, slot)) = self.heap.pop()?;
+        self.free.push(slot);
+        Some((at_us, self.slots[slot].take()?))
     }
 
     /// The next event, if it is due by `until`.
     pub(crate) fn next_by(&mut self, until: Us) -> Option<(Us, Happening)> {
-        self.heap.peek().filter(|planned| planned.at_us <= until)?;
+        self.heap.peek().filter(|Reverse((at_us, ..))| *at_us <= until)?;
         self.next()
-    }
-}
-
-impl PartialEq for Planned {
-    fn eq(&self, other: &Planned) -> bool {
-        self.number == other.number
-    }
-}
-
-impl Eq for Planned {}
-
-impl PartialOrd for Planned {
-    fn partial_cmp(&self, other: &Planned) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Planned {
-    /// The earliest is the greatest: that is the one the heap gives out.
-    fn cmp(&self, other: &Planned) -> Ordering {
-        (other.at_us, other.number).cmp(&(self.at_us, self.number))
     }
 }
