@@ -34,13 +34,21 @@ pub(crate) enum Mutant {
     ForgetRelayFiles,
     /// L3, MariaDB: a marker that nobody acknowledges goes on waiting, and no copy can be made beside it.
     MarkerWaitsForEver,
+    /// D1, MariaDB: sessions are ended by a plain KILL, which acknowledges waiting commits to their clients.
+    KillHard,
+    /// F3, MariaDB: what a replica has flushed stays in its binary log, in the way of its applier.
+    KeepOwnFlush,
+    /// L4, L6, MariaDB: commits wait on for an acknowledgement that a replica does not repeat.
+    ReleaseNothing,
+    /// T1: an agent that starts does not read which switchover is scheduled.
+    ForgetSchedule,
     /// L4, MariaDB: a fourth and a fifth node with data vote, though commits wait for one of them only.
     FourthVoter,
 }
 
 impl Mutant {
     /// All but [`Mutant::FourthVoter`], which takes a rule of the core, too.
-    pub(crate) const ALL: [Mutant; 14] = [
+    pub(crate) const ALL: [Mutant; 18] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
@@ -55,6 +63,10 @@ impl Mutant {
         Mutant::CountUnacknowledgedMarker,
         Mutant::ForgetRelayFiles,
         Mutant::MarkerWaitsForEver,
+        Mutant::KillHard,
+        Mutant::KeepOwnFlush,
+        Mutant::ReleaseNothing,
+        Mutant::ForgetSchedule,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -73,6 +85,10 @@ impl Mutant {
             Mutant::CountUnacknowledgedMarker => "count-unacknowledged-marker",
             Mutant::ForgetRelayFiles => "forget-relay-files",
             Mutant::MarkerWaitsForEver => "marker-waits-for-ever",
+            Mutant::KillHard => "kill-hard",
+            Mutant::KeepOwnFlush => "keep-own-flush",
+            Mutant::ReleaseNothing => "release-nothing",
+            Mutant::ForgetSchedule => "forget-schedule",
             Mutant::FourthVoter => "fourth-voter",
         }
     }
@@ -95,6 +111,8 @@ impl Mutant {
             Mutant::NoSemiSync => matches!(step, Step::SemiSyncSourceOn { .. }),
             Mutant::MarkerBeforeApplying => matches!(step, Step::WaitApplied { .. }),
             Mutant::PointBeforeApplying => points && matches!(step, Step::WaitApplied { .. }),
+            Mutant::KeepOwnFlush => matches!(step, Step::ForgetOwn { .. }),
+            Mutant::ReleaseNothing => matches!(step, Step::ReleaseCommits { .. }),
             _ => false,
         };
         let Some(at) = steps.iter().position(|planned| is(&planned.step)) else { return };
@@ -111,6 +129,10 @@ impl Mutant {
             }
             Mutant::NoSemiSync | Mutant::MarkerBeforeApplying | Mutant::PointBeforeApplying => {
                 steps.remove(at);
+            }
+            // Something that takes its time and changes nothing.
+            Mutant::KeepOwnFlush | Mutant::ReleaseNothing => {
+                steps[at].step = Step::EnsureAccount { members: Default::default() }
             }
             _ => {}
         }

@@ -206,7 +206,8 @@ impl Election {
             let source = server.receives_from.filter(|uuid| leader.info.server_uuid == Some(*uuid));
             let is_all =
                 leader.id == from && set.contains_set(&server.received.subtract(&core.local.harmless));
-            source.filter(|_| is_all).map(|_| set.union(&server.received))
+            // MariaDB: a FLUSH there may arrive here yet, after the others have forgotten it as none of the leader's.
+            source.filter(|_| is_all && !server.waits_for_one).map(|_| set.union(&server.received))
         };
         let set = match hangs_on_it(self) {
             Some(set) if self.unfit_whatever_its_priority().is_none() => set,

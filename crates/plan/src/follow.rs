@@ -216,6 +216,11 @@ pub(crate) fn has_diverged(receiver_error: &str) -> bool {
     receiver_error.contains("1236") && receiver_error.contains("the slave has diverged")
 }
 
+/// MariaDB: a source that has yet to apply the last transaction of this server turns it away.
+pub fn is_ahead_of_source(receiver_error: &str) -> bool {
+    receiver_error.contains("which is not in the master's binlog") && !has_diverged(receiver_error)
+}
+
 fn reset_source(
     source: &SourceAddress,
     replication: Option<&Replication>,

@@ -42,7 +42,10 @@ impl World {
     /// The process is gone; statements that it had sent may still take effect, until the next one ends them.
     pub(crate) fn drop_agent(&mut self, at: usize) {
         self.abandon(at);
-        self.nodes[at].agent = None;
+        if let Some(agent) = self.nodes[at].agent.take() {
+            let is_noted = !agent.unwritten.contains_key(&NoteFile::Planned) && agent.saving.is_none();
+            self.nodes[at].scheduled = agent.node.status().planned_switchover.filter(|_| is_noted);
+        }
     }
 
     pub(crate) fn on_agent_starts(&mut self, at: usize) {
@@ -87,7 +90,9 @@ impl World {
                 history: note(NoteFile::RunHistory),
                 logs: note(NoteFile::Logs),
                 duties: note(NoteFile::Duties),
-                planned: note(NoteFile::Planned).map(Ok),
+                planned: note(NoteFile::Planned)
+                    .filter(|_| self.setup.mutant != Some(crate::mutants::Mutant::ForgetSchedule))
+                    .map(Ok),
                 maintenance: note(NoteFile::Maintenance),
                 pause_end: note(NoteFile::PauseEnd),
                 rewind: node.dead.rewind.clone(),
@@ -98,6 +103,11 @@ impl World {
         };
         let process = start.mysqld.is_some().then_some(node.mysqld.number);
         let node = Node::start(start, self.moment(at, self.now), super::BEGAN_UNIX_MS + self.now / MS);
+        if let Some(scheduled) = self.nodes[at].scheduled.take()
+            && node.status().planned_switchover.as_ref() != Some(&scheduled)
+        {
+            self.history.broken("T1", format!("a restart of its agent has lost this: {scheduled}"));
+        }
         let agent = Agent {
             number,
             led: node.core().state() == State::Leader,

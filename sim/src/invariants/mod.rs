@@ -20,7 +20,7 @@ use xenon_gtid::{Gtid, GtidSet, Uuid};
 /// A broken invariant, with the sentence that says how.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Its name in the protocol: I1 … I7, L2, S3, W1, W4; or `busy`.
+    /// Its name in the protocol: I1 … I7, L2, S3, T1, W1, W4; or `busy`.
     pub invariant: &'static str,
     /// What happened.
     pub sentence: String,

@@ -127,6 +127,11 @@ impl World {
 
     /// KILL of all application sessions: their commits go on (D2).
     pub(crate) fn kill_sessions(&mut self, at: usize) {
+        let server = &self.nodes[at].mysqld;
+        if self.setup.mutant == Some(crate::mutants::Mutant::KillHard) && server.is_mariadb && server.works()
+        {
+            self.commit_until(at, server.binlog.len());
+        }
         let mut lost = Vec::new();
         for waiting in &mut self.nodes[at].mysqld.waiting {
             if let Waiter::Client { client, turn } = waiting.waiter {

@@ -119,6 +119,9 @@ impl Mysqld {
     pub(super) fn place_after(&self, last: Option<Gtid>) -> Result<usize, &'static str> {
         let next = match last {
             None => 0,
+            Some(last) if self.last().is_none_or(|here| here.number < last.number) => {
+                return Err("error 1236: requested to start from a GTID which is not in the master's binlog");
+            }
             Some(last) => 1 + self.binlog.iter().rposition(|tx| tx.gtid == last).ok_or(
                 "error 1236: requested to start from a GTID which is not in the master's binlog: the slave has diverged",
             )?,
@@ -346,6 +349,8 @@ mod tests {
         assert_eq!(server.place_after(None), Ok(0));
         server.purged_until = 2;
         assert!(server.place_after(gtid(1)).is_err_and(|why| why.contains("purged")));
+        assert!(server.place_after(gtid(4)).is_err_and(xenon_plan::is_ahead_of_source));
+        write(&mut server, 1, 5);
         assert!(server.place_after(gtid(4)).is_err_and(|why| why.contains("diverged")));
     }
 }

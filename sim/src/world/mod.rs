@@ -87,6 +87,8 @@ pub(crate) struct Node {
     pub(crate) kill_at_save: Option<(bool, u64)>,
     /// What the agent has noted in its own folder.
     pub(crate) notes: BTreeMap<NoteFile, Vec<u8>>,
+    /// The switchover that the last agent had promised when it ended.
+    pub(crate) scheduled: Option<xenon_api::PlannedSwitchover>,
     pub(crate) address_held: bool,
     /// Whoever moves it was told to hold it, and until when it may.
     pub(crate) address_wanted: bool,
@@ -326,6 +328,7 @@ impl Node {
             saves: Saves::default(),
             kill_at_save: None,
             notes: BTreeMap::new(),
+            scheduled: None,
             address_held: false,
             address_wanted: false,
             address_until: 0,

@@ -167,3 +167,21 @@ fn l6_a_leader_whose_server_hangs_gives_way() {
         heals_below(cluster, new);
     });
 }
+
+/// MariaDB turns away a replica that is further on than its source. That one is needed for the marker.
+#[test]
+fn a_mariadb_leader_that_lags_opens_as_soon_as_it_has_applied_all() {
+    for seed in 1..=3 {
+        let mut cluster = xenon_sim::Scenario::formed(&format!("seed {seed} nodes 3 mariadb 1"));
+        let old = cluster.leader();
+        let (lags, ahead) = others(old);
+        cluster.fault(&format!("applier-slow n{lags} 4000"));
+        cluster.run_for(SECOND);
+        cluster.fault(&format!("cut n{old} n{ahead} servers 60000"));
+        cluster.run_for(SECOND / 5);
+        cluster.fault("leader-lost");
+        cluster.run_until("it has applied all", 10 * SECOND, |it| it.logged(lags, "everything is applied") > 0);
+        assert!(cluster.logged(ahead, "not in the master's binlog") > 0);
+        cluster.run_until("it opens", SECOND / 2, |it| it.is_open(lags));
+    }
+}

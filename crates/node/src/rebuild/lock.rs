@@ -4,7 +4,8 @@ use crate::Node;
 use crate::action::Action;
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};
-use xenon_election::NodeId;
+use xenon_election::{NodeId, State};
+use xenon_plan::rebuild::Phase;
 
 /// A lock that is not renewed expires after this.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,12 +31,16 @@ impl Node {
     /// Renews the lock while a rebuild needs it.
     pub(crate) fn renew_lock(&mut self) {
         let now = self.now;
+        let lets_voters_go = matches!(self.core.state(), State::Idle | State::Learner)
+            && self.core.followed().is_some_and(|(_, leader)| !leader.open);
         let Some(job) = self.rebuild.job.as_mut().filter(|job| job.holds_lock()) else { return };
+        // W4: it catches up only with an open leader, and that may wait for a voter that needs the lock.
+        let over = lets_voters_go && job.journal.phase == Phase::Follow;
         if job.lock_asked.is_some_and(|at| now - at < RENEW_INTERVAL) {
             return;
         }
         job.lock_asked = Some(now);
-        self.report_lock(false);
+        self.report_lock(over);
     }
 
     /// Releases the lock when the rebuild is over, and also while it waits for its next attempt.

@@ -23,15 +23,18 @@ fn active(status: &NodeStatus) -> Option<&JobStatus> {
 }
 
 /// It copies, or has a copy. Between two tries it does neither, for up to a quarter of an hour, and keeps nobody
-/// waiting.
-fn is_given_to(job: &JobStatus) -> Option<&NodeId> {
-    let copies = job.kind == JobKind::Rebuild && job.phase != Phase::Check.word();
+/// waiting. Whether one without a vote does while it catches up, the leader's lock says.
+fn is_given_to(status: &NodeStatus) -> Option<&NodeId> {
+    let job = active(status)?;
+    let only_catches_up =
+        job.phase == Phase::Follow.word() && matches!(status.state.as_str(), "IDLE" | "LEARNER");
+    let copies = job.kind == JobKind::Rebuild && job.phase != Phase::Check.word() && !only_catches_up;
     job.donor.as_ref().filter(|_| copies)
 }
 
 /// Another node that is being rebuilt.
 pub fn rebuilds((id, status): &Polled) -> Option<&NodeId> {
-    is_given_to(active(status.as_ref().ok()?)?).map(|_| id)
+    is_given_to(status.as_ref().ok()?).map(|_| id)
 }
 
 /// `waited`: a leader that is still closed gets no acknowledgements, perhaps for want of this very node.
@@ -65,11 +68,9 @@ pub fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> 
 /// The members that could be the donor.
 pub fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candidate> {
     let donors_of_others = |id: &NodeId| {
-        let jobs =
-            statuses.iter().filter_map(|(other, status)| Some((other, active(status.as_ref().ok()?)?)));
-        jobs.filter(|(_, job)| is_given_to(job) == Some(id))
-            .map(|(other, _)| format!("it is the donor of {other}"))
-            .next()
+        let is_it =
+            |(_, status): &&Polled| status.as_ref().is_ok_and(|status| is_given_to(status) == Some(id));
+        statuses.iter().find(is_it).map(|(other, _)| format!("it is the donor of {other}"))
     };
     statuses
         .iter()

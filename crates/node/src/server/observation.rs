@@ -8,12 +8,15 @@ use xenon_config::Config;
 use xenon_election::{Event, LocalView, Series, ServerView, Wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, ServerState};
-use xenon_plan::{DesiredRole, SqlError, Step, is_promoted, numbers_given_out_twice, plan, unfit};
+use xenon_plan::{DesiredRole, SqlError, Step, is_ahead_of_source, is_promoted, numbers_given_out_twice, plan, unfit};
 
 /// Between two observations of a receiver that is connecting.
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(20);
 /// How long after an operation the server is observed so often.
 const OBSERVE_OFTEN_WINDOW: Duration = Duration::from_secs(1);
+
+/// Between two tries to replicate from a leader that is still applying.
+const LAGGING_LEADER_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What of an observation matters to elections.
 pub(crate) fn server_view(state: &ServerState) -> ServerView {
@@ -157,6 +160,7 @@ impl Node {
         });
         let soon = connecting && self.now.duration_since(self.local.changed) < OBSERVE_OFTEN_WINDOW;
         self.local.observe_again = soon.then(|| self.now + OBSERVE_AGAIN_INTERVAL);
+        self.await_lagging_leader(&state);
         self.local.stale = false;
         self.local.server = Some(Arc::new(state));
         self.local.observed_at = Some(self.now);
@@ -172,6 +176,19 @@ impl Node {
         if let Some(term) = promoted {
             self.on_promoted(term);
         }
+    }
+
+    /// MariaDB: a leader that is still applying turns away a replica that is further on, and then needs it for its marker.
+    /// With the usual pause after a receiver's error clients would wait up to five seconds longer.
+    fn await_lagging_leader(&mut self, state: &ServerState) {
+        if !state.takes_in_order || self.core.followed().is_none_or(|(_, leader)| leader.open) {
+            return;
+        }
+        let again = self.local.changed + LAGGING_LEADER_INTERVAL;
+        if state.replication.as_ref().is_some_and(|it| is_ahead_of_source(&it.receiver_error)) {
+            self.local.threads_retry = Some(again);
+        }
+        self.local.observe_again = self.local.observe_again.or(Some(again).filter(|at| *at > self.now));
     }
 
     /// Tells the core what an observation has shown, once that may be told.
