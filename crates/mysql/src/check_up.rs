@@ -79,7 +79,7 @@ impl MysqlClient {
         let mut link = self.open(Purpose::Reading, until).await?;
         let sql = "SHOW GLOBAL VARIABLES; \
              SELECT PLUGIN_NAME, PLUGIN_STATUS FROM information_schema.PLUGINS \
-               WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync%' OR PLUGIN_NAME = 'clone'; \
+               WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync%' OR PLUGIN_NAME IN ('clone', 'METADATA_LOCK_INFO'); \
              SHOW GRANTS; SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())";
         let more = if link.dialect().is_mariadb() { format!("; {UNBOUND}") } else { String::new() };
         let mut sets = link.ask(WHAT, format!("{sql}{more}"), until).await?;

@@ -34,6 +34,14 @@ pub(in crate::admin) fn server(settings: &ServerSettings, beside: &Beside, found
     if beside.agent_purges {
         found.ok("binlog-expiry", "the agent purges binary logs that every member has executed");
     }
+    if !settings.plugins.contains_key("metadata_lock_info") {
+        found.add(
+            "lock-holders",
+            Level::Warn,
+            "the plugin metadata_lock_info is not loaded: a client's lock here would hold up a failover until it is released",
+            "install the package that has metadata_lock_info.so, then INSTALL SONAME 'metadata_lock_info'",
+        );
+    }
     domains(variables.get("gtid_binlog_pos").map(String::as_str).unwrap_or_default(), found);
     if beside.leads {
         unbound(&settings.unbound, found);
@@ -296,6 +304,7 @@ mod tests {
                 .iter()
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect(),
+            plugins: [("metadata_lock_info".to_owned(), "ACTIVE".to_owned())].into(),
             grants: vec!["GRANT ALL PRIVILEGES ON *.* TO `xenon`@`localhost` WITH GRANT OPTION".to_owned()],
             ..ServerSettings::default()
         }
@@ -313,6 +322,8 @@ mod tests {
     #[test]
     fn every_setting_is_judged_in_its_own_words() {
         assert_eq!(bad_of(&good(), true), []);
+        let blind = ServerSettings { plugins: Default::default(), ..good() };
+        assert_eq!(bad_of(&blind, true), [("lock-holders".to_owned(), Level::Warn)]);
         for (name, value, check, leads, level) in [
             ("gtid_strict_mode", "OFF", "gtid-strict-mode", false, Level::Error),
             ("gtid_binlog_pos", "0-1-250,3-1-4", "gtid-domain", false, Level::Warn),
