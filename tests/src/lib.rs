@@ -208,7 +208,7 @@ impl Story {
     /// # Errors
     /// The client is not served.
     pub async fn some_more(&self) -> Result<()> {
-        match self.client()?.wait_acknowledged(SERVED, Duration::from_secs(10)).await {
+        match self.client()?.wait_acknowledged(SERVED, SERVES_AGAIN).await {
             Ok(()) => Ok(()),
             Err(error) => Err(anyhow!("{error}\n{}", self.cluster.picture().await)),
         }

@@ -47,6 +47,8 @@ pub fn nowhere(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
             } else if meta.is_file() && meta.len() < FILE_MAX && !kept.contains(&path) {
                 looked += 1;
                 let text = std::fs::read(&path).unwrap_or_default();
+                // Most of a fresh server's files is zeros.
+                let text = text.chunks(1024).filter(|block| **block != [0; 1024]).collect::<Vec<_>>().concat();
                 // The library's own search of texts: one by windows takes a minute in a debug build.
                 let text = String::from_utf8_lossy(&text);
                 if let Some(whose) = found_in(&text, secrets)
@@ -73,11 +75,12 @@ pub fn nowhere(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
     Ok(())
 }
 
-/// A replica keeps the password that it logs in with in a table, mysql.slave_master_info: that is how MySQL does it.
+/// A replica keeps the password that it logs in with in a table, mysql.slave_master_info: that is how MySQL does it. On 8.4 it was
+/// seen in the temporary tablespace, too.
 fn is_of_innodb(path: &Path) -> bool {
     let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let has = |part: &str| path.components().any(|component| component.as_os_str() == part);
     name == "mysql.ibd"
         || has("#innodb_redo")
-        || ["ibdata", "undo_", "#ib_", "ib_logfile"].iter().any(|begin| name.starts_with(begin))
+        || ["ibdata", "ibtmp", "undo_", "#ib_", "ib_logfile"].iter().any(|begin| name.starts_with(begin))
 }

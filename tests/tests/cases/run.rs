@@ -4,7 +4,7 @@ use crate::{Case, On, Step};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::NodeStatus;
-use xenon_testkit::{Base, Fault, LocalCluster, Sql, Struck, Whom};
+use xenon_testkit::{Base, Fault, LocalCluster, Options, Sql, Struck, Whom};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
 
 /// A statement of the administrator's ends within this.
@@ -24,7 +24,7 @@ async fn play(case: &Case) -> Result<()> {
                 eprintln!("SKIPPED: no {family}; {} names its folder", family.variable());
                 return Ok(());
             };
-            made.base = base;
+            made = Options::new(3, base, made.bins);
         }
         steps = rest;
     }

@@ -85,6 +85,8 @@ async fn replicas_that_come_back_get_in() -> Result<()> {
     // The next agent knows what was usual.
     let killed = story.strike(Fault::Kill(leader, Whom::Agent)).await?;
     let mut story = story;
+    // The crowd may take its connections, too: then it is replaced before it can close its server.
+    story.old_primary_has_no_agent();
     story.heal(killed).await?;
     story.cluster.wait_for_leader(SERVES_AGAIN).await?;
     let _ = let_go.send(());
