@@ -176,6 +176,10 @@ fn usual() -> Vec<Named> {
         ("a rewound server leads", crashed(2).terms(3)),
         ("a handover", three().writes(1).handovers(1).once()),
         ("a handover, prepared", three().writes(1).handover_prepared().once()),
+        (
+            "a prepared handover, an agent crashes",
+            three().writes(1).handover_prepared().restarts(1).once().only_stands(&[1]),
+        ),
         ("a handover of two", Cluster::of_voters(2).writes(1).handover_prepared().once()),
         ("a handover of five", five_handing_over()),
         ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),

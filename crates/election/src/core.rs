@@ -25,6 +25,8 @@ pub struct Election {
     pub(crate) record: Record,
     /// The record changed in this step.
     pub(crate) dirty: bool,
+    /// T1: what is on disk, where that is a term ahead of `record`.
+    pub(crate) saved_ahead: Option<Box<Record>>,
     /// Term and vote as they are on disk.
     pub(crate) promised: (Term, Option<NodeId>),
     /// The record on disk is older than ours, and why.
@@ -171,6 +173,7 @@ impl Election {
             promised: (start.record.term, start.record.vote.clone()),
             record: start.record,
             dirty: false,
+            saved_ahead: None,
             unsaved: None,
             enabled: true,
             role: Role::Follower,
@@ -474,14 +477,18 @@ impl Election {
             effects.push(Effect::Direct(wanted));
         }
         effects.extend(out.0);
-        if !self.dirty {
+        let ahead = self.record_ahead();
+        if !self.dirty && ahead == self.saved_ahead {
             return effects;
         }
         self.dirty = false;
-        let record = self.record.clone();
-        let promise = (record.term, record.vote.clone());
+        let promise = (self.record.term, self.record.vote.clone());
         let is_promised = self.promised == promise;
         self.promised = promise;
+        let record = ahead.as_deref().unwrap_or(&self.record).clone();
+        if std::mem::replace(&mut self.saved_ahead, ahead).as_deref() == Some(&record) {
+            return effects;
+        }
         // A fence waits for nothing: it is right whatever is on disk. Nor need a leader wait whose term and vote are
         // there.
         let (now, then): (Vec<_>, Vec<_>) = effects.into_iter().partition(|effect| match effect {

@@ -221,7 +221,7 @@ impl Election {
         let below = leader.handover.as_ref().and_then(|handover| handover.sources(leader));
         for id in config.members.keys().filter(|id| **id != self.id) {
             let known = leader.peers.get(id).is_some_and(|peer| peer.config == config.id);
-            let mut info = info.clone();
+            let mut info = LeaderInfo { hands_over_here: leader.prepares_for() == Some(id), ..info.clone() };
             if let Some((host, port)) = below.filter(|_| leader.is_to_hang_below(id)) {
                 // T1: it replicates from the target already, and follows this leader all the same.
                 (info.source_host, info.source_port) = (host.to_owned(), port);
@@ -264,6 +264,7 @@ impl Election {
             open: leader.open,
             suspended: leader.suspended.is_some(),
             reserves: self.reserves(leader),
+            hands_over_here: false,
             commits_wait: self.local.server.as_ref().is_none_or(|server| server.waiting_commits > 0),
         }
     }

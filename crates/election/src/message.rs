@@ -33,6 +33,9 @@ pub struct LeaderInfo {
     /// S3: that observation showed commits waiting for acknowledgements, or none has shown the server since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub commits_wait: bool,
+    /// T1: a handover to the node that gets this is under way.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hands_over_here: bool,
 }
 
 /// Who is called upon to acknowledge where voters without errant transactions are too few for that (L4).

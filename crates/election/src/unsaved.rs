@@ -21,6 +21,7 @@ impl Election {
         self.patient.clear();
         // Nothing is known of what is on disk.
         self.promised = (0, None);
+        self.saved_ahead = None;
         self.unsaved = Some(reason);
         out.arm(Timer::SaveRetry, Delay::Heartbeat);
     }

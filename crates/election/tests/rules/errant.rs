@@ -143,6 +143,7 @@ fn f2_what_a_leader_lacks_at_its_election_it_lacks_for_good() {
         suspended: false,
         reserves: Reserves::Unsaid,
         commits_wait: false,
+        hands_over_here: false,
     };
     node.hear(
         "n2",

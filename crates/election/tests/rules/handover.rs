@@ -69,12 +69,44 @@ fn hear_of_behind(node: &mut Node, source_of_n3: &str, unapplied: u64, behind_ms
     }
 }
 
+fn after_the_save(node: &Node) -> &[Effect] {
+    match node.effects.last() {
+        Some(Effect::Save { then, .. }) => then,
+        _ => &node.effects,
+    }
+}
+
+fn saved(node: &Node) -> Option<(Term, Option<NodeId>)> {
+    let Some(Effect::Save { record, .. }) = node.effects.last() else { return None };
+    Some((record.term, record.vote.clone()))
+}
+
+#[test]
+fn t1_the_vote_for_the_target_is_on_disk_before_writes_are_closed() {
+    let prepared = || {
+        let mut node = leader_that_hears("n1");
+        hand_over(&mut node, Some("n2"));
+        assert_eq!((saved(&node), node.core.record().term), (Some((3, Some(id("n2")))), 2));
+        hear_of_both(&mut node, "n2");
+        let ticket = node.ticket();
+        node.step(Event::Quiesced { ticket, result: Ok(gtids("n1:1-2,M:2")) });
+        node
+    };
+    let members = config(2, 1, "n1 n2 n3");
+    let mut node = prepared();
+    node.vote("n2", 3, &members, "n1:1-2,M:2").did("→ n2 VoteReply 3: yes");
+    assert_eq!(saved(&node), None);
+    // Whatever else comes of it is saved as ever.
+    assert_eq!(saved(prepared().vote("n2", 3, &members, "n1:1,M:2")), Some((3, None)));
+    assert_eq!(saved(prepared().fire(Timer::HandOver)), Some((2, Some(id("n1")))));
+}
+
 #[test]
 fn t1_the_others_hang_below_the_target_before_writes_are_closed() {
     let mut node = leader_that_hears("n1");
     hand_over(&mut node, Some("n2"));
     let told = |to: &str, node: &Node| {
-        node.effects.iter().find_map(|effect| match effect {
+        after_the_save(node).iter().find_map(|effect| match effect {
             Effect::Send { to: id, message: Message::Heartbeat { info, .. } } if id.as_str() == to => {
                 Some(info.source_host.clone())
             }

@@ -258,6 +258,7 @@ impl Node {
             suspended: false,
             reserves: Reserves::Unsaid,
             commits_wait: false,
+            hands_over_here: false,
         };
         self.hear(from, Message::Heartbeat { term, round: 1, config, members, info, rank: 1 })
     }

@@ -64,6 +64,7 @@ fn beat(node: &mut Node, reserves: Reserves) {
         suspended: false,
         reserves,
         commits_wait: false,
+        hands_over_here: false,
     };
     let message = Message::Heartbeat { term: 2, round: 1, config: three().id, members: None, info, rank: 0 };
     node.hear("n2", message);

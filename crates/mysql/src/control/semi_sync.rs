@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Control, ReadOnlyOutcome};
 use crate::dialect::{semi_sync_in_new_words, semi_sync_in_old_words};
-use crate::link::{Link, text, until};
+use crate::link::{Link, Rows, text, until};
 use crate::{SqlError, observe};
 
 /// How long a commit waits for its acknowledgements, milliseconds: for ever.
@@ -66,16 +66,14 @@ impl Control {
              GLOBAL rpl_semi_sync_source_timeout = {SEMI_SYNC_TIMEOUT_MS}, \
              {count}GLOBAL rpl_semi_sync_source_wait_no_replica = {}, \
              GLOBAL rpl_semi_sync_source_wait_point = 'AFTER_SYNC', \
-             GLOBAL rpl_semi_sync_source_enabled = 1",
+             GLOBAL rpl_semi_sync_source_enabled = 1; SELECT @xenon_was_on",
             u8::from(!only_while_connected)
         );
         let until = until(deadline);
-        self.set_semi_sync(what, &assignments, until).await?;
+        let sets = self.set_semi_sync(what, &assignments, until).await?;
+        let was_off = sets.last().and_then(|rows| text(rows.first()?, 0)).as_deref() == Some("0");
         // What was off a moment ago waits now. The server takes a millisecond to say so, which a promotion has not to spare.
-        if only_while_connected
-            || !self.was_on(what, until).await?
-            || self.is_operational(what, until).await?
-        {
+        if only_while_connected || was_off || self.is_operational(what, until).await? {
             return Ok(());
         }
         // MySQL has switched it off by itself, and leaves it so until a replica has caught up. It goes on at once when
@@ -86,12 +84,6 @@ impl Control {
             return Ok(());
         }
         Err(SqlError::unsupported(what, "it stays off though it is enabled (Rpl_semi_sync_source_status)"))
-    }
-
-    /// As the last change of the source side has found it.
-    async fn was_on(&mut self, what: &str, until: Instant) -> Result<bool, SqlError> {
-        let sets = self.link()?.ask(what, "SELECT @xenon_was_on", until).await?;
-        Ok(sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() != Some("0"))
     }
 
     /// Whether commits really wait.
@@ -156,7 +148,7 @@ impl Control {
         // super_read_only is in force, so every client's commit has ended; what may wait still is a marker of the
         // agent's own, for which no client waits.
         Self::end_acknowledging_replicas(self.link()?, what, until).await?;
-        self.set_semi_sync(what, "GLOBAL rpl_semi_sync_source_enabled = 0", until).await
+        self.set_semi_sync(what, "GLOBAL rpl_semi_sync_source_enabled = 0", until).await.map(drop)
     }
 
     /// C5: switches the source side off on an open server. Waiting commits are acknowledged to their clients: only for
@@ -168,12 +160,15 @@ impl Control {
             until(deadline),
         )
         .await
+        .map(drop)
     }
 
     /// Switches the replica side on or off; a running receiver takes it up when it starts next.
     pub async fn semi_sync_replica(&mut self, on: bool, deadline: Duration) -> Result<(), SqlError> {
         let assignment = format!("GLOBAL rpl_semi_sync_replica_enabled = {}", u8::from(on));
-        self.set_semi_sync("switching the replica side of semi-sync", &assignment, until(deadline)).await
+        self.set_semi_sync("switching the replica side of semi-sync", &assignment, until(deadline))
+            .await
+            .map(drop)
     }
 
     /// Loads the plugins of both sides where they are missing. Says whether anything was loaded.
@@ -215,17 +210,22 @@ impl Control {
     }
 
     /// `SET` with the names of the plugin that is loaded: a newer server may have the one with the old name.
-    async fn set_semi_sync(&mut self, what: &str, new_words: &str, until: Instant) -> Result<(), SqlError> {
+    async fn set_semi_sync(
+        &mut self,
+        what: &str,
+        new_words: &str,
+        until: Instant,
+    ) -> Result<Vec<Rows>, SqlError> {
         let link: &mut Link = self.link()?;
         let new = semi_sync_in_new_words(new_words);
         let old = semi_sync_in_old_words(new_words);
         let (first, second) =
             if link.dialect().words.semi_sync_source == "source" { (new, old) } else { (old, new) };
-        match link.run(what, format!("SET {first}"), until).await {
+        match link.ask(what, format!("SET {first}"), until).await {
             Err(error) if error.is_code(UNKNOWN_VARIABLE) => {}
             outcome => return outcome,
         }
-        match link.run(what, format!("SET {second}"), until).await {
+        match link.ask(what, format!("SET {second}"), until).await {
             Err(error) if error.is_code(UNKNOWN_VARIABLE) => Err(SqlError::unsupported(
                 what,
                 "the semi-sync plugins are not loaded; start mysqld with them (plugin-load-add)",
