@@ -78,11 +78,14 @@ impl Disks {
 
 /// Reports, of an attempt that takes long, whether the device does anything at all.
 async fn watch_device(folder: PathBuf, counters: Option<PathBuf>, under: Under, context: Arc<Context>) {
-    let mut ticks = tokio::time::interval(CHECK_INTERVAL);
+    let mut pause = LONG;
     let mut before = None;
     loop {
-        ticks.tick().await;
+        tokio::time::sleep(pause).await;
         let began = *under.lock().unwrap_or_else(PoisonError::into_inner);
+        // No attempt can be long before that, and an idle agent pays for every waking.
+        pause =
+            LONG.saturating_sub(began.map_or(Duration::ZERO, |began| began.elapsed())).max(CHECK_INTERVAL);
         match began {
             None => before = None,
             Some(began) if began.elapsed() >= LONG => {

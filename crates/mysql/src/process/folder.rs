@@ -19,8 +19,12 @@ pub fn folder_of(pid: i32, data: &Path) -> Folder {
     };
     let root = format!("/proc/{pid}/root");
     let inside = Path::new(&root).join(data.strip_prefix("/").unwrap_or(data));
-    match std::fs::metadata(inside) {
-        Ok(named) if (named.dev(), named.ino()) == (works_in.dev(), works_in.ino()) => return Folder::Right,
+    match std::fs::metadata(&inside) {
+        Ok(named) if (named.dev(), named.ino()) == (works_in.dev(), works_in.ino()) => {
+            // After `rm -rf data/*` the folder is the same, and the server works on files without a name.
+            let is_emptied = !super::start::holds_data(&inside) && inside.exists();
+            return if is_emptied { Folder::Deleted } else { Folder::Right };
+        }
         Ok(_) => {}
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         // No permission, or the disk fails: other checks notice that.
@@ -39,11 +43,13 @@ mod tests {
     fn a_folder_is_right_moved_and_deleted() {
         let parent = tempfile::tempdir().expect("folder");
         let (data, elsewhere) = (parent.path().join("data"), parent.path().join("elsewhere"));
-        std::fs::create_dir(&data).expect("create");
+        std::fs::create_dir_all(data.join("mysql")).expect("create");
         let mut child = Command::new("sleep").arg("60").current_dir(&data).spawn().expect("sleep runs");
         let pid = i32::try_from(child.id()).expect("pid");
         let now = || folder_of(pid, &data);
         let right = now();
+        std::fs::remove_dir(data.join("mysql")).expect("remove");
+        let emptied = now();
         std::fs::rename(&data, &elsewhere).expect("move");
         let moved = now();
         // Another one in its place is not it.
@@ -55,8 +61,8 @@ mod tests {
         child.wait().expect("reap");
         let elsewhere = Folder::Moved(elsewhere.to_string_lossy().into_owned());
         assert_eq!(
-            [right, moved, replaced, deleted],
-            [Folder::Right, elsewhere.clone(), elsewhere, Folder::Deleted]
+            [right, emptied, moved, replaced, deleted],
+            [Folder::Right, Folder::Deleted, elsewhere.clone(), elsewhere, Folder::Deleted]
         );
         assert_eq!(now(), Folder::Unknown, "the process is gone");
     }

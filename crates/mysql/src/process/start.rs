@@ -286,7 +286,7 @@ async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
 /// A server that is started without its system tables ends at once, with an error that speaks of other things. MySQL
 /// has them in `mysql.ibd`, MariaDB in the folder `mysql`. Where that cannot be seen, the server itself must
 /// tell.
-fn holds_data(data_dir: &Path) -> bool {
+pub(super) fn holds_data(data_dir: &Path) -> bool {
     let is_there = |name: &str| data_dir.join(name).try_exists().unwrap_or(true);
     is_there("mysql.ibd") || is_there("mysql")
 }
