@@ -29,6 +29,9 @@ WITH_MARIADB = MARIADB_BASEDIR=$$(scripts/mariadb basedir || true) && export MAR
 # The next series of it, to which one story moves a cluster up; without it that story says that it is skipped.
 WITH_NEWER_MARIADB = MARIADB_NEWER_BASEDIR=$$(scripts/mariadb newer || true) && export MARIADB_NEWER_BASEDIR
 
+# The series of MySQL before it, likewise.
+WITH_OLDER_MYSQL = export MYSQL_80_BASEDIR=$${MYSQL_80_BASEDIR:-$$(scripts/mysql older 8.0)} MYSQL_84_BASEDIR=$${MYSQL_84_BASEDIR:-$$(scripts/mysql older 8.4)}
+
 # A headless browser for the tests of the dashboard; without it they say that they are skipped.
 WITH_BROWSER = XENON_BROWSER=$$(scripts/browser dir || true) && export XENON_BROWSER
 
@@ -46,7 +49,7 @@ PREFIX ?= /usr/local
 WITH_MYSQL = MYSQL_BASEDIR=$$(scripts/mysql basedir) && export MYSQL_BASEDIR XENON_BIN_DIR='$(BIN_DIR)'
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play test nightly chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play test servers nightly chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -79,12 +82,23 @@ test: setup ## Run every test, real servers included
 	cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $(NEXTEST_PROFILE) && \
 	scripts/skipped '$(TARGET)/nextest/$(NEXTEST_PROFILE)/junit.xml'
 
-nightly: setup ## Run what `make test` leaves out, some 80 minutes, then break one cluster for an hour (MINUTES=…)
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_RELEASED) && $(WITH_NEWER_MARIADB) && \
+servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQL 8.0 and 8.4
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
+	cargo build --profile $(PROFILE) --workspace --bins --tests && \
+	on() { \
+		[ -n "$$3" ] || { echo "SKIPPED: a server of $$1 could not be fetched"; return; }; \
+		env XENON_SERVER="$$1" "$$2=$$3" cargo nextest run --workspace --cargo-profile $(PROFILE) --profile servers $(ARGS); \
+	} && \
+	on mariadb MARIADB_BASEDIR "$$MARIADB_BASEDIR" && on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" && \
+	on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" && on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR"
+
+nightly: setup ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_RELEASED) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	scripts/setup deb && packaging/test && packaging/test-systemd && packaging/test-hosts && \
 	timeout --foreground 9000 cargo nextest run --workspace --cargo-profile $(PROFILE) --profile nightly && \
 	scripts/skipped '$(TARGET)/nextest/nightly/junit.xml' && \
+	$(MAKE) --no-print-directory servers ARGS= && \
 	'$(BIN_DIR)/chaos' --minutes $(if $(filter file,$(origin MINUTES)),60,$(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 chaos: setup ## Break a cluster of real servers in every way, in the order of a seed (MINUTES=… SEED=…)
@@ -115,8 +129,8 @@ dist: ## Build a package and an archive with static programs, for any x86-64 Lin
 
 bench model sim sim-scale soak: override PROFILE = release
 
-bench: setup ## Measure failover, switchover and idle cost on real servers
-	@$(WITH_MYSQL) && \
+bench: setup ## Measure failover, switchover and running cost on real servers, beside the peers
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && \
 	cargo build --release -p xenon-agent -p xenon-cli && \
 	cargo run --release -p xenon-benches --bin bench -- $(ARGS)
 

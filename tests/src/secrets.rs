@@ -48,7 +48,8 @@ pub fn nowhere(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
                 looked += 1;
                 let text = std::fs::read(&path).unwrap_or_default();
                 // Most of a fresh server's files is zeros.
-                let text = text.chunks(1024).filter(|block| **block != [0; 1024]).collect::<Vec<_>>().concat();
+                let text =
+                    text.chunks(1024).filter(|block| **block != [0; 1024]).collect::<Vec<_>>().concat();
                 // The library's own search of texts: one by windows takes a minute in a debug build.
                 let text = String::from_utf8_lossy(&text);
                 if let Some(whose) = found_in(&text, secrets)

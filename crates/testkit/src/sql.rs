@@ -76,6 +76,18 @@ impl Sql {
         self.rows::<mysql_async::Row>(statement, deadline).await.map(drop)
     }
 
+    /// From where the server replicates, and whether it is connected there: `127.0.1.2:3306 ON`.
+    ///
+    /// # Errors
+    /// It is no replica; else as [`Sql::rows`].
+    pub async fn source(&mut self, deadline: Duration) -> Result<String> {
+        let row: mysql_async::Row = self.row("SHOW REPLICA STATUS", deadline).await?;
+        // The names of the columns differ between servers, their places do not.
+        let [host, port, receives] =
+            [1, 3, 10].map(|column| row.get::<String, _>(column).unwrap_or_default());
+        Ok(format!("{host}:{port} {}", if receives == "Yes" { "ON" } else { "OFF" }))
+    }
+
     /// As [`Sql::rows`], with the error as the server gave it.
     pub(crate) async fn ask<T: FromRow + Send + 'static>(
         &mut self,

@@ -4,7 +4,8 @@
 type Version = (u16, u16, u16);
 
 /// Since when MySQL has a word, and what it said before, as MariaDB still does.
-const RENAMED: [(Version, &str, &str); 16] = [
+const RENAMED: [(Version, &str, &str); 17] = [
+    ((8, 0, 22), "SHOW REPLICA", "SHOW SLAVE"),
     ((8, 0, 22), "START REPLICA", "START SLAVE"),
     ((8, 0, 22), "STOP REPLICA", "STOP SLAVE"),
     ((8, 0, 22), "RESET REPLICA", "RESET SLAVE"),

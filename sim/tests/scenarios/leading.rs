@@ -180,7 +180,8 @@ fn a_mariadb_leader_that_lags_opens_as_soon_as_it_has_applied_all() {
         cluster.fault(&format!("cut n{old} n{ahead} servers 60000"));
         cluster.run_for(SECOND / 5);
         cluster.fault("leader-lost");
-        cluster.run_until("it has applied all", 10 * SECOND, |it| it.logged(lags, "everything is applied") > 0);
+        cluster
+            .run_until("it has applied all", 10 * SECOND, |it| it.logged(lags, "everything is applied") > 0);
         assert!(cluster.logged(ahead, "not in the master's binlog") > 0);
         cluster.run_until("it opens", SECOND / 2, |it| it.is_open(lags));
     }

@@ -108,6 +108,8 @@ impl Scene {
                 match self.fault {
                     Some(at) if self.former == Some(self.leader) => {
                         self.story.served_again(at, SERVES_AGAIN).await?;
+                        // That may have been the last answer of the dying server.
+                        self.story.some_more().await?;
                     }
                     _ => self.story.some_more().await?,
                 }

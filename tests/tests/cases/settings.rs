@@ -66,7 +66,7 @@ cases! {
         outcome: "The agent starts mysqld with it off: what a replica has received and acknowledged stays.",
         options: &["relay-log-recovery=ON"],
         steps: &[
-            Gives(On::All, "SELECT CAST(@@relay_log_recovery AS CHAR)", "0"),
+            Gives(On::All, "SELECT CAST(@@relay_log_recovery + 0 AS CHAR)", "0"),
             Kill(On::Replica),
             Kill(On::Primary),
             Served,

@@ -249,7 +249,7 @@ async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
     for node in 0..3 {
         let mut reader = connect(cluster, &cluster.node(node)?.readers(), true).await?;
         ensure!(
-            value::<u8>(&mut reader, "SELECT @@super_read_only").await? == 1,
+            value::<u8>(&mut reader, "SELECT @@read_only").await? == 1,
             "node{} leads readers to a replica",
             node + 1
         );

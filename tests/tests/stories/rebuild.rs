@@ -77,14 +77,12 @@ async fn an_invalid_node_by_itself() -> Result<()> {
     let kept = named(&here.meta().join("quarantine"), "-rebuild");
     ensure!(kept.len() == 1, "what nobody else has is kept: {kept:?}");
     let said = std::fs::read_to_string(kept[0].join("summary.txt"))?;
-    println!("{said}");
-    ensure!(
-        said.starts_with("1 transaction(s) dropped by a rebuild") && said.contains("--include-gtids="),
-        "{said}"
-    );
-    let base = std::path::PathBuf::from(std::env::var_os("MYSQL_BASEDIR").context("MYSQL_BASEDIR")?);
+    let base = story.cluster.base();
+    let replays =
+        if base.family == xenon_testkit::Family::MySql { "--include-gtids=" } else { "mariadb-binlog" };
+    ensure!(said.starts_with("1 transaction(s) dropped by a rebuild") && said.contains(replays), "{said}");
     let log = named(&kept[0], "binlog.0");
-    let shown = std::process::Command::new(base.join("bin/mysqlbinlog")).arg("-v").args(&log).output()?;
+    let shown = std::process::Command::new(base.client("mysqlbinlog")).arg("-v").args(&log).output()?;
     ensure!(text(&shown.stdout).contains("by_hand"), "mysqlbinlog reads it: {}", text(&shown.stderr));
     story.end(2, Vec::new()).await?;
     Ok(())

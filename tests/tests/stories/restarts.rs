@@ -84,14 +84,10 @@ async fn nightly_a_statement_that_does_not_end_leaves_no_open_server_behind() ->
 
 /// The server of a node without an agent replicates from that of another one.
 async fn follows(story: &Story, node: usize, of: usize) -> Result<()> {
-    let sql = "SELECT c.PORT FROM performance_schema.replication_connection_configuration AS c \
-               JOIN performance_schema.replication_connection_status AS s USING (CHANNEL_NAME) \
-               WHERE s.SERVICE_STATE = 'ON'";
-    let port = story.cluster.node(of)?.mysql_port;
+    let source = story.cluster.node(of)?;
+    let wanted = format!("{}:{} ON", source.address, source.mysql_port);
     let what = format!("the server of node{} follows that of node{}", node + 1, of + 1);
-    let found = async || {
-        let rows = story.cluster.admin(node).await.ok()?.rows::<(u16,)>(sql, SHORT).await.ok()?;
-        (rows == [(port,)]).then_some(())
-    };
+    let found =
+        async || (story.cluster.admin(node).await.ok()?.source(SHORT).await.ok()? == wanted).then_some(());
     story.cluster.wait_until(SHORT, &what, found).await.map(drop)
 }

@@ -55,10 +55,7 @@ async fn plan_of(story: &Story, leader: usize, target: Option<usize>) -> Result<
 async fn sources(story: &Story, but: usize) -> Result<Vec<String>> {
     let mut sources = Vec::new();
     for node in (0..story.cluster.nodes().len()).filter(|node| *node != but) {
-        let sql = "SELECT CONCAT(c.HOST, ':', c.PORT, ' ', s.SERVICE_STATE) \
-                   FROM performance_schema.replication_connection_configuration AS c \
-                   JOIN performance_schema.replication_connection_status AS s USING (CHANNEL_NAME)";
-        sources.push(story.cluster.admin(node).await?.row::<(String,)>(sql, SHORT).await?.0);
+        sources.push(story.cluster.admin(node).await?.source(SHORT).await?);
     }
     Ok(sources)
 }

@@ -8,7 +8,9 @@ use xenon_config::Config;
 use xenon_election::{Event, LocalView, Series, ServerView, Wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, ServerState};
-use xenon_plan::{DesiredRole, SqlError, Step, is_ahead_of_source, is_promoted, numbers_given_out_twice, plan, unfit};
+use xenon_plan::{
+    DesiredRole, SqlError, Step, is_ahead_of_source, is_promoted, numbers_given_out_twice, plan, unfit,
+};
 
 /// Between two observations of a receiver that is connecting.
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(20);
