@@ -40,6 +40,8 @@ pub(crate) enum Mutant {
     KeepOwnFlush,
     /// L4, L6, MariaDB: commits wait on for an acknowledgement that a replica does not repeat.
     ReleaseNothing,
+    /// W1, L5, MariaDB: a rewound server keeps its `server_id`, and passes over the rows of its own that come back.
+    PassOverOwn,
     /// T1: an agent that starts does not read which switchover is scheduled.
     ForgetSchedule,
     /// L4, MariaDB: a fourth and a fifth node with data vote, though commits wait for one of them only.
@@ -48,7 +50,7 @@ pub(crate) enum Mutant {
 
 impl Mutant {
     /// All but [`Mutant::FourthVoter`], which takes a rule of the core, too.
-    pub(crate) const ALL: [Mutant; 18] = [
+    pub(crate) const ALL: [Mutant; 19] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
@@ -66,6 +68,7 @@ impl Mutant {
         Mutant::KillHard,
         Mutant::KeepOwnFlush,
         Mutant::ReleaseNothing,
+        Mutant::PassOverOwn,
         Mutant::ForgetSchedule,
     ];
 
@@ -88,6 +91,7 @@ impl Mutant {
             Mutant::KillHard => "kill-hard",
             Mutant::KeepOwnFlush => "keep-own-flush",
             Mutant::ReleaseNothing => "release-nothing",
+            Mutant::PassOverOwn => "pass-over-own",
             Mutant::ForgetSchedule => "forget-schedule",
             Mutant::FourthVoter => "fourth-voter",
         }
@@ -111,8 +115,6 @@ impl Mutant {
             Mutant::NoSemiSync => matches!(step, Step::SemiSyncSourceOn { .. }),
             Mutant::MarkerBeforeApplying => matches!(step, Step::WaitApplied { .. }),
             Mutant::PointBeforeApplying => points && matches!(step, Step::WaitApplied { .. }),
-            Mutant::KeepOwnFlush => matches!(step, Step::ForgetOwn { .. }),
-            Mutant::ReleaseNothing => matches!(step, Step::ReleaseCommits { .. }),
             _ => false,
         };
         let Some(at) = steps.iter().position(|planned| is(&planned.step)) else { return };
@@ -129,10 +131,6 @@ impl Mutant {
             }
             Mutant::NoSemiSync | Mutant::MarkerBeforeApplying | Mutant::PointBeforeApplying => {
                 steps.remove(at);
-            }
-            // Something that takes its time and changes nothing.
-            Mutant::KeepOwnFlush | Mutant::ReleaseNothing => {
-                steps[at].step = Step::EnsureAccount { members: Default::default() }
             }
             _ => {}
         }

@@ -88,6 +88,20 @@ const COPY_BESIDE_A_MARKER: &str = "seed 1095 nodes 5 mariadb 1 length 20413
     7286 split n2+n3+n4+n5+n6 all 2331
     13151 split n2+n5+n6 all 7162";
 
+/// MariaDB: a primary's commits wait when it is deposed, and it is rewound.
+const CUT_OFF: &str = "seed 2 nodes 3 mariadb 1 length 15000
+    6000 split n1 all 5000";
+
+/// It breaks no invariant, since a leader whose commits are stuck gives way in the end.
+#[test]
+fn commits_that_nobody_releases_cost_a_failover() {
+    let schedule = "seed 1 nodes 3 mariadb 1 length 10000\n8000 lost-acks 100 2000".parse().unwrap();
+    let (_, mutant) = Subject::mutants().into_iter().find(|(name, _)| *name == "release-nothing").unwrap();
+    let elections =
+        [Subject::real(), mutant].map(|subject| run(&schedule, subject, View::default()).elections);
+    assert_eq!(elections, [1, 2]);
+}
+
 #[test]
 fn what_is_rarely_met_is_found_by_its_schedule() {
     let mutants = Subject::mutants();
@@ -96,6 +110,14 @@ fn what_is_rarely_met_is_found_by_its_schedule() {
         ("fourth-voter", FIVE_VOTE, "I2"),
         ("count-unacknowledged-marker", MARKER_COUNTS, "I6"),
         ("marker-waits-for-ever", COPY_BESIDE_A_MARKER, "I6"),
+        ("kill-hard", CUT_OFF, "I2"),
+        ("pass-over-own", CUT_OFF, "I6"),
+        ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),
+        (
+            "forget-schedule",
+            "seed 1 nodes 3 length 15000\n6000 switchover best 5000\n7000 agent-kill n1 100",
+            "T1",
+        ),
     ] {
         let schedule: Schedule = text.parse().unwrap();
         assert_eq!(run(&schedule, Subject::real(), View::default()).violation, None);

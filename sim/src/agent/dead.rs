@@ -75,8 +75,7 @@ impl World {
                     .iter()
                     .find(|tx| !tx.is_empty() && !set.contains(&tx.gtid))
                     .map(named),
-                // A plain start commits all of it there.
-                not_undone: server.is_mariadb.then(|| outside().next().map(named)).flatten(),
+                not_undone: None,
                 unverified: None,
             })
         });
@@ -113,6 +112,8 @@ impl World {
 
     /// W1.
     pub(super) fn cut_tail(&mut self, at: usize) {
+        // MariaDB's recovery also undoes the last rows that its tables had not on disk yet, acknowledged or not.
+        let unsynced = if self.nodes[at].mysqld.is_mariadb { self.rng.index(3) } else { 0 };
         let node = &mut self.nodes[at];
         let server = &mut node.mysqld;
         let cut = match &mut node.dead.rewind {
@@ -124,15 +125,20 @@ impl World {
                 let first = first.unwrap_or(server.binlog.len());
                 let committed = server.binlog[first..].iter().take(server.survived.saturating_sub(first));
                 let committed: GtidSet = committed.filter(|tx| !tx.is_empty()).map(|tx| tx.gtid).collect();
-                server.binlog.truncate(first);
-                server.in_binlog = server.in_binlog.subtract(&rewind.gtids);
+                let before =
+                    server.binlog[..first].iter().skip(server.in_earlier_files.max(server.purged_until));
+                let is_own_row = |tx: &&Tx| !tx.is_empty() && tx.gtid.uuid == server.uuid;
+                let first = first - before.rev().take(unsynced).take_while(is_own_row).count();
+                let gtids: GtidSet = server.binlog.drain(first..).map(|tx| tx.gtid).collect();
+                server.in_binlog = server.in_binlog.subtract(&gtids);
                 server.harmless = server.harmless.intersect(&server.in_binlog);
                 server.executed = server.in_binlog.clone();
                 server.committed = first;
                 server.in_earlier_files = server.in_earlier_files.min(first);
-                server.uuid = rewind.new_server_uuid;
+                if self.setup.mutant != Some(Mutant::PassOverOwn) {
+                    server.uuid = rewind.new_server_uuid;
+                }
                 rewind.cut = true;
-                let gtids = rewind.gtids.clone();
                 self.check_cut(at, &gtids, &committed);
                 Ok(())
             }

@@ -514,6 +514,8 @@ impl World {
             self.start_applier(at);
             return false;
         }
+        self.nodes[at].mysqld.applier = false;
+        let server = &self.nodes[at].mysqld;
         let leaves_out = usize::from(self.setup.mutant == Some(Mutant::RescueWithAHole));
         let tail = &tail[leaves_out.min(tail.len())..];
         let gtids: GtidSet = tail.iter().map(|tx| tx.gtid).collect();

@@ -129,6 +129,10 @@ impl World {
         let server = &mut self.nodes[at].mysqld;
         let threads = server.receiver != ReceiverState::Stopped || server.applier;
         let refusal = match step {
+            Step::ForgetOwn { .. } if self.setup.mutant == Some(Mutant::KeepOwnFlush) => "a planted mistake",
+            Step::ReleaseCommits { .. } if self.setup.mutant == Some(Mutant::ReleaseNothing) => {
+                "a planted mistake"
+            }
             Step::StartReceiver if !server.applier && unapplied => LEFT,
             Step::ForgetSource | Step::ResetSource { .. } if unapplied || threads => LEFT,
             Step::Repoint { .. } => "relay logs would be lost",

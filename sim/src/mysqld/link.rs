@@ -60,7 +60,8 @@ impl World {
         server.receiver_error = "";
         server.receiver_link = Some(id);
         server.received = (self.now, self.now);
-        server.takes_own = !server.is_mariadb || server.replica_on;
+        server.takes_own = !server.is_mariadb
+            || server.replica_on && self.setup.mutant != Some(crate::mutants::Mutant::PassOverOwn);
         let (had, next) = if server.is_mariadb {
             // All that stands behind one place.
             let next = self.nodes[source].mysqld.place_after(self.nodes[replica].mysqld.wanted_after());

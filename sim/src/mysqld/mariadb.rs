@@ -26,7 +26,7 @@ pub(crate) fn server_id(at: usize) -> u32 {
     1 + u32::try_from(at).unwrap_or(0)
 }
 
-/// What stands for the `server_uuid` of a node's server. No copy and no rewind changes it.
+/// What stands for the `server_uuid` of a node's server. Only a rewind changes it.
 pub(crate) fn server_uuid(at: usize) -> Uuid {
     uuid_of(DOMAIN, server_id(at))
 }

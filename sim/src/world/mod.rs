@@ -223,9 +223,13 @@ impl World {
         Uuid::from_bytes(bytes)
     }
 
-    /// Of data that this node has from elsewhere. That of a MariaDB server stands in its option file.
+    /// Of data that this node has from elsewhere. A MariaDB server keeps what it has.
     pub(crate) fn uuid_of_copy(&mut self, at: usize) -> Uuid {
-        if self.schedule.mariadb { mariadb::server_uuid(at) } else { self.next_uuid() }
+        match self.nodes[at].mysqld.uuid {
+            _ if !self.schedule.mariadb => self.next_uuid(),
+            none if none == Uuid::default() => mariadb::server_uuid(at),
+            kept => kept,
+        }
     }
 
     pub(crate) fn plan(&mut self, delay: Us, what: Happening) {
