@@ -437,11 +437,59 @@ async fn replicas_that_were_there_before_semi_sync_are_heard_at_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_came_in_part_does_not_keep_replication_from_stopping() {
     let pair = Pair::start(58, false).await;
+    let all = receive_a_part(&pair).await;
+    let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
+    // Within the time that the agent gives it; without more it takes a minute.
+    let stopped = if is_57() { Stopped::Whole } else { Stopped::WithoutAPart };
+    assert_eq!(control.stop_replication(5 * SECOND).await.unwrap(), stopped);
+    let state = pair.replica.mysql_client.observe(LONG).await.unwrap();
+    let replication = state.replication.as_ref().unwrap();
+    assert!(!replication.applier_running && replication.applier_error.is_empty(), "{replication:?}");
+    assert_eq!(state.received(), all);
+    let locks: Option<u64> = pair
+        .replica
+        .client()
+        .await
+        .query_first("SELECT COUNT(*) FROM information_schema.innodb_trx")
+        .await
+        .unwrap();
+    assert_eq!(locks, Some(0), "its rows are free for clients");
+
+    // Whoever follows goes on with it from its beginning.
+    assert_eq!(control.stop_replication(LONG).await.unwrap(), Stopped::Whole);
+    control.start_replication(LONG).await.unwrap();
+    let all = pair.source.mysql_client.observe(LONG).await.unwrap().executed;
+    assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
+}
+
+/// W2: the applier that has the part owns the GTID.
+#[tokio::test]
+async fn a_transaction_that_came_in_part_is_rescued() {
+    let pair = Pair::start(190, false).await;
+    receive_a_part(&pair).await;
+    let source = pair.source.mysql_client.observe(LONG).await.unwrap();
+    let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
+    let files = control.rescue_files(LONG).await.unwrap();
+    std::fs::copy(pair.source.data_dir().join(&source.binlog_file), files.file(1)).unwrap();
+    std::fs::write(&files.index, files.list(1)).unwrap();
+    control.begin_rescue(&files, LONG).await.unwrap();
+    assert_eq!(control.wait_applied(&source.executed, LONG).await.unwrap(), Applied::Applied);
+    assert!(control.forget_rescue(LONG).await.unwrap());
+
+    // Should another one be elected, it follows with the part still in its relay log.
+    pair.source.sql("DELETE FROM d.big WHERE id = 1").await;
+    control.start_replication(LONG).await.unwrap();
+    let all = pair.source.mysql_client.observe(LONG).await.unwrap().executed;
+    assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
+}
+
+/// Stops the receiver in the middle of a large transaction; gives what has come whole.
+async fn receive_a_part(pair: &Pair) -> xenon_gtid::GtidSet {
     pair.source.sql("CREATE TABLE d.big (id INT PRIMARY KEY, body LONGBLOB)").await;
     let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
     let mut writer = pair.source.client().await;
     let mut first = 0;
-    let all = loop {
+    loop {
         control.start_receiver(LONG).await.unwrap();
         let all = pair.source.mysql_client.observe(LONG).await.unwrap().executed;
         assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
@@ -466,29 +514,7 @@ async fn a_transaction_that_came_in_part_does_not_keep_replication_from_stopping
         // It came whole before the receiver had stopped.
         first += 60;
         assert!(first < 600, "it always comes whole");
-    };
-
-    // Within the time that the agent gives it; without more it takes a minute.
-    let stopped = if is_57() { Stopped::Whole } else { Stopped::WithoutAPart };
-    assert_eq!(control.stop_replication(5 * SECOND).await.unwrap(), stopped);
-    let state = pair.replica.mysql_client.observe(LONG).await.unwrap();
-    let replication = state.replication.as_ref().unwrap();
-    assert!(!replication.applier_running && replication.applier_error.is_empty(), "{replication:?}");
-    assert_eq!(state.received(), all);
-    let locks: Option<u64> = pair
-        .replica
-        .client()
-        .await
-        .query_first("SELECT COUNT(*) FROM information_schema.innodb_trx")
-        .await
-        .unwrap();
-    assert_eq!(locks, Some(0), "its rows are free for clients");
-
-    // Whoever follows goes on with it from its beginning.
-    assert_eq!(control.stop_replication(LONG).await.unwrap(), Stopped::Whole);
-    control.start_replication(LONG).await.unwrap();
-    let all = pair.source.mysql_client.observe(LONG).await.unwrap().executed;
-    assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
+    }
 }
 
 fn relay_bytes(server: &Server) -> u64 {

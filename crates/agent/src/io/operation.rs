@@ -56,6 +56,7 @@ fn must_be_clear(op: &Op) -> bool {
                 Step::ResetSource { .. }
                     | Step::Repoint { .. }
                     | Step::StartReceiver
+                    | Step::StartApplier
                     | Step::WriteMarker { .. }
             )
         }),

@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::Control;
+use super::{Control, Stopped};
 use crate::SqlError;
 use crate::link::{named, text, until};
 use crate::literal::quoted;
@@ -114,10 +114,19 @@ impl Control {
         Ok(true)
     }
 
-    /// Makes the channel, whose files are in their places, and starts its applier at the first of them.
+    /// Makes the channel, whose files are in their places, and starts its applier at the first of them. All that was received
+    /// must be applied by then.
     pub async fn begin_rescue(&mut self, files: &RescueFiles, deadline: Duration) -> Result<(), SqlError> {
         let what = "applying rescued transactions";
         let until = until(deadline);
+        // The usual applier may hold the part of a transaction that the source had sent when it died, and with it its GTID
+        // and locks. This channel's would wait for that for ever, and neither STOP nor KILL ends that wait (seen on 9.7.4).
+        if self.stop_replication(deadline).await? == Stopped::RollsBack {
+            return Err(SqlError::unsupported(
+                what,
+                "a partly received transaction is still being rolled back",
+            ));
+        }
         let link = self.link()?;
         if link.dialect().is_mariadb() {
             let sql = format!(
