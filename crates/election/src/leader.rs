@@ -224,6 +224,7 @@ impl Election {
             let mut info = LeaderInfo { hands_over_here: leader.prepares_for() == Some(id), ..info.clone() };
             if let Some((host, port)) = below.filter(|_| leader.is_to_hang_below(id)) {
                 // T1: it replicates from the target already, and follows this leader all the same.
+                info.primary = Some(Box::new((info.source_host, info.source_port)));
                 (info.source_host, info.source_port) = (host.to_owned(), port);
             }
             let rank = order.iter().position(|other| other == id).unwrap_or(order.len());
@@ -265,6 +266,7 @@ impl Election {
             suspended: leader.suspended.is_some(),
             reserves: self.reserves(leader),
             hands_over_here: false,
+            primary: None,
             commits_wait: self.local.server.as_ref().is_none_or(|server| server.waiting_commits > 0),
         }
     }

@@ -11,9 +11,9 @@ use xenon_gtid::{GtidSet, Uuid};
 /// Where the leader's mysqld is, and what it has: enough to follow it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LeaderInfo {
-    /// Host at which the others reach the leader's mysqld.
+    /// Host of the mysqld to replicate from: the leader's, but while a handover is prepared (T1).
     pub source_host: String,
-    /// The port of the leader's mysqld.
+    /// The port of that mysqld.
     pub source_port: u16,
     /// The `server_uuid` of the leader's mysqld: left out of the comparison for errant transactions (F2).
     pub server_uuid: Option<Uuid>,
@@ -36,6 +36,16 @@ pub struct LeaderInfo {
     /// T1: a handover to the node that gets this is under way.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hands_over_here: bool,
+    /// T1: host and port of the leader's mysqld, while the source is that of a handover's target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary: Option<Box<(String, u16)>>,
+}
+
+impl LeaderInfo {
+    /// Host and port of the leader's own mysqld.
+    pub fn server(&self) -> (&str, u16) {
+        self.primary.as_deref().map_or((&self.source_host, self.source_port), |(host, port)| (host, *port))
+    }
 }
 
 /// Who is called upon to acknowledge where voters without errant transactions are too few for that (L4).

@@ -144,6 +144,7 @@ fn f2_what_a_leader_lacks_at_its_election_it_lacks_for_good() {
         reserves: Reserves::Unsaid,
         commits_wait: false,
         hands_over_here: false,
+        primary: None,
     };
     node.hear(
         "n2",

@@ -83,6 +83,7 @@ fn d4_a_suspended_leader_gives_a_fresh_node_neither_term_nor_config() {
         reserves: Reserves::Unsaid,
         commits_wait: false,
         hands_over_here: false,
+        primary: None,
     };
     let config = three();
     let heartbeat =

@@ -69,13 +69,6 @@ fn hear_of_behind(node: &mut Node, source_of_n3: &str, unapplied: u64, behind_ms
     }
 }
 
-fn after_the_save(node: &Node) -> &[Effect] {
-    match node.effects.last() {
-        Some(Effect::Save { then, .. }) => then,
-        _ => &node.effects,
-    }
-}
-
 fn saved(node: &Node) -> Option<(Term, Option<NodeId>)> {
     let Some(Effect::Save { record, .. }) = node.effects.last() else { return None };
     Some((record.term, record.vote.clone()))
@@ -106,7 +99,7 @@ fn t1_the_others_hang_below_the_target_before_writes_are_closed() {
     let mut node = leader_that_hears("n1");
     hand_over(&mut node, Some("n2"));
     let told = |to: &str, node: &Node| {
-        after_the_save(node).iter().find_map(|effect| match effect {
+        node.after_the_save().iter().find_map(|effect| match effect {
             Effect::Send { to: id, message: Message::Heartbeat { info, .. } } if id.as_str() == to => {
                 Some(info.source_host.clone())
             }
@@ -156,10 +149,11 @@ fn t1_l4_as_many_stay_below_the_old_primary_as_its_commits_wait_for() {
     }
     hand_over(&mut node, Some("n3"));
     let sent: Vec<_> = node
-        .effects
+        .after_the_save()
         .iter()
         .filter_map(|effect| match effect {
             Effect::Send { to, message: Message::Heartbeat { info, .. } } => {
+                assert_eq!(info.server().0, "n1", "clients of {to} stay at the primary");
                 Some((to.to_string(), info.source_host.clone()))
             }
             _ => None,

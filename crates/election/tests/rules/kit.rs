@@ -199,11 +199,19 @@ impl Node {
     /// The ticket in the last step's effects.
     /// Of the heartbeats of the last step.
     pub(crate) fn round(&self) -> u64 {
-        let rounds = self.effects.iter().filter_map(|effect| match effect {
+        let rounds = self.after_the_save().iter().filter_map(|effect| match effect {
             Effect::Send { message: Message::Heartbeat { round, .. }, .. } => Some(*round),
             _ => None,
         });
         rounds.max().unwrap()
+    }
+
+    /// What the last step led to, once its record is on disk.
+    pub(crate) fn after_the_save(&self) -> &[Effect] {
+        match self.effects.last() {
+            Some(Effect::Save { then, .. }) => then,
+            _ => &self.effects,
+        }
     }
 
     pub(crate) fn ticket(&self) -> Ticket {
@@ -259,6 +267,7 @@ impl Node {
             reserves: Reserves::Unsaid,
             commits_wait: false,
             hands_over_here: false,
+            primary: None,
         };
         self.hear(from, Message::Heartbeat { term, round: 1, config, members, info, rank: 1 })
     }

@@ -151,6 +151,7 @@ fn s3_where_commits_wait_for_two_replicas_a_node_that_may_have_lost_some_waits_u
     let mut is_suspect = |observation: u64, commits_wait: bool, leader: &str, received: &str| {
         let info = LeaderInfo {
             hands_over_here: false,
+            primary: None,
             source_host: "n2".to_owned(),
             source_port: 3306,
             server_uuid: Some(show::server_uuid(2)),

@@ -65,6 +65,7 @@ fn beat(node: &mut Node, reserves: Reserves) {
         reserves,
         commits_wait: false,
         hands_over_here: false,
+        primary: None,
     };
     let message = Message::Heartbeat { term: 2, round: 1, config: three().id, members: None, info, rank: 0 };
     node.hear("n2", message);

@@ -45,6 +45,7 @@ fn d4_a_suspended_leader_is_no_reason_to_wait_with_an_election() {
         reserves: Reserves::Unsaid,
         commits_wait: false,
         hands_over_here: false,
+        primary: None,
     };
     let heartbeat =
         Message::Heartbeat { term: 1, round: 9, config: three().id, members: None, info, rank: 0 };

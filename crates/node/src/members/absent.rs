@@ -42,7 +42,8 @@ impl Absent {
         self.next = Some(now + CHECK_INTERVAL);
         if let Some((leader, info)) = core.followed() {
             // Should this node lead after it, the former leader's agent may never be heard again.
-            self.servers.insert(leader.clone(), (info.source_host.clone(), info.source_port));
+            let (host, port) = info.server();
+            self.servers.insert(leader.clone(), (host.to_owned(), port));
         }
         let own = context.local.server().map(|server| server.server_uuid);
         let (Some(config), Some(own), true) = (&core.record().config, own, core.is_open_leader()) else {

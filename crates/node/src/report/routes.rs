@@ -40,12 +40,10 @@ impl Node {
         };
         let followed = self.core.followed().filter(|(_, info)| !info.suspended);
         let primary = match followed {
-            Some((_, info)) => Some(ClientServer {
-                host: info.source_host.clone(),
-                port: info.source_port,
-                term,
-                opens: !info.open,
-            }),
+            Some((_, info)) => {
+                let (host, port) = info.server();
+                Some(ClientServer { host: host.to_owned(), port, term, opens: !info.open })
+            }
             None if self.core.is_opening() => Some(own(term, true)),
             None => self.checks().primary.is_ok().then(|| own(term, false)),
         };
