@@ -57,6 +57,20 @@ pub(crate) struct SessionInfo {
     pub(crate) schema: Option<Vec<u8>>,
 }
 
+impl SessionInfo {
+    /// What two results of one answer say together.
+    pub(crate) fn and_then(self, next: SessionInfo) -> SessionInfo {
+        // A new default schema counts as a change, and explains that one alone.
+        let is_unexplained = [&self, &next].iter().any(|info| info.changed && info.schema.is_none());
+        SessionInfo {
+            status: next.status,
+            last_insert_id: if next.last_insert_id == 0 { self.last_insert_id } else { next.last_insert_id },
+            changed: self.changed || next.changed,
+            schema: next.schema.or(self.schema).filter(|_| !is_unexplained),
+        }
+    }
+}
+
 /// A statement that was prepared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PreparedOk {

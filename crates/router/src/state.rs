@@ -195,6 +195,21 @@ mod tests {
     }
 
     #[test]
+    fn every_result_of_an_answer_counts() {
+        let changed = SessionInfo { changed: true, ..SessionInfo::default() };
+        let moved = SessionInfo { schema: Some(b"shop".to_vec()), ..changed.clone() };
+        for (text, first, second, stays) in [
+            ("CREATE TEMPORARY TABLE x (i INT); DO 1", &changed, &SessionInfo::default(), true),
+            ("USE shop; CREATE TEMPORARY TABLE x (i INT)", &moved, &changed, true),
+            ("USE shop; DO 1", &moved, &SessionInfo::default(), false),
+        ] {
+            let mut state = State::default();
+            done(&mut state, text, &first.clone().and_then(second.clone()));
+            assert_eq!((state.stays().is_some(), state.schema.is_some()), (stays, !stays), "{text}");
+        }
+    }
+
+    #[test]
     fn some_things_end_by_themselves() {
         let mut state = State::default();
         let none = SessionInfo::default();

@@ -4,10 +4,16 @@
 /// Texts are looked through so far.
 const LOOKED_THROUGH: usize = 16 << 10;
 
+/// First words of what runs other statements: of procedures, and of MariaDB's blocks.
+const CALLING: [&str; 9] = ["call", "execute", "if", "case", "for", "while", "loop", "repeat", "declare"];
+/// What a SET changes for others than its session.
+const BEYOND_THE_SESSION: [&str; 6] =
+    ["global", "persist", "persist_only", "password", "default", "resource"];
+
 /// What a statement does to its session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// SET: can be said again on another server.
+    /// A SET of the session and nothing else: can be said again on another server.
     Set,
     /// SET TRANSACTION: counts for the next transaction only.
     SetOnce,
@@ -33,6 +39,8 @@ pub(crate) struct Statement {
 
 impl Statement {
     pub(crate) fn of(text: &[u8]) -> Statement {
+        let text = behind_own_settings(text).unwrap_or(text);
+        let are_several = statements(text).nth(1).is_some();
         let (word, rest) = first_word(text);
         let rest = rest.get(..LOOKED_THROUGH).unwrap_or(rest);
         let is = |other: &str| word.eq_ignore_ascii_case(other.as_bytes());
@@ -52,10 +60,17 @@ impl Statement {
         } else if is("set") {
             let (second, rest) = first_word(rest);
             let is_once = second.eq_ignore_ascii_case(b"transaction");
-            statement.kind = if is_once { Kind::SetOnce } else { Kind::Set };
+            if statements(text).all(sets_the_session) {
+                statement.kind = if is_once { Kind::SetOnce } else { Kind::Set };
+            }
             // A value may be another one the next time.
             statement.leaves = has_user_variable(second, rest).then_some("user variables");
-        } else if is("call") {
+        } else if CALLING.into_iter().any(is)
+            || is("begin") && are_several
+            // A label, or a comment that is executed.
+            || rest.trim_ascii_start().starts_with(b":")
+            || word.is_empty() && !rest.is_empty()
+        {
             statement.kind = Kind::Call;
         } else if is("get") {
             statement.looks_back = true;
@@ -68,8 +83,47 @@ impl Statement {
         } else if is("unlock") {
             statement.unlocks = true;
         }
+        if are_several && statement.kind == Kind::Row {
+            // A later one may commit.
+            statement.kind = Kind::Other;
+        }
         statement
     }
+}
+
+/// What may be statements of their own: a semicolon within quotes parts them, too.
+fn statements(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| *byte == b';').filter(|part| !part.trim_ascii().is_empty())
+}
+
+/// MariaDB: the statement of `SET STATEMENT … FOR statement`, by which its connectors send a timeout along.
+fn behind_own_settings(text: &[u8]) -> Option<&[u8]> {
+    let (word, rest) = first_word(text);
+    let (second, rest) = first_word(rest);
+    if !word.eq_ignore_ascii_case(b"set") || !second.eq_ignore_ascii_case(b"statement") {
+        return None;
+    }
+    let is_for = |five: &[u8]| {
+        matches!(five, [before, word @ .., after]
+        if before.is_ascii_whitespace() && word.eq_ignore_ascii_case(b"for") && after.is_ascii_whitespace())
+    };
+    let inner = rest.get(rest.windows(5).position(is_for)? + 5..)?;
+    // The whole text would be said again.
+    (!first_word(inner).0.eq_ignore_ascii_case(b"set")).then_some(inner)
+}
+
+fn sets_the_session(statement: &[u8]) -> bool {
+    let (word, rest) = first_word(statement);
+    let is_of_the_session = |assignment: &[u8]| {
+        let scope = match first_word(assignment) {
+            ([], [b'@', b'@', name @ ..]) => first_word(name).0,
+            ([], [b'/', ..]) => return false,
+            (scope, _) => scope,
+        };
+        let is = |other: &str| scope.eq_ignore_ascii_case(other.as_bytes());
+        !is("statement") && !BEYOND_THE_SESSION.into_iter().any(is)
+    };
+    word.eq_ignore_ascii_case(b"set") && rest.split(|byte| *byte == b',').all(is_of_the_session)
 }
 
 /// `KILL [QUERY | CONNECTION] n`: where the number begins, and the number.
@@ -99,7 +153,7 @@ fn first_word(text: &[u8]) -> (&[u8], &[u8]) {
         rest = rest.trim_ascii_start();
         let after = match rest {
             // What stands in these is executed.
-            [b'/', b'*', b'!', ..] => return (&[], rest),
+            [b'/', b'*', b'!', ..] | [b'/', b'*', b'M', b'!', ..] => return (&[], rest),
             [b'/', b'*', comment @ ..] => {
                 find(comment, b"*/").map(|at| at + 2).and_then(|at| comment.get(at..))
             }
@@ -160,9 +214,37 @@ mod tests {
             ("CALL p()", Kind::Call),
             ("COMMIT", Kind::Other),
             ("ALTER TABLE t ADD i INT", Kind::Other),
-            ("/*!40101 SET NAMES utf8 */", Kind::Other),
+            ("/*!40101 CALL p() */", Kind::Call),
+            ("/*M! CALL p() */", Kind::Call),
+            ("BEGIN", Kind::Other),
+            ("BEGIN NOT ATOMIC INSERT INTO t VALUES (1); INSERT INTO t VALUES (2); END", Kind::Call),
+            ("again: LOOP INSERT INTO t VALUES (1); END LOOP", Kind::Call),
+            ("EXECUTE IMMEDIATE 'CALL p()'", Kind::Call),
+            ("INSERT INTO t VALUES (1);", Kind::Row),
+            ("INSERT INTO t VALUES (1); COMMIT", Kind::Other),
             ("", Kind::Other),
             ("/* never closed", Kind::Other),
+        ] {
+            assert_eq!(of(text).kind, kind, "{text}");
+        }
+    }
+
+    #[test]
+    fn only_settings_of_the_session_are_said_again() {
+        for (text, kind) in [
+            ("SET NAMES utf8mb4; SET time_zone = '+00:00';", Kind::Set),
+            ("SET @@session.sql_mode = CONCAT(@@sql_mode, ',ANSI'), autocommit = 1", Kind::Set),
+            ("SET sql_mode = @@global.sql_mode", Kind::Set),
+            ("SET NAMES utf8mb4; INSERT INTO t VALUES (1)", Kind::Other),
+            ("SET STATEMENT max_statement_time=5 FOR UPDATE t SET n = n + 1", Kind::Row),
+            ("set statement max_statement_time=5 for\nCALL p()", Kind::Call),
+            ("SET STATEMENT max_statement_time=5 FOR(SELECT f())", Kind::Other),
+            ("SET STATEMENT max_statement_time=5 FOR SET NAMES utf8mb4", Kind::Other),
+            ("SET GLOBAL max_connections = 5", Kind::Other),
+            ("SET autocommit = 1, @@GLOBAL.max_connections = 5", Kind::Other),
+            ("SET /*!80000 PERSIST */ max_connections = 5", Kind::Other),
+            ("SET PASSWORD = 'x'", Kind::Other),
+            ("SET DEFAULT ROLE ALL TO app", Kind::Other),
         ] {
             assert_eq!(of(text).kind, kind, "{text}");
         }

@@ -155,6 +155,30 @@ async fn nightly_a_client_that_stays_connected_sees_no_error_in_a_hundred_switch
     switch_over_and_over(begin().await?, 100).await
 }
 
+/// What looks like a setting, and writes: it is not said again at the next primary.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
+    let (story, leader) = begin().await?;
+    let cluster = &story.cluster;
+    let mut conn = connect(cluster, &cluster.node(0)?.clients(), false).await?;
+    run(&mut conn, "CREATE TABLE once (id INT AUTO_INCREMENT PRIMARY KEY)").await?;
+    let insert = match cluster.base().family {
+        Family::MariaDb => "SET STATEMENT max_statement_time = 20 FOR INSERT INTO once VALUES ()",
+        _ => "SET time_zone = '+03:00'; INSERT INTO once VALUES ()",
+    };
+    run(&mut conn, insert).await?;
+    let target = (leader + 1) % 3;
+    story.hand_over(leader, target).await?;
+    let led = async || cluster.followed_by(2).await.filter(|leader| *leader == target);
+    cluster.wait_until(HEALS, "the target leads", led).await?;
+    let goes_on = run(&mut conn, "DO 1").await;
+    ensure!(goes_on.is_ok() || cluster.base().family != Family::MariaDb, "{goes_on:?}");
+    let rows: u64 = cluster.admin(target).await?.row("SELECT COUNT(*) FROM app.once", ANSWER).await?;
+    ensure!(rows == 1, "{rows} rows");
+    drop(conn);
+    story.end(2, Vec::new()).await.map(drop)
+}
+
 /// The server to test MariaDB with; `None`, and a word about it, where there is none.
 fn mariadb() -> Result<Option<Base>> {
     let base = Base::from_environment(Family::MariaDb)?;

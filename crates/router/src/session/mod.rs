@@ -411,7 +411,10 @@ impl Session {
                     self.client.put(&packet);
                     continue;
                 }
-                info = reply.on_end(content).map_err(|_| SERVER_LEFT)?;
+                // An error undoes none of the statements before it.
+                if let Some(next) = reply.on_end(content).map_err(|_| SERVER_LEFT)? {
+                    info = Some(info.unwrap_or_default().and_then(next));
+                }
                 match (is_ok && !asks_state).then(|| without_state(&packet)).flatten() {
                     Some(plain) => self.client.put(&plain),
                     None => self.client.put(&packet),

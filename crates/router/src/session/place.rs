@@ -15,6 +15,8 @@ impl Session {
     /// Sees to it that the session is at the server that the routes name, unless it must stay where it is. Waits until
     /// there is one. Otherwise the answer is an error packet's content.
     pub(super) async fn attach(&mut self, until: Instant, looks_back: bool) -> Result<(), Vec<u8>> {
+        // A server that has refused writes is asked again, also when it has ended the session since.
+        let closed = self.server.as_ref().map(|server| server.target.clone()).filter(|target| target.opens);
         loop {
             self.open().await;
             let target: Option<Target> = {
@@ -34,7 +36,8 @@ impl Session {
             {
                 return Ok(());
             }
-            if let Some(target) = target {
+            if let Some(mut target) = target {
+                target.opens |= closed.as_ref().is_some_and(|closed| closed.is(&target));
                 match self.move_to(&target).await {
                     Ok(()) => continue,
                     Err(Denied::Refused(error)) if !is_passing(&error) || Instant::now() >= until => {
