@@ -128,6 +128,7 @@ fn another_holder_is_named_and_overruled() {
     for _ in 0..20 {
         let taken = take(&worker, &news, Duration::from_secs(60));
         assert!(taken.ms < 1000.0, "it waits for nobody: {taken:?}");
+        assert!(taken.others.is_empty() || taken.ms >= 10.0, "it might have given it up: {taken:?}");
         assert!(host.has("10.9.0.100") && host.has("fd09::100"));
         named.extend(taken.others.iter().filter_map(|(ip, mac)| Some((*ip, mac.as_ref()?.to_string()))));
         if named.len() == 2 {
@@ -149,38 +150,18 @@ fn another_holder_is_named_and_overruled() {
 }
 
 #[test]
-fn one_that_is_just_giving_it_up_is_waited_for() {
+fn a_holder_that_has_given_it_up_since_it_answered_is_asked_again() {
     let Some((host, peer)) = neighbours() else { return };
-    let (old, old_news) = worker(&peer, &["10.9.0.100/24"]);
+    peer.ip("addr add 10.9.0.100/32 dev eth0\n");
     let (worker, news) = worker(&host, &["10.9.0.100/24"]);
-    // Giving up takes 9 ms and more, by the kernel's leave, and 15 ms are waited for at most: on a busy machine not
-    // every one is in time. Where nobody was asked again, half of that would have been enough.
-    let mut least_ms = f64::MAX;
-    for _ in 0..50 {
-        take(&old, &old_news, Duration::from_secs(60));
-        worker.send(Command::Prepare);
-        old.send(Command::Drop);
-        let taken = take(&worker, &news, Duration::from_secs(60));
-        until(SOON, "it is given up", || match next(&old_news) {
-            WorkerEvent::Dropped { ms, .. } => {
-                least_ms = least_ms.min(ms);
-                true
-            }
-            _ => false,
-        });
-        if taken.others.is_empty() && taken.ms > 8.0 {
-            return;
-        }
-        worker.send(Command::Drop);
-        until(SOON, "it is given up", || matches!(next(&news), WorkerEvent::Dropped { .. }));
-    }
-    if least_ms > 15.0 {
-        eprintln!(
-            "SKIPPED: this machine takes {least_ms:.1} ms to give an address up: longer than another one waits"
-        );
-        return;
-    }
-    panic!("it was never waited for");
+    let reader = wire(&host);
+    worker.send(Command::Prepare);
+    until(SOON, "the holder answers", || {
+        reader.claims().iter().any(|claim| claim.ip.to_string() == "10.9.0.100")
+    });
+    peer.ip("addr del 10.9.0.100/32 dev eth0\n");
+    let taken = take(&worker, &news, Duration::from_secs(60));
+    assert!(taken.others.is_empty(), "{taken:?}");
 }
 
 #[test]
