@@ -29,6 +29,9 @@ struct Arguments {
     /// The order of the faults; a random one is chosen, and printed, when it is not given.
     #[arg(long, env = "SEED")]
     seed: Option<u64>,
+    /// Begin with this round of the seed, to come sooner to one that has failed.
+    #[arg(long, default_value_t = 1)]
+    from: usize,
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=7))]
     nodes: u8,
@@ -64,6 +67,7 @@ fn begin(arguments: &Arguments) -> Result<()> {
     let again = format!("make chaos MINUTES={} SEED={seed}", arguments.minutes);
     println!("seed {seed}; the same faults again: {again}");
     let rounds = schedule::Schedule::new(seed, usize::from(arguments.nodes), |name| arguments.wants(name));
+    let rounds = (1..).zip(rounds).skip(arguments.from.saturating_sub(1));
     let network = Arc::new(Network::create().context("hosts of their own")?);
     let folder = arguments.logs.join(format!("seed-{seed}"));
     network.clone().run_client(async || {

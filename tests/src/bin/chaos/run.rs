@@ -3,7 +3,7 @@
 use crate::excuse::Excuses;
 use crate::load;
 use crate::report::Report;
-use crate::schedule::{Round, Schedule, Settle, Target};
+use crate::schedule::{Round, Settle, Target};
 use anyhow::{Context, Result, bail};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -30,7 +30,7 @@ const CHECK_EVERY: usize = 10;
 /// Breaks the cluster until the time is over, then checks everything.
 pub(crate) async fn run(
     cluster: &LocalCluster,
-    rounds: Schedule,
+    rounds: impl Iterator<Item = (usize, Round)>,
     time: Duration,
     report: &Report,
 ) -> Result<()> {
@@ -52,11 +52,11 @@ pub(crate) async fn run(
     };
     report.line(0, "begin", &format!("node{} leads {} nodes", leader + 1, cluster.nodes().len()));
     let until = Instant::now() + time;
-    for round in rounds {
+    for (number, round) in rounds {
         if Instant::now() >= until {
             break;
         }
-        chaos.round += 1;
+        chaos.round = number;
         let doing = format!("round {}", chaos.round);
         chaos.play(&round).await.context(doing)?;
     }
@@ -155,7 +155,7 @@ impl Chaos<'_> {
         let mut invalid = None;
         while self.client.acknowledged() < wanted {
             if healed.elapsed() > SERVES {
-                bail!("clients are not served within {} s", SERVES.as_secs());
+                bail!("clients are not served within {} s:{}", SERVES.as_secs(), self.states().await);
             }
             self.tend(&mut invalid).await?;
             tokio::time::sleep(OBSERVE_INTERVAL).await;
@@ -199,6 +199,15 @@ impl Chaos<'_> {
         Ok(())
     }
 
+    /// A line for each node: what it is, and what it warns of.
+    async fn states(&self) -> String {
+        let line = |(status, number): (Option<NodeStatus>, usize)| match status {
+            Some(status) => format!("\nnode{number}: {}; {}", status.state, status.warnings.join("; ")),
+            None => format!("\nnode{number}: its agent does not answer"),
+        };
+        self.cluster.statuses().await.into_iter().zip(1..).map(line).collect()
+    }
+
     /// Waits until all follow.
     async fn whole(&self) -> Result<()> {
         let until = Instant::now() + WHOLE;
@@ -206,7 +215,7 @@ impl Chaos<'_> {
         let mut invalid = None;
         while self.cluster.followed_by(followers).await.is_none() {
             if Instant::now() > until {
-                bail!("not all nodes follow within {} s", WHOLE.as_secs());
+                bail!("not all nodes follow within {} s:{}", WHOLE.as_secs(), self.states().await);
             }
             self.tend(&mut invalid).await?;
             tokio::time::sleep(OBSERVE_INTERVAL).await;
@@ -263,7 +272,7 @@ impl Chaos<'_> {
         let (median, last) = (seconds(count / 2), seconds(count.saturating_sub(1)));
         self.say(
             "end",
-            &format!("{} rounds; clients waited {median:.2} s (median), at most {last:.2} s", self.round),
+            &format!("{} rounds; clients waited {median:.2} s (median), at most {last:.2} s", count - 1),
         );
         Ok(())
     }
