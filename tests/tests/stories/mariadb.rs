@@ -237,10 +237,22 @@ async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Resul
     let Some((story, first)) = begin(3).await? else { return Ok(()) };
     let second = (first + 1) % 3;
     hand_over(&story, first, second).await?;
-    let mut sql = story.cluster.admin(first).await?;
+    // The old primary's sessions are ended in these moments, this one among them.
+    let flush = async || story.cluster.admin(first).await.ok()?.run("FLUSH HOSTS", STATEMENT).await.ok();
     for _ in 0..5 {
-        sql.run("FLUSH HOSTS", STATEMENT).await?;
+        story.cluster.wait_until(STATEMENT, "hosts are flushed", flush).await?;
     }
+    // Its applier stops only at the next rows, and goes on when the log has been put right.
+    story.some_more().await?;
+    let written = story.cluster.status(second).await?.mysql.executed;
+    story.some_more().await?;
+    let is_right = async || {
+        let status = story.cluster.status(first).await.ok()?;
+        let leader = story.cluster.status(second).await.ok()?.mysql.executed;
+        let has = status.mysql.executed;
+        (has.contains_set(&written) && leader.contains_set(&has) && status.unfit.is_none()).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "the old primary applies again", is_right).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     hand_over(&story, second, first).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
