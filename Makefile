@@ -87,10 +87,12 @@ servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQ
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	on() { \
 		[ -n "$$3" ] || { echo "SKIPPED: a server of $$1 could not be fetched"; return; }; \
-		env XENON_SERVER="$$1" "$$2=$$3" cargo nextest run --workspace --cargo-profile $(PROFILE) --profile servers $(ARGS); \
-	} && \
-	on mariadb MARIADB_BASEDIR "$$MARIADB_BASEDIR" && on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" && \
-	on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" && on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR"
+		for stories in $$4; do \
+			env XENON_SERVER="$$1" "$$2=$$3" cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $$stories $(ARGS) || failed=1; \
+		done; \
+	} && failed=0 && \
+	on mariadb MARIADB_BASEDIR "$$MARIADB_BASEDIR" servers && on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" 'servers mariadb' && \
+	on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" 'servers mysql' && on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR" servers && exit $$failed
 
 nightly: setup ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_RELEASED) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
