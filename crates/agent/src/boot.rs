@@ -54,7 +54,18 @@ fn identity(config: &Config) -> anyhow::Result<(Identity, Option<&'static str>)>
 pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     let (_, warning) = identity(config)?;
     let clients = clients::check(config).err().map(|error| clients::not_served(&error));
-    Ok(warning.map(str::to_owned).into_iter().chain(http::check(config)).chain(clients).collect())
+    let remarks = warning.map(str::to_owned).into_iter().chain(http::check(config)).chain(clients);
+    Ok(remarks.chain(missing_for_a_start(config)).collect())
+}
+
+/// What the agent would miss when it has to start mysqld.
+fn missing_for_a_start(config: &Config) -> impl Iterator<Item = String> {
+    let options = crate::io::process::options(config);
+    let starts = !config.raft.witness && !config.mysql.monitor_disabled;
+    [(options.mysqld, "mysql.basedir"), (options.defaults_file, "mysql.defaults-file")]
+        .into_iter()
+        .filter(move |(path, _)| starts && !path.is_file())
+        .map(|(path, key)| format!("mysqld cannot be started: {} is not there; check {key}", path.display()))
 }
 
 fn mysql_client(config: &Config) -> MysqlClient {

@@ -35,17 +35,30 @@ fn a_file_that_keeps_the_agent_from_starting_is_told_of_in_the_same_words() {
 fn a_file_that_is_in_order_gives_one_line_and_its_warnings() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("xenon.json");
+    let base = tempfile::tempdir().unwrap();
     let with = |more: &str| {
         let text = format!(
             r#"{{"server": {{"endpoint": "127.0.0.1:1", "secret": "f3a9c1d47be8025613fa9d0e84c7b265" {more}}},
-                "raft": {{"meta-datadir": "{}/meta"}}, "mysql": {{}}, "replication": {{"passwd": "p"}}}}"#,
-            folder.path().display()
+                "raft": {{"meta-datadir": "{0}/meta"}}, "replication": {{"passwd": "p"}},
+                "mysql": {{"basedir": "{1}", "defaults-file": "{1}/my.cnf"}}}}"#,
+            folder.path().display(),
+            base.path().display()
         );
         std::fs::write(&file, text).unwrap();
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
         xenon("--check", &file)
     };
     let name = file.display();
+    let (_, line, missing) = with("");
+    assert_eq!(line, format!("{name} is in order, with 2 remark(s)\n"));
+    assert!(
+        missing.contains("check mysql.basedir") && missing.contains("check mysql.defaults-file"),
+        "{missing}"
+    );
+    std::fs::create_dir(base.path().join("bin")).unwrap();
+    for file in ["bin/mysqld", "my.cnf"] {
+        std::fs::write(base.path().join(file), "").unwrap();
+    }
     assert_eq!(with(""), (Some(0), format!("{name} is in order\n"), String::new()));
 
     let (code, line, warnings) =
