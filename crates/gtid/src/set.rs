@@ -103,6 +103,12 @@ impl GtidSet {
         })
     }
 
+    /// The number of transactions, where the set tells it: of a MariaDB server only the last one is known.
+    #[must_use]
+    pub fn exact_count(&self) -> Option<u64> {
+        self.uuids().all(|uuid| mariadb::server_of(&uuid).is_none()).then(|| self.count())
+    }
+
     /// True if this GTID is in the set.
     #[must_use]
     pub fn contains(&self, gtid: &Gtid) -> bool {

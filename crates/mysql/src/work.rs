@@ -59,6 +59,7 @@ impl MysqlClient {
         let sets = self.ask_in_words(WHAT, statement, deadline).await?;
         let mut work: Vec<Work> = sets.iter().flatten().take(SESSIONS).filter_map(work_of).collect();
         if is_mariadb {
+            work.iter_mut().for_each(|work| work.needs_soft_kill = true);
             for held in self.held_locks(deadline).await? {
                 let idle = work.iter_mut().find(|it| it.session == held.session && it.statement.is_empty());
                 let Some(work) = idle else { continue };
@@ -88,5 +89,6 @@ fn work_of(row: &Row) -> Option<Work> {
         // The latter on MariaDB.
         commits: waits_for_replica || ["waiting for handler commit", "commit"].contains(&state.as_str()),
         waits_for_replica,
+        needs_soft_kill: false,
     })
 }

@@ -37,6 +37,8 @@ pub struct Work {
     pub commits: bool,
     /// The commit waits for a replica's acknowledgement.
     pub waits_for_replica: bool,
+    /// MariaDB: any other kill than KILL SOFT would commit what waits so (D1).
+    pub needs_soft_kill: bool,
 }
 
 /// One thing that keeps writes from being closed, or costs clients their work.
@@ -75,14 +77,16 @@ fn waiting_commits(work: &[Work]) -> Option<Blocker> {
             work.iter().filter(|work| work.commits || work.waits_for_replica).count()
         ),
         hint: "bring a replica back (xenoncli status says why none follows): KILL does not end such a commit"
-            .to_owned(),
+            .to_owned()
+            + if work.iter().any(|work| work.needs_soft_kill) { " safely: it is committed here alone" } else { "" },
     })
 }
 
 fn blocker(work: &Work) -> Option<Blocker> {
     let Work { session, user, seconds, .. } = work;
     let whose = format!("session {session} of {user}");
-    let kill = format!("or end it on the primary: KILL {session}");
+    let soft = if work.needs_soft_kill { "SOFT " } else { "" };
+    let kill = format!("or end it on the primary: KILL {soft}{session}");
     if work.locks_tables {
         return Some(Blocker {
             what: format!("{whose} holds LOCK TABLES, behind which super_read_only waits"),

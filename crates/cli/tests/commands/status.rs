@@ -183,7 +183,7 @@ fn server_down() {
     stage.agents[1].set(|status| {
         server_ends(status, words);
         status.warnings = vec![format!(
-            "mysqld has ended 6 times within 15 s: a crash loop; it is started again in 297 s, or at once by: \
+            "mysqld has ended 6 times within 15 s: a crash loop; it is started again in 297 s, or at once if you run there: \
              xenoncli mysql start. Last words: {words}"
         )];
     });

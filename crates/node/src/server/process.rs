@@ -175,7 +175,7 @@ impl Node {
             Some(at) if self.local.mysqld.is_none() => {
                 let seconds = at.saturating_duration_since(self.now).as_secs();
                 format!(
-                    "it is started again in {seconds} s, or at once by: xenoncli mysql start. Last words: {}",
+                    "it is started again in {seconds} s, or at once if you run there: xenoncli mysql start. Last words: {}",
                     self.local.mysqld_error
                 )
             }

@@ -9,6 +9,7 @@ use serde::Serialize;
 use std::fmt;
 use xenon_api::{AgentDown, MemberStatus, NodeStatus};
 use xenon_election::{Rejoin, Standing};
+use xenon_gtid::GtidSet;
 
 /// Words with which an agent's warning begins to say the same as another text.
 const SAME_WORDS: usize = 5;
@@ -165,7 +166,7 @@ fn of_node(
                 found.add(
                     state,
                     node,
-                    errant_text(status.id.as_str(), errant.count(), warnings::leader(answers).is_some()),
+                    errant_text(status.id.as_str(), errant, warnings::leader(answers).is_some()),
                 );
             }
             Trouble::Unfit(why) if is_known(why, status, member) => {}
@@ -294,10 +295,11 @@ fn gets_copy(status: &NodeStatus) -> bool {
     status.job.as_ref().is_some_and(|job| job.is_active() && job.donor.is_some())
 }
 
-fn errant_text(node: &str, count: u64, has_leader: bool) -> String {
-    let (what, kept) = match count {
-        1 => ("1 errant transaction".to_owned(), "it is"),
-        _ => (format!("{count} errant transactions"), "they are"),
+fn errant_text(node: &str, errant: &GtidSet, has_leader: bool) -> String {
+    let (what, kept) = match errant.exact_count() {
+        None => (format!("errant transactions, up to {errant}"), "they are"),
+        Some(1) => ("1 errant transaction".to_owned(), "it is"),
+        Some(count) => (format!("{count} errant transactions"), "they are"),
     };
     // Without a leader there is nothing to rebuild it from, and its data may be the best that is left.
     match has_leader {
