@@ -47,25 +47,28 @@ impl MysqlClient {
     /// (`binlog_expire_logs_auto_purge`; before 8.0.29 `binlog_expire_logs_seconds`). Not written to its option file.
     ///
     /// `within`: `None` removes nothing. A `binlog_expire_logs_seconds` that somebody has set is a wish for files of
-    /// that age (backups are brought up to date from them), and younger ones stay.
+    /// that age (backups are brought up to date from them), and younger ones stay. Where the age is the only switch, it is
+    /// `configured_age_s` that counts: see [`crate::MysqldOptions::binlog_age_s`].
     ///
     /// # Errors
     /// As [`MysqlClient::control`]. Files that went before an error stay gone, which is as safe.
     pub async fn purge_binlogs(
         &self,
         within: Option<&GtidSet>,
+        configured_age_s: u64,
         deadline: Duration,
     ) -> Result<Purged, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
-        let stopped_expiry = stop_expiry(&mut link, until).await?;
+        let (stopped_expiry, has_switch) = stop_expiry(&mut link, until).await?;
         let mut files = list(&mut link, until).await?;
         let mut purged = Purged { stopped_expiry, ..Purged::default() };
         if let Some(within) = within {
             let (found, blocked) = search(&mut link, &files, within, until).await?;
             purged.blocked = blocked;
             let candidates = files.get(..found).unwrap_or_default();
-            let (found, young) = old_enough(&mut link, candidates, until).await?;
+            let configured = (!has_switch).then_some(configured_age_s);
+            let (found, young) = old_enough(&mut link, candidates, configured, until).await?;
             purged.young = young;
             for to in steps(found.min(FILES_AT_MOST)) {
                 let Some(file) = files.get(to) else { break };
@@ -94,8 +97,8 @@ fn steps(count: usize) -> impl Iterator<Item = usize> {
     (1..=count).filter(move |to| to % FILES_AT_ONCE == 0 || *to == count)
 }
 
-/// Says whether it was on.
-async fn stop_expiry(link: &mut Link, until: Instant) -> Result<bool, SqlError> {
+/// Says whether it was on, and whether the server has a switch for it beside the age.
+async fn stop_expiry(link: &mut Link, until: Instant) -> Result<(bool, bool), SqlError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
          ('binlog_expire_logs_auto_purge', 'binlog_expire_logs_seconds', 'expire_logs_days')";
     let sets = link.ask(WHAT, sql, until).await?;
@@ -107,10 +110,10 @@ async fn stop_expiry(link: &mut Link, until: Instant) -> Result<bool, SqlError> 
     };
     if let Some(auto) = value("binlog_expire_logs_auto_purge") {
         if !auto.eq_ignore_ascii_case("ON") {
-            return Ok(false);
+            return Ok((false, true));
         }
         link.run(WHAT, "SET GLOBAL binlog_expire_logs_auto_purge = OFF", until).await?;
-        return Ok(true);
+        return Ok((true, true));
     }
     let mut was_on = false;
     // MariaDB writes days as 0.000000, and has both names for one value.
@@ -121,31 +124,32 @@ async fn stop_expiry(link: &mut Link, until: Instant) -> Result<bool, SqlError> 
             was_on = true;
         }
     }
-    Ok(was_on)
+    Ok((was_on, false))
 }
 
 /// How many of these are as old as somebody wants them to be; and that age, when it keeps one of them.
 async fn old_enough(
     link: &mut Link,
     files: &[File],
+    configured_s: Option<u64>,
     until: Instant,
 ) -> Result<(usize, Option<u64>), SqlError> {
-    // MariaDB has no switch beside the age: the wish went with the server's own purging.
-    if files.is_empty() || link.dialect().is_mariadb() {
+    if files.is_empty() || configured_s == Some(0) {
         return Ok((files.len(), None));
     }
-    let sets = match link.ask(WHAT, CHOSEN_AGE, until).await {
+    let asked = if configured_s.is_some() { "SELECT @@global.log_bin_basename" } else { CHOSEN_AGE };
+    let sets = match link.ask(WHAT, asked, until).await {
         Ok(sets) => sets,
-        // No such variable, or performance schema cannot be read: then no wish is known.
+        // Performance schema cannot be read: then no wish is known.
         Err(error) if error.code().is_some() => return Ok((files.len(), None)),
         Err(error) => return Err(error),
     };
     let row = sets.first().and_then(|rows| rows.first());
     let column = |index: usize| row.and_then(|row| text(row, index)).unwrap_or_default();
-    let seconds = column(1).parse::<u64>().unwrap_or(0);
-    if seconds == 0 || matches!(column(2).as_str(), "" | "COMPILED") {
+    let chosen = || column(1).parse().ok().filter(|_| !matches!(column(2).as_str(), "" | "COMPILED"));
+    let Some(seconds) = configured_s.or_else(chosen).filter(|seconds| *seconds > 0) else {
         return Ok((files.len(), None));
-    }
+    };
     let folder = Path::new(&column(0)).parent().unwrap_or(Path::new("")).to_owned();
     let paths: Vec<PathBuf> = files.iter().map(|file| folder.join(&file.name)).collect();
     // The server goes by the same time when it purges by age. One that cannot be seen stays.

@@ -198,7 +198,7 @@ async fn server_mariadb_answers_while_a_commit_waits() {
     assert!(
         one.mysql_client.databases(10, SOON).await.is_ok() && one.mysql_client.tables(10, SOON).await.is_ok()
     );
-    let purged = one.mysql_client.purge_binlogs(None, SOON).await.unwrap();
+    let purged = one.mysql_client.purge_binlogs(None, 0, SOON).await.unwrap();
     assert_eq!((purged.files, purged.files_left), (0, 2), "{purged:?}");
     waiting.iter().for_each(tokio::task::JoinHandle::abort);
 }
@@ -273,13 +273,17 @@ async fn server_mariadb_purges_what_it_may() {
     let files = column(&one, "SHOW BINARY LOGS").await;
     assert_eq!(files.len(), 7, "{files:?}");
     let within = |last: u64| set_of(&format!("0-69-{last}")).unwrap();
-    let none = one.mysql_client.purge_binlogs(None, LONG).await.unwrap();
+    let none = one.mysql_client.purge_binlogs(None, 0, LONG).await.unwrap();
     assert!(none.stopped_expiry && none.files == 0 && none.files_left == 7 && none.first_left == files[0]);
     assert_eq!(column(&one, "SELECT @@GLOBAL.binlog_expire_logs_seconds").await, ["0"]);
-    assert!(!one.mysql_client.purge_binlogs(None, LONG).await.unwrap().stopped_expiry, "once");
+    assert!(!one.mysql_client.purge_binlogs(None, 0, LONG).await.unwrap().stopped_expiry, "once");
+
+    let age_s = one.options.binlog_age_s();
+    let young = one.mysql_client.purge_binlogs(Some(&within(3)), age_s, LONG).await.unwrap();
+    assert_eq!((young.files, young.young), (0, Some(3600)));
 
     // File n holds transaction n, and the last one none.
-    let three = one.mysql_client.purge_binlogs(Some(&within(3)), LONG).await.unwrap();
+    let three = one.mysql_client.purge_binlogs(Some(&within(3)), 0, LONG).await.unwrap();
     assert_eq!(
         (three.files, three.files_left, three.first_left.as_str()),
         (3, 4, files[3].as_str()),
@@ -288,8 +292,8 @@ async fn server_mariadb_purges_what_it_may() {
     assert!(three.bytes > 0 && three.bytes_left > 0);
     assert!(three.blocked.unwrap().contains_set(&within(4).subtract(&within(3))));
     assert_eq!(column(&one, "SHOW BINARY LOGS").await, files[3..]);
-    assert_eq!(one.mysql_client.purge_binlogs(Some(&within(3)), LONG).await.unwrap().files, 0);
-    let rest = one.mysql_client.purge_binlogs(Some(&within(1000)), LONG).await.unwrap();
+    assert_eq!(one.mysql_client.purge_binlogs(Some(&within(3)), 0, LONG).await.unwrap().files, 0);
+    let rest = one.mysql_client.purge_binlogs(Some(&within(1000)), 0, LONG).await.unwrap();
     assert_eq!((rest.files, rest.files_left, rest.blocked), (2, 2, None));
 }
 

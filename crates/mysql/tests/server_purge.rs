@@ -39,12 +39,12 @@ async fn purges_what_it_may(number: u8, settings: &str) {
     let all = files(&server).await;
     assert_eq!(all.len(), 7, "{all:?}");
 
-    let none = server.mysql_client.purge_binlogs(None, LONG).await.unwrap();
+    let none = server.mysql_client.purge_binlogs(None, 0, LONG).await.unwrap();
     assert!(none.stopped_expiry, "the server would purge by itself");
     assert_eq!((none.files, none.files_left, none.first_left), (0, 7, all[0].clone()));
-    assert!(!server.mysql_client.purge_binlogs(None, LONG).await.unwrap().stopped_expiry, "once");
+    assert!(!server.mysql_client.purge_binlogs(None, 0, LONG).await.unwrap().stopped_expiry, "once");
 
-    let three = server.mysql_client.purge_binlogs(Some(&up_to(&server, 3).await), LONG).await.unwrap();
+    let three = server.mysql_client.purge_binlogs(Some(&up_to(&server, 3).await), 0, LONG).await.unwrap();
     assert_eq!((three.files, three.files_left), (3, 4));
     assert_eq!(files(&server).await, all[3..]);
     assert_eq!(three.first_left, all[3]);
@@ -55,13 +55,13 @@ async fn purges_what_it_may(number: u8, settings: &str) {
     let uuid = state.server_uuid;
     assert_eq!(three.blocked.unwrap().to_string(), format!("{uuid}:4"));
 
-    let again = server.mysql_client.purge_binlogs(Some(&up_to(&server, 3).await), LONG).await.unwrap();
+    let again = server.mysql_client.purge_binlogs(Some(&up_to(&server, 3).await), 0, LONG).await.unwrap();
     assert_eq!(again.files, 0);
     // A hole: 4 is not there, so nothing behind it goes either.
     let hole: GtidSet = format!("{uuid}:1-3:5-6").parse().unwrap();
-    assert_eq!(server.mysql_client.purge_binlogs(Some(&hole), LONG).await.unwrap().files, 0);
+    assert_eq!(server.mysql_client.purge_binlogs(Some(&hole), 0, LONG).await.unwrap().files, 0);
     // The newest two stay, whatever may go.
-    let rest = server.mysql_client.purge_binlogs(Some(&up_to(&server, 1000).await), LONG).await.unwrap();
+    let rest = server.mysql_client.purge_binlogs(Some(&up_to(&server, 1000).await), 0, LONG).await.unwrap();
     assert_eq!((rest.files, rest.files_left, rest.blocked), (2, 2, None));
     assert_eq!(files(&server).await, all[5..]);
 }
@@ -75,10 +75,10 @@ async fn only_what_may_go_goes() {
 async fn what_is_purged_already_holds_nothing() {
     let server = with_files(82, "").await;
     let uuid = server.mysql_client.observe(LONG).await.unwrap().server_uuid;
-    server.mysql_client.purge_binlogs(Some(&up_to(&server, 2).await), LONG).await.unwrap();
+    server.mysql_client.purge_binlogs(Some(&up_to(&server, 2).await), 0, LONG).await.unwrap();
     // Nobody else has 1 and 2: they are in no file any more.
     let without: GtidSet = format!("{uuid}:3-4").parse().unwrap();
-    assert_eq!(server.mysql_client.purge_binlogs(Some(&without), LONG).await.unwrap().files, 2);
+    assert_eq!(server.mysql_client.purge_binlogs(Some(&without), 0, LONG).await.unwrap().files, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -87,7 +87,7 @@ async fn many_files_go_in_pieces() {
     for _ in 0..20 {
         server.sql("FLUSH BINARY LOGS").await;
     }
-    let purged = server.mysql_client.purge_binlogs(Some(&up_to(&server, 6).await), LONG).await.unwrap();
+    let purged = server.mysql_client.purge_binlogs(Some(&up_to(&server, 6).await), 0, LONG).await.unwrap();
     assert_eq!((purged.files, purged.files_left), (25, 2));
 }
 
@@ -95,12 +95,8 @@ async fn many_files_go_in_pieces() {
 async fn what_somebody_wants_to_keep_for_a_time_stays() {
     let server = with_files(84, "binlog-expire-logs-seconds = 3600").await;
     let all = up_to(&server, 1000).await;
-    let young = server.mysql_client.purge_binlogs(Some(&all), LONG).await.unwrap();
-    if version() < HAS_SWITCH {
-        // The age itself is the switch, so the wish goes with the server's own purging.
-        assert_eq!((young.files, young.young, young.stopped_expiry), (5, None, true));
-        return;
-    }
+    let age_s = server.options.binlog_age_s();
+    let young = server.mysql_client.purge_binlogs(Some(&all), age_s, LONG).await.unwrap();
     assert_eq!((young.files, young.young), (0, Some(3600)));
     assert!(young.stopped_expiry, "by age alone it would not wait for a replica");
     // Two of them are older.
@@ -109,9 +105,12 @@ async fn what_somebody_wants_to_keep_for_a_time_stays() {
         let file = std::fs::File::options().write(true).open(server.data_dir().join(name)).unwrap();
         file.set_modified(two_hours_ago).unwrap();
     }
-    let two = server.mysql_client.purge_binlogs(Some(&all), LONG).await.unwrap();
+    let two = server.mysql_client.purge_binlogs(Some(&all), age_s, LONG).await.unwrap();
     assert_eq!((two.files, two.files_left, two.young), (2, 5, Some(3600)));
+    if version() < HAS_SWITCH {
+        return;
+    }
     // Set while it runs, too.
     server.sql("SET GLOBAL binlog_expire_logs_seconds = 0").await;
-    assert_eq!(server.mysql_client.purge_binlogs(Some(&all), LONG).await.unwrap().files, 3);
+    assert_eq!(server.mysql_client.purge_binlogs(Some(&all), age_s, LONG).await.unwrap().files, 3);
 }

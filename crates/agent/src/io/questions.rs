@@ -94,7 +94,13 @@ fn runs_as_root(pid: i32) -> bool {
 }
 
 pub(super) async fn purge(context: Arc<Context>, within: Option<GtidSet>) {
-    let result = context.mysql_client.purge_binlogs(within.as_ref(), PURGE_TIMEOUT).await;
+    let options = context.mysqld_options(None);
+    let age_s =
+        tokio::time::timeout(PURGE_TIMEOUT, tokio::task::spawn_blocking(move || options.binlog_age_s()))
+            .await;
+    // With an option file that cannot be read in time, every file is too young.
+    let age_s = age_s.ok().and_then(Result::ok).unwrap_or(u64::MAX);
+    let result = context.mysql_client.purge_binlogs(within.as_ref(), age_s, PURGE_TIMEOUT).await;
     context.report(Input::Purged(Box::new(result))).await;
 }
 

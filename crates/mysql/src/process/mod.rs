@@ -52,6 +52,14 @@ pub struct MysqldOptions {
 }
 
 impl MysqldOptions {
+    /// For how many seconds the option file wants binary logs kept; 0 where it does not say. Blocking.
+    pub fn binlog_age_s(&self) -> u64 {
+        let Ok(defaults) = Defaults::of(self) else { return 0 };
+        let seconds = |(name, unit): (&str, f64)| Some(defaults.value(name)?.parse::<f64>().ok()? * unit);
+        let ages = [("binlog_expire_logs_seconds", 1.0), ("expire_logs_days", 86_400.0)];
+        ages.into_iter().filter_map(seconds).fold(0.0, f64::max) as u64
+    }
+
     fn record_path(&self) -> PathBuf {
         self.meta_dir.join("mysqld.pid")
     }
