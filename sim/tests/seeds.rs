@@ -1,6 +1,6 @@
 //! What a test can afford: some hundred seeds, every schedule that was once kept, and planted mistakes.
 
-#![allow(clippy::unwrap_used, reason = "a failed unwrap here is a failed test")]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a failed unwrap here is a failed test")]
 
 use xenon_sim::{Batch, Schedule, Subject, View, Wanted, run, schedule_of};
 
@@ -122,7 +122,7 @@ fn what_is_rarely_met_is_found_by_its_schedule() {
         let schedule: Schedule = text.parse().unwrap();
         assert_eq!(run(&schedule, Subject::real(), View::default()).violation, None);
         let (_, subject) = mutants.iter().find(|(known, _)| *known == name).unwrap();
-        let violation = run(&schedule, *subject, View::default()).violation.unwrap();
+        let violation = run(&schedule, *subject, View::default()).violation.expect(name);
         assert_eq!(violation.invariant, invariant, "{name}: {violation:?}");
     }
 }

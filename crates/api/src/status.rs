@@ -288,8 +288,8 @@ pub struct ReplicationStatus {
     /// the clocks of both hosts; 0 when there is none. `None` while receiver or applier does not run.
     #[serde(default)]
     pub lag_us: Option<u64>,
-    /// What its replication filters leave out of applications' data; empty when nothing. Such a node never leads, and
-    /// serves no copy.
+    /// The filters and skipped errors by which it leaves out applications' data; empty when none. Such a node never
+    /// leads, and serves no copy.
     #[serde(default)]
     pub left_out: String,
     /// Last error of receiver or applier.

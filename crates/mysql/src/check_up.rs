@@ -29,6 +29,8 @@ pub struct ServerSettings {
     pub utc_offset_s: Option<i64>,
     /// Accounts beside the agent's that `read_only` does not bind (MariaDB): `'root'@'localhost'`.
     pub unbound: Vec<String>,
+    /// For how many days a password of the agent's own account lasts; 0 for ever, and where that is not known.
+    pub password_days: u64,
 }
 
 impl ServerSettings {
@@ -61,6 +63,11 @@ const UNBOUND: &str = "SELECT DISTINCT GRANTEE FROM information_schema.USER_PRIV
      WHERE PRIVILEGE_TYPE = 'READ_ONLY ADMIN' \
      AND GRANTEE <> CONCAT('\\'', REPLACE(CURRENT_USER(), '@', '\\'@\\''), '\\'') ORDER BY GRANTEE LIMIT 1000";
 
+const PASSWORD_DAYS: &str = "SELECT COALESCE(password_lifetime, @@global.default_password_lifetime) FROM mysql.user \
+     WHERE CONCAT(User, '@', Host) = CURRENT_USER()";
+const PASSWORD_DAYS_MARIADB: &str = "SELECT COALESCE(NULLIF(JSON_VALUE(Priv, '$.password_lifetime'), -1), \
+     @@global.default_password_lifetime) FROM mysql.global_priv WHERE CONCAT(User, '@', Host) = CURRENT_USER()";
+
 /// The server's threads. Never a statement's text: that holds data, and sometimes passwords.
 const THREADS_LIST: &str = "SELECT THREAD_OS_ID, NAME, PROCESSLIST_USER, PROCESSLIST_HOST, PROCESSLIST_COMMAND, \
      PROCESSLIST_TIME, PROCESSLIST_STATE FROM performance_schema.threads WHERE THREAD_OS_ID IS NOT NULL LIMIT 4096";
@@ -90,6 +97,9 @@ impl MysqlClient {
         {
             variables.extend(filters.into_iter().flatten());
         }
+        let days = if link.dialect().is_mariadb() { PASSWORD_DAYS_MARIADB } else { PASSWORD_DAYS };
+        // An account that may not read that has a finding of its own.
+        let days = link.ask(WHAT, days, until).await.unwrap_or_default();
         let pairs = |index: usize| -> BTreeMap<String, String> {
             let rows = sets.get(index).map(Vec::as_slice).unwrap_or_default();
             rows.iter()
@@ -105,6 +115,7 @@ impl MysqlClient {
             grants: grants_of(sets.get(2)),
             utc_offset_s: first(3).and_then(|text| text.parse().ok()),
             unbound: sets.get(4).into_iter().flatten().filter_map(|row| text(row, 0)).collect(),
+            password_days: days.iter().flatten().find_map(|row| text(row, 0)?.parse().ok()).unwrap_or(0),
         })
     }
 

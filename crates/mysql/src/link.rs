@@ -21,7 +21,8 @@ use crate::{Dialect, MysqlClientOptions, Secret, SqlError};
 /// Set first on every link. `sql_mode` fixes how literals are read (no NO_BACKSLASH_ESCAPES, no ANSI_QUOTES); the
 /// others keep a server's own defaults from changing what the agent's statements mean, or from closing an idle link.
 const SESSION: &str = "SET NAMES utf8mb4; \
-     SET SESSION sql_mode = 'STRICT_TRANS_TABLES', autocommit = 1, wait_timeout = 2592000, lock_wait_timeout = 31536000, ";
+     SET SESSION sql_mode = 'STRICT_TRANS_TABLES', autocommit = 1, completion_type = 0, wait_timeout = 2592000, \
+     lock_wait_timeout = 31536000, ";
 /// How long a statement may take: for ever.
 const NO_LIMIT: &str = "max_execution_time = 0";
 /// The same on MariaDB.

@@ -10,7 +10,7 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::ServerState;
 
 use crate::abandoned::{Abandoned, end_predecessors};
-use crate::control::KnownPasswords;
+use crate::control::{KnownPasswords, Resting};
 use crate::link::{Link, Login, Over, Purpose, Rows, until};
 use crate::mariadb::Notes;
 use crate::{Control, Dialect, MysqlClientOptions, SqlError, observe};
@@ -50,6 +50,7 @@ struct Inner {
     /// No session of an earlier agent is left.
     alone: AtomicBool,
     known_passwords: KnownPasswords,
+    resting: Resting,
     notes: Arc<Notes>,
     observers: Lane,
     probes: Lane,
@@ -120,12 +121,17 @@ impl MysqlClient {
                 short_observations: AtomicU32::new(0),
                 alone: AtomicBool::new(false),
                 known_passwords: KnownPasswords::default(),
+                resting: Resting::default(),
                 notes: Arc::default(),
                 observers: Lane::new(OBSERVERS, 1),
                 probes: Lane::new(PROBES, IDLE_PROBES),
                 controls: Lane::new(1, 1),
             }),
         }
+    }
+
+    pub(crate) fn resting(&self) -> &Resting {
+        &self.inner.resting
     }
 
     /// Closes the connections that are kept open between calls; later calls open new ones.

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::NodeId;
-use xenon_plan::duties::Duties;
-use xenon_plan::readers::{LogSession, MemberServers, Readers, told_after};
+use xenon_plan::duties::{Doings, Duties, take_over};
+use xenon_plan::readers::{MemberServers, Readers, told_after};
 
 /// Between two observations. What was enabled or disabled since the last one before a crash is not known.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -38,12 +38,14 @@ pub struct DutiesOutcome {
     pub known: Option<Known>,
     /// The former primary whose duties this node has taken up.
     pub taken_up: Option<Known>,
-    /// Sessions that read the binary log of the server here.
-    pub log_sessions: Vec<LogSession>,
+    /// What the server here does.
+    pub here: Option<Doings>,
     /// What was taken up, as sentences.
     pub done: Vec<String>,
     /// What an operator must do by hand.
     pub by_hand: Vec<String>,
+    /// What could not be taken up.
+    pub failed: Vec<String>,
 }
 
 /// What the node knows of the primary's duties.
@@ -52,8 +54,13 @@ pub(crate) struct DutiesWatch {
     next: Instant,
     running: bool,
     led: bool,
-    /// What the former primary did and this one does not, until this node does not lead any more.
+    /// What the former primary did, while this node leads.
+    former: Option<Duties>,
+    /// What of that this one does not do: for an operator, and for errors.
     by_hand: Vec<String>,
+    failed: Vec<String>,
+    /// It has just ceased to lead: its successor is about to ask what it did at the end.
+    is_asked_soon: bool,
     /// Who reads this server's binary log, and read the former primary's.
     readers: Readers,
 }
@@ -66,7 +73,10 @@ impl DutiesWatch {
             next: now,
             running: false,
             led: false,
+            former: None,
             by_hand: Vec::new(),
+            failed: Vec::new(),
+            is_asked_soon: false,
             readers: Readers::default(),
         }
     }
@@ -76,7 +86,7 @@ impl DutiesWatch {
     }
 
     pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> + '_ {
-        self.by_hand.iter().cloned().chain(self.readers.warning(now_ms))
+        self.by_hand.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms))
     }
 
     /// Called every turn.
@@ -85,9 +95,10 @@ impl DutiesWatch {
         let leads = core.is_open_leader();
         if leads != self.led {
             self.led = leads;
-            self.by_hand.clear();
+            (self.former, self.by_hand, self.failed) = (None, Vec::new(), Vec::new());
             self.readers = Readers::default();
-            self.next = now + if leads { AFTER_PROMOTION_DELAY } else { CHECK_INTERVAL };
+            self.is_asked_soon = !leads && self.primary() == Some(core.id());
+            self.next = now + if leads { AFTER_PROMOTION_DELAY } else { AFTER_PROMOTION_DELAY / 2 };
         }
         if self.running || self.next > now {
             return;
@@ -96,8 +107,9 @@ impl DutiesWatch {
         if context.config.raft.witness {
             return;
         }
-        let leader = core.leader().filter(|leader| !leads && *leader != core.id()).cloned();
-        if leads || leader.is_some() {
+        let observes = leads || std::mem::take(&mut self.is_asked_soon);
+        let leader = core.leader().filter(|leader| !observes && *leader != core.id()).cloned();
+        if observes || leader.is_some() {
             self.running = true;
             out.act(Action::ObserveDuties { leader, known: self.known.clone() });
         }
@@ -123,22 +135,33 @@ impl Node {
         }
         if let Some(former) = news.taken_up {
             self.duties.readers.take_over(&former.duties.readers, now_ms);
-            for what in news.by_hand.iter().cloned().chain(told_after(&former.duties.readers)) {
-                self.amend(&former.of, &FollowUp { what, ..FollowUp::default() });
-            }
-            for text in news.by_hand.iter().filter(|text| !self.duties.by_hand.contains(text)) {
+            let told: Vec<String> = self.duties.by_hand.iter().chain(&self.duties.failed).cloned().collect();
+            let left = news.by_hand.iter().chain(&news.failed).filter(|text| !told.contains(text));
+            for text in left.clone() {
                 self.out.log(EventKind::Warning, text.clone());
             }
-            self.duties.by_hand = news.by_hand;
+            for what in left.cloned().chain(told_after(&former.duties.readers)) {
+                self.amend(&former.of, &FollowUp { what, ..FollowUp::default() });
+            }
+            (self.duties.by_hand, self.duties.failed) = (news.by_hand, news.failed);
+            self.duties.former = Some(former.duties);
+        } else if let (Some(former), Some(here)) = (&self.duties.former, &news.here) {
+            // An operator may have done it since.
+            let left = take_over(former, here);
+            self.duties.by_hand.retain(|text| left.by_hand.contains(text));
+            self.duties.failed.retain(|_| !left.enable.is_empty() || left.scheduler.is_some());
         }
-        if let Some(known) = news.known.as_mut().filter(|known| known.of == *self.core.id()) {
+        if let Some(known) = news.known.as_mut().filter(|_| !self.duties.led && news.here.is_some()) {
+            // Who is a member only a leader knows.
+            known.duties.readers = self.duties.answer().readers;
+        } else if let (Some(known), Some(here)) = (news.known.as_mut(), &news.here) {
             let (known_servers, unknown) = self.core.member_servers();
             let members = MemberServers {
                 known: known_servers,
                 unknown,
                 replication_user: self.config.replication.user.clone(),
             };
-            known.duties.readers = self.duties.readers.on_observation(&news.log_sessions, &members);
+            known.duties.readers = self.duties.readers.on_observation(&here.log_sessions, &members);
         }
         let Some(known) = news.known.filter(|known| self.duties.known.as_ref() != Some(known)) else {
             return;

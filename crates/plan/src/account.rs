@@ -193,9 +193,9 @@ fn is_like(pattern: &[u8], text: &[u8]) -> bool {
     pattern.iter().skip(at).all(|letter| *letter == b'%')
 }
 
-/// What a receiver says that its source does not let in: the wrong password, none of this host's, expired, locked, or
-/// without the right to replicate.
-const NOT_LET_IN: [u32; 8] = [1045, 1130, 1251, 1820, 1862, 3118, 3955, 13120];
+/// What a receiver says that its source does not let in: the wrong password, none of this host's, expired, locked, of a
+/// plugin that is gone, or without the right to replicate.
+const NOT_LET_IN: [u32; 9] = [1045, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 13120];
 
 /// Whether a receiver with this error (`Last_IO_Errno`) is refused for its account.
 pub fn is_refusal(errno: u32) -> bool {

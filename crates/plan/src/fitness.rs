@@ -101,12 +101,13 @@ fn writes_unlogged(server: &ServerState) -> Option<Danger> {
         check: "binlog-filters",
         what: format!("its binary log leaves out databases ({}), which no replica would get", server.unlogged),
         hint: "remove binlog-do-db and binlog-ignore-db from its option file, and restart mysqld (xenoncli mysql \
-               shutdown, then xenoncli mysql start)",
+               shutdown, then xenoncli mysql start). What was written there as the primary is on this node alone: dump it \
+               first, and load it on the primary afterwards",
     })
 }
 
 /// GTIDs say nothing of rows that were filtered out or passed over: it would be elected as one that has everything.
-fn lacks_rows(server: &ServerState) -> Option<Danger> {
+pub fn lacks_rows(server: &ServerState) -> Option<Danger> {
     let filters =
         server.replication.as_ref().map(|replication| replication.left_out.as_str()).unwrap_or_default();
     if !filters.is_empty() {
@@ -114,9 +115,9 @@ fn lacks_rows(server: &ServerState) -> Option<Danger> {
             check: "replication-filters",
             what: format!("its replication filters leave out what others have ({filters})"),
             hint: match server.takes_in_order {
-                true => "remove them from its option file, restart mysqld, then xenoncli mysql rebuildme",
+                true => "remove them from its option file and restart mysqld; it needs a rebuild then",
                 false => {
-                    "remove them (CHANGE REPLICATION FILTER, and the option file), then xenoncli mysql rebuildme"
+                    "remove them (CHANGE REPLICATION FILTER, and the option file); it needs a rebuild then"
                 }
             },
         });
@@ -124,7 +125,7 @@ fn lacks_rows(server: &ServerState) -> Option<Danger> {
     (!server.passes_over.is_empty()).then(|| Danger {
         check: "skipped-errors",
         what: format!("its applier skips errors ({}), so it may lack rows", server.passes_over),
-        hint: "remove that from its option file, restart mysqld, then xenoncli mysql rebuildme",
+        hint: "remove that from its option file and restart mysqld; it needs a rebuild then",
     })
 }
 

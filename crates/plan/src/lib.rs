@@ -48,7 +48,7 @@ pub use connections::{Connections, Room, finds_none_free};
 pub use depose::looks_like_primary;
 pub use ended::{forgot_numbers, lost_rows, numbers_given_out_twice};
 pub use faults::{Faults, Folder, LockedOut};
-pub use fitness::{Danger, dangers, never_follows, unfit};
+pub use fitness::{Danger, dangers, lacks_rows, never_follows, unfit};
 pub use follow::{is_ahead_of_source, lacks_purged};
 pub use freeze::freezable;
 pub use locks::{HeldUp, InTheWay, LockWait, holds_all_writes};

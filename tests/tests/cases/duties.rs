@@ -1,7 +1,8 @@
 //! What the old primary did, the new one does.
 
-use crate::Step::{Gives, Kill, Noted, Served, Sql, Status, Switchover};
+use crate::Step::{Gives, Kill, NoStatus, Noted, Only, Served, Sql, Status, Switchover};
 use crate::{Case, On, cases};
+use xenon_testkit::Family::MySql;
 
 const EVENTS: &str = "CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY); \
      CREATE DEFINER = 'nobody'@'localhost' EVENT app.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO app.ticks VALUES (); \
@@ -11,6 +12,9 @@ const STATES: &str = "SELECT GROUP_CONCAT(CONCAT(EVENT_NAME, ' ', STATUS LIKE '%
      FROM information_schema.EVENTS WHERE EVENT_SCHEMA = 'app'";
 const TICKS: &str =
     "SELECT IF(COUNT(*) > 0, 'yes', 'no') FROM app.ticks WHERE id > (SELECT MAX(id) FROM app.former)";
+const CHANNEL: &str = "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_AUTO_POSITION = 1 \
+     FOR CHANNEL 'legacy'";
+const APPLIES: &str = "SELECT CAST(SERVICE_STATE AS CHAR) FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME = 'legacy'";
 
 cases! {
     events_after_a_failover: Case {
@@ -37,14 +41,43 @@ cases! {
         steps: &[
             Sql(On::Primary, EVENTS),
             Sql(On::Primary, "SET GLOBAL event_scheduler = OFF"),
-            Sql(On::Primary, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_AUTO_POSITION = 1 \
-                FOR CHANNEL 'legacy'"),
+            Sql(On::Primary, CHANNEL),
             Noted(On::Replicas, "legacy"),
             Switchover,
             Served,
             Status(On::Primary, "127.0.0.1:1 by the channel 'legacy'"),
             Gives(On::Primary, "SELECT CAST(@@event_scheduler AS CHAR)", "OFF"),
             Gives(On::Primary, STATES, "off`ed 1,tick 0"),
+            Sql(On::Primary, CHANNEL),
+            NoStatus(On::Primary, "by the channel 'legacy'"),
+        ],
+    },
+    a_channel_that_runs: Case {
+        setting: "Such a channel while it applies",
+        outcome: "Its applier is stopped before writes are closed for a switchover, and started again if that is given up.",
+        options: &[],
+        steps: &[
+            Only(MySql),
+            Sql(On::Primary, CHANNEL),
+            Sql(On::Primary, "START REPLICA SQL_THREAD FOR CHANNEL 'legacy'"),
+            Gives(On::Primary, APPLIES, "ON"),
+            Switchover,
+            Served,
+            Gives(On::Former, APPLIES, "OFF"),
+        ],
+    },
+    an_event_disabled_a_moment_before: Case {
+        setting: "`ALTER EVENT … DISABLE` just before a switchover",
+        outcome: "It stays disabled. Before a crash the last five seconds may not be known.",
+        options: &["event-scheduler=OFF"],
+        steps: &[
+            Sql(On::Primary, EVENTS),
+            Sql(On::Primary, "CREATE EVENT app.tock ON SCHEDULE EVERY 1 DAY DO DO 1"),
+            Noted(On::Replicas, "tock"),
+            Sql(On::Primary, "ALTER EVENT app.tick DISABLE"),
+            Switchover,
+            Served,
+            Gives(On::Primary, STATES, "off`ed 1,tick 1,tock 0"),
         ],
     },
 }

@@ -59,10 +59,14 @@ pub(crate) enum Step {
     Gives(On, &'static str, &'static str),
     /// `xenoncli cluster status` there contains this, within a bound.
     Status(On, &'static str),
+    /// It does not contain this any more, within a bound.
+    NoStatus(On, &'static str),
     /// `xenoncli doctor` there has this as an error, within a bound.
     DoctorError(On, &'static str),
     /// The agent there has noted this of what the primary does, within a bound.
     Noted(On, &'static str),
+    /// It is rebuilt without being asked, within a bound.
+    Rebuilt(On),
     /// Nobody was rebuilt.
     NoRebuild,
     /// The cluster is not formed, for this reason. The last step of its case.

@@ -126,7 +126,8 @@ impl Scene {
                     self.story.cluster.wait_until(SEEN, &what, gives).await?;
                 }
             }
-            Step::Status(on, text) => self.says(on, &["cluster", "status"], text).await?,
+            Step::Status(on, text) => self.says(on, &["cluster", "status"], text, true).await?,
+            Step::NoStatus(on, text) => self.says(on, &["cluster", "status"], text, false).await?,
             Step::DoctorError(on, text) => {
                 for node in self.nodes(on)? {
                     self.story.doctor_error(node, text, SEEN).await?;
@@ -143,6 +144,15 @@ impl Scene {
                         .await?;
                 }
             }
+            Step::Rebuilt(on) => {
+                for node in self.nodes(on)? {
+                    let is_done = async || {
+                        let status = self.story.cluster.status(node).await.ok()?;
+                        (status.possible_loss.is_none() && !status.job?.is_active()).then_some(())
+                    };
+                    self.story.cluster.wait_until(2 * SEEN, "it has been rebuilt", is_done).await?;
+                }
+            }
             Step::NoRebuild => {
                 for node in self.nodes(On::All)? {
                     let events = self.story.events(node).await?;
@@ -155,14 +165,14 @@ impl Scene {
         Ok(())
     }
 
-    async fn says(&self, on: On, words: &[&str], text: &str) -> Result<()> {
+    async fn says(&self, on: On, words: &[&str], text: &str, is_said: bool) -> Result<()> {
         for node in self.nodes(on)? {
-            let what = format!("node{}: {words:?} says '{text}'", node + 1);
+            let what = format!("node{}: {words:?} says '{text}': {is_said}", node + 1);
             let says = async || {
                 // Its exit code may say that something is wrong, which is what is wanted.
                 let output = self.story.xenoncli(node, words).await.ok()?;
                 let said = [output.stdout, output.stderr].concat();
-                String::from_utf8_lossy(&said).contains(text).then_some(())
+                (String::from_utf8_lossy(&said).contains(text) == is_said).then_some(())
             };
             self.story.cluster.wait_until(SEEN, &what, says).await?;
         }

@@ -1,6 +1,6 @@
 //! Lines of option files.
 
-use crate::Step::{DoctorError, Gives, Kill, Only, Refused, Served, Sql};
+use crate::Step::{DoctorError, Gives, Kill, Only, Rebuilt, Refused, Served, Sql};
 use crate::{Case, On, cases};
 use xenon_testkit::Family::MySql;
 
@@ -36,7 +36,8 @@ cases! {
     },
     nothing_measured: Case {
         setting: "`performance_schema=OFF`",
-        outcome: "Failovers work. Commits that hang and clients' work before a switchover are not seen: an error of `xenoncli doctor`.",
+        outcome: "Not seen then: replicas outside the cluster that acknowledge in a voter's place, who holds a lock, commits that \
+            hang. An error of `xenoncli doctor`.",
         options: &["performance-schema=OFF"],
         steps: &[Only(MySql), DoctorError(On::All, "performance_schema is OFF"), Kill(On::Primary), Served],
     },
@@ -59,6 +60,37 @@ cases! {
             ),
             Kill(On::Primary),
             Served,
+        ],
+    },
+    the_agents_own_password_expires: Case {
+        setting: "A password of `mysql.admin` that expires",
+        outcome: "An error of `xenoncli doctor`, with the statement that ends it.",
+        options: &[],
+        steps: &[
+            Sql(On::Primary, "ALTER USER CURRENT_USER() PASSWORD EXPIRE INTERVAL 90 DAY"),
+            DoctorError(On::Primary, "the password of mysql.admin expires 90 days"),
+        ],
+    },
+    commits_that_begin_the_next_transaction: Case {
+        setting: "`completion_type=CHAIN`, `binlog_error_action=IGNORE_ERROR`",
+        outcome: "The agent's sessions go by their own settings, and it starts mysqld with `ABORT_SERVER`.",
+        options: &["completion-type=CHAIN", "binlog-error-action=IGNORE_ERROR"],
+        steps: &[
+            Only(MySql),
+            Gives(On::All, "SELECT CAST(@@binlog_error_action AS CHAR)", "ABORT_SERVER"),
+            Kill(On::Primary),
+            Served,
+        ],
+    },
+    errors_that_were_skipped_for_a_while: Case {
+        setting: "A filter or skipped errors on a member, taken back later",
+        outcome: "The node lacks rows all the same: it is rebuilt, and not elected before.",
+        options: &[],
+        steps: &[
+            Sql(On::Replica, "SET GLOBAL slave_exec_mode = IDEMPOTENT"),
+            DoctorError(On::Replica, "its applier skips errors"),
+            Sql(On::Replica, "SET GLOBAL slave_exec_mode = STRICT"),
+            Rebuilt(On::Replica),
         ],
     },
     relay_logs_thrown_away: Case {

@@ -39,6 +39,21 @@ cases! {
             Gives(On::Former, "SELECT CAST(@@global.super_read_only AS CHAR)", "1"),
         ],
     },
+    a_replication_account_of_an_older_server: Case {
+        setting: "A replication account with `mysql_native_password`, which MySQL 8.4 and 9 lack",
+        outcome: "The agent gives it `caching_sha2_password` there.",
+        options: &[],
+        steps: &[
+            Only(MySql),
+            Sql(
+                On::Primary,
+                "UPDATE mysql.user SET plugin = 'mysql_native_password', authentication_string = '' WHERE user = 'repl'; \
+                 FLUSH PRIVILEGES",
+            ),
+            Kill(On::Primary),
+            Served,
+        ],
+    },
     a_replication_account_that_is_gone: Case {
         setting: "`DROP USER`, `ACCOUNT LOCK` or another password for the replication account",
         outcome: "The agent of the primary makes it anew within seconds, and so does that of the next one.",

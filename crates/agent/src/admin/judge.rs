@@ -81,6 +81,17 @@ fn is_on(value: &str) -> bool {
 }
 
 pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Beside, found: &mut Findings) {
+    if settings.password_days > 0 {
+        found.add(
+            "admin-password",
+            Level::Error,
+            format!(
+                "the password of mysql.admin expires {} days after it was set, and no agent gets into its server then",
+                settings.password_days
+            ),
+            "on the primary, as an administrator: ALTER USER … PASSWORD EXPIRE NEVER for that account",
+        );
+    }
     if settings.is_mariadb() {
         return mariadb::server(settings, beside, found);
     }
@@ -245,6 +256,16 @@ pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Be
         "max_allowed_packet = 64M in the option file, and xenoncli mysql sysvar 'SET GLOBAL max_allowed_packet = \
          67108864'",
     );
+    if variables.contains_key("binlog_error_action") {
+        setting(
+            "binlog-errors",
+            &["binlog_error_action"],
+            &upper("ABORT_SERVER"),
+            Level::Error,
+            "after an error in the binary log, commits succeed that no replica gets",
+            "SET GLOBAL binlog_error_action = ABORT_SERVER, and no such line in the option file",
+        );
+    }
     if variables.contains_key("binlog_space_limit") {
         setting(
             "binlog-space",

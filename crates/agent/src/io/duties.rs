@@ -47,7 +47,7 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
         Err(error) => {
             // Tried again at the next observation, since nothing is noted.
             news.taken_up = former;
-            news.by_hand.push(format!(
+            news.failed.push(format!(
                 "scheduled events and channels of the former primary are not taken over yet: those of this server \
                  cannot be read: {error}"
             ));
@@ -64,7 +64,7 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
             let word = if on { "ON" } else { "OFF" };
             match mysql_client.set_event_scheduler(on, STATEMENT).await {
                 Ok(()) => news.done.push(format!("event_scheduler={word}, as on the former primary")),
-                Err(error) => news.by_hand.push(format!(
+                Err(error) => news.failed.push(format!(
                     "event_scheduler could not be set to {word}, as on the former primary: {error}"
                 )),
             }
@@ -74,8 +74,14 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
             let name = format!("{}.{}", event.schema, event.name);
             match mysql_client.enable_event(event, STATEMENT).await {
                 Ok(()) => enabled += 1,
+                // Without an answer the others would wait as long.
+                Err(error) if error.code().is_none() => {
+                    news.failed
+                        .push(format!("scheduled events of the former primary are not enabled yet: {error}"));
+                    return news;
+                }
                 Err(error) => {
-                    news.by_hand.push(format!(
+                    news.failed.push(format!(
                         "the scheduled event {name} ran on the former primary and could not be enabled here: {error}"
                     ));
                 }
@@ -89,6 +95,6 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
         }
     }
     news.known = Some(Known { of: me, duties: here.duties() });
-    news.log_sessions = here.log_sessions;
+    news.here = Some(here);
     news
 }

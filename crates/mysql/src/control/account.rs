@@ -29,6 +29,9 @@ const LIMITS: [&str; 4] = ["max_questions", "max_updates", "max_connections", "m
 const LASTING: &str = "WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 \
                        MAX_USER_CONNECTIONS 0 PASSWORD EXPIRE NEVER ACCOUNT UNLOCK";
 
+const NATIVE_PLUGIN: &str = "SELECT 1 FROM information_schema.PLUGINS \
+     WHERE PLUGIN_NAME = 'mysql_native_password' AND PLUGIN_STATUS = 'ACTIVE'";
+
 /// Accounts of the user's name, and how a server has them.
 pub(crate) struct Found {
     pub(crate) accounts: Vec<(Account, Kept)>,
@@ -36,6 +39,8 @@ pub(crate) struct Found {
     pub(crate) closed: bool,
     /// Host names in accounts mean nothing to it.
     pub(crate) skips_names: bool,
+    /// An account has `mysql_native_password`, and the server has not.
+    pub(crate) lacks_native: bool,
     /// It is MariaDB.
     pub(crate) is_mariadb: bool,
 }
@@ -179,6 +184,10 @@ impl Control {
             sets.get(index).into_iter().flatten().filter_map(|row| text(row, 0)).collect()
         };
         let (copied, seen) = (hosts(1), hosts(2));
+        // From 8.4 on it is off or gone, and an account that an older server made with it lets nobody in.
+        let is_native = |row: &Row| named(row, &["plugin"]).as_deref() == Some("mysql_native_password");
+        let lacks_native = sets.first().is_some_and(|rows| rows.iter().any(is_native))
+            && self.link()?.ask(READING, NATIVE_PLUGIN, until).await?.iter().all(Vec::is_empty);
         let known = self.mysql_client.known_passwords();
         let accounts = sets.first().map(Rows::as_slice).unwrap_or_default().iter().map(|row| {
             let host = named(row, &["Host"]).unwrap_or_default();
@@ -195,6 +204,7 @@ impl Control {
             };
             let knows_password = known.fits(&kept, password)
                 || second(row, &kept).is_some_and(|old| known.fits(&old, password));
+            let knows_password = knows_password && !(lacks_native && is_native(row));
             (Account { knows_password, lasts: lasts(row), lacks, host }, kept)
         });
         let accounts = accounts.collect();
@@ -202,7 +212,7 @@ impl Control {
             let row = sets.get(3).and_then(|rows| rows.first());
             row.and_then(|row| text(row, index)).as_deref() == Some("1")
         };
-        Ok(Found { accounts, closed: is_on(0), skips_names: is_on(1), is_mariadb: false })
+        Ok(Found { accounts, closed: is_on(0), skips_names: is_on(1), lacks_native, is_mariadb: false })
     }
 
     /// A refusal of the account's own right comes first, so that a closed server is not opened for nothing.
@@ -262,7 +272,11 @@ fn statement(
             format!("CREATE USER IF NOT EXISTS {account} IDENTIFIED BY {password} PASSWORD EXPIRE NEVER")
         }
         Repair::SetPassword { .. } => {
-            format!("ALTER USER {account} IDENTIFIED BY {} {LASTING}", quoted_line(what, password.reveal())?)
+            let with = if found.lacks_native { "WITH caching_sha2_password " } else { "" };
+            format!(
+                "ALTER USER {account} IDENTIFIED {with}BY {} {LASTING}",
+                quoted_line(what, password.reveal())?
+            )
         }
         Repair::Keep { host } => {
             // The same again ends its expiry.

@@ -1,6 +1,7 @@
 //! Changes to the server: one control connection at a time, every call with a deadline.
 
 mod account;
+mod channels;
 mod marker;
 mod password;
 mod plugins;
@@ -22,6 +23,7 @@ use crate::{Dialect, MysqlClient, SqlError};
 pub(crate) use variables::OURS;
 
 pub(crate) use account::{Found, Kept, KnownPasswords};
+pub(crate) use channels::Resting;
 pub use marker::MarkerWritten;
 pub use read_only::ReadOnlyOutcome;
 pub use replication::{Applied, Frozen, Stopped};

@@ -53,6 +53,7 @@ impl Control {
     /// T1: [`Control::set_read_only`], and what is executed once that is in force; `None` when the bound passed.
     pub async fn close_for_handover(&mut self, bound: Duration) -> Result<Option<GtidSet>, SqlError> {
         let what = "reading what is executed behind super_read_only";
+        self.stop_other_appliers(until(bound)).await?;
         // In the same round trip: clients wait from here on.
         let is_mariadb = self.dialect()?.is_mariadb();
         let executed = if is_mariadb { mariadb::EXECUTED } else { "SELECT @@global.gtid_executed" };
@@ -87,7 +88,12 @@ impl Control {
         } else {
             "SET GLOBAL super_read_only = 0, GLOBAL read_only = 0"
         };
-        link.run("opening for writes", sql, until(deadline)).await
+        link.run("opening for writes", sql, until(deadline)).await?;
+        if let Err(error) = self.resume_other_appliers(until(deadline)).await {
+            // Clients are served; no promotion fails for it.
+            tracing::warn!(%error, "a channel stays stopped after a switchover that was given up: start it again");
+        }
+        Ok(())
     }
 }
 

@@ -363,6 +363,8 @@ impl Control {
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = format!("following {source}");
+        // By the time that this server leads again, another may have applied them.
+        self.mysql_client.resting().take();
         if self.dialect()?.is_mariadb() {
             return self.mariadb_point_at(source, user, password, ssl, deadline).await;
         }

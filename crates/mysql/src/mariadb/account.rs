@@ -56,7 +56,7 @@ impl Control {
         let skips_names =
             sets.get(1).and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() == Some("1");
         // The agent's own account may write on a server that is read-only.
-        Ok(Found { accounts, closed: false, skips_names, is_mariadb: true })
+        Ok(Found { accounts, closed: false, skips_names, lacks_native: false, is_mariadb: true })
     }
 }
 

@@ -48,6 +48,16 @@ pub(crate) fn close_at_start(data_dir: &Path) -> Result<(), StartError> {
     correct_file(&data_dir.join(FILE), true).map(drop)
 }
 
+/// What is persisted for a variable, in whichever group. Blocking.
+pub(super) fn value(data_dir: &Path, name: &str) -> Option<String> {
+    fn find<'a>(group: &'a Value, name: &str) -> Option<&'a str> {
+        let here = group.get(name).and_then(|variable| variable.get("Value").unwrap_or(variable).as_str());
+        here.or_else(|| group.as_object()?.values().find_map(|inner| find(inner, name)))
+    }
+    let (text, _) = read(&data_dir.join(FILE)).ok()?;
+    find(&serde_json::from_slice(&text).ok()?, name).map(str::to_owned)
+}
+
 /// `None` when there is no such file. `adds`: it is to say that the server starts read-only.
 fn correct_file(path: &Path, adds: bool) -> Result<Option<Vec<String>>, StartError> {
     let failed = |why: String| StartError::Persisted { path: path.to_owned(), why };

@@ -32,6 +32,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const PARALLEL_BY_DEFAULT: ServerVersion = ServerVersion::new(8, 0, 27);
 /// From here on there are no semi-sync plugins of the old names any more.
 const OLD_SEMI_SYNC_GONE: ServerVersion = ServerVersion::new(9, 0, 0);
+/// From here on `gtid_mode` is ON unless something sets it.
+const GTIDS_BY_DEFAULT: ServerVersion = ServerVersion::new(9, 5, 0);
 /// See [`applier_workers`]. The server's own default is 4.
 const APPLIER_WORKERS: u32 = 32;
 /// Each of these threads has 9 MiB of its own (9.7.4): not on a host that has less than this many bytes.
@@ -212,6 +214,11 @@ impl Mysqld {
         };
         arguments.extend(others.into_iter().map(in_own_words));
         arguments.extend(forced_arguments(&dialect, &prepared.defaults).into_iter().map(OsString::from));
+        let data_dir = named.or_else(|| options.data_dir.clone()).or_else(|| noted_folder(options));
+        let persisted = data_dir.and_then(|folder| auto_cnf::value(&folder, "gtid_mode"));
+        arguments.extend(
+            takes_back_its_own(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
+        );
         if dialect.is_mariadb() || dialect.is_57() {
             let meta = options.meta_dir.clone();
             let noted = tokio::task::spawn_blocking(move || start_options(&meta)).await;
@@ -370,6 +377,8 @@ fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<String> {
         format!("{}=ON", words.skip_start_option),
         // S3: with ON a restart throws away what was received and acknowledged, and not applied yet.
         "--relay-log-recovery=OFF".to_owned(),
+        // Else commits go on without a binary log after an error there, and wait for no replica.
+        "--binlog-error-action=ABORT_SERVER".to_owned(),
         // A plugin whose default is ON, and which opens its primary by itself.
         "--loose-group-replication-start-on-boot=OFF".to_owned(),
     ];
@@ -395,13 +404,20 @@ fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<String> {
     if !defaults.loads("mysql_clone") {
         arguments.push("--plugin-load-add=mysql_clone.so".to_owned());
     }
-    // A node that is rebuilt from a donor which lags has lost what it wrote itself and the donor had yet to apply;
-    // without this it would never get that back, since a replica skips what bears its own server_id. With GTIDs
-    // nothing goes round in circles: each transaction is applied once. Without them the server refuses the option.
-    if defaults.value("gtid_mode").is_some_and(|mode| mode.eq_ignore_ascii_case("ON")) {
-        arguments.push("--replicate-same-server-id=ON".to_owned());
-    }
     arguments
+}
+
+/// A node that is rebuilt from a donor which lags has lost what it wrote itself and the donor had yet to apply;
+/// without this it would never get that back, since a replica skips what bears its own server_id. With GTIDs
+/// nothing goes round in circles: each transaction is applied once. Without them the server refuses the option.
+fn takes_back_its_own(
+    dialect: &Dialect,
+    defaults: &Defaults,
+    persisted: Option<&str>,
+) -> Option<&'static str> {
+    let mode = persisted.or(defaults.value("gtid_mode"));
+    let has_gtids = mode.map_or(dialect.version >= GTIDS_BY_DEFAULT, |mode| mode.eq_ignore_ascii_case("ON"));
+    (dialect.keeps_variables() && has_gtids).then_some("--replicate-same-server-id=ON")
 }
 
 /// The version that a mysqld program reports.

@@ -237,6 +237,11 @@ impl Node {
             binlog_position: server.binlog_position,
             replication: server.replication.as_ref().map(|replication| ReplicationStatus {
                 source: self.name_of_source(&replication.source),
+                left_out: [replication.left_out.as_str(), server.passes_over.as_str()]
+                    .into_iter()
+                    .filter(|setting| !setting.is_empty())
+                    .collect::<Vec<_>>()
+                    .join(", "),
                 ..replication_status(replication)
             }),
             semi_sync_source: server

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
 use xenon_plan::rewind::RunHistory;
-use xenon_plan::{DesiredRole, NO_TIMEOUT_MS, Room, lost_rows};
+use xenon_plan::{DesiredRole, NO_TIMEOUT_MS, Room, lacks_rows, lost_rows};
 
 /// D2: why some of the tail may be committed.
 pub(crate) const SHUT_DOWN: &str =
@@ -35,6 +35,17 @@ struct Note {
     /// `max_connections` was raised, and is to be put back.
     #[serde(default)]
     room: Option<Room>,
+    /// Outlasts the run: the setting may be gone at the next start, and the rows are not there for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    holes: Option<Holes>,
+}
+
+/// Data that was applied with filters, or with errors skipped.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Holes {
+    server_uuid: Uuid,
+    folder: Option<Uuid>,
+    why: String,
 }
 
 /// S3: a run of mysqld that is over.
@@ -93,13 +104,14 @@ impl HistoryNote {
         if self.note.start != start {
             let history = RunHistory { boot, ..RunHistory::default() };
             let before = self.run_before();
-            self.note = Note { start, history, promoted_in: 0, kept_closed: is_ours, before, room: None };
+            let holes = self.note.holes.take();
+            self.note = Note { start, history, kept_closed: is_ours, before, holes, ..Note::default() };
         }
     }
 
     /// The server is being started, or others may have started it: the history of its last run is over.
     pub(crate) fn is_over(&mut self) {
-        self.note = Note { before: self.run_before(), ..Note::default() };
+        self.note = Note { before: self.run_before(), holes: self.note.holes.take(), ..Note::default() };
     }
 
     /// The run of mysqld that was observed last.
@@ -129,6 +141,13 @@ impl HistoryNote {
         let boot = self.note.history.boot.as_deref();
         let is_crash = *has_shut_down == Some(false) && history.server_uuid == Some(server_uuid);
         (history.synced && history.boot.as_deref() != boot, lost_rows(history, boot).filter(|_| is_crash))
+    }
+
+    /// S3: why this data lacks rows, once the setting is gone by which it came to. Until then a rebuild would be in vain.
+    pub(crate) fn holes(&self, server: &ServerState) -> Option<String> {
+        let is_it = |holes: &&Holes| (holes.server_uuid, holes.folder) == (server.server_uuid, server.folder);
+        let holes = self.note.holes.as_ref().filter(is_it).filter(|_| lacks_rows(server).is_none())?;
+        Some(format!("until lately {}", holes.why))
     }
 
     /// The server is to be a primary.
@@ -198,6 +217,12 @@ impl Node {
         history.server_uuid = Some(state.server_uuid);
         history.binlog_file.clone_from(&state.binlog_file);
         self.history.note.kept_closed |= state.super_read_only;
+        if let Some(danger) = lacks_rows(state)
+            && state.replication.as_ref().is_some_and(|replication| replication.applier_running)
+        {
+            let (server_uuid, folder) = (state.server_uuid, state.folder);
+            self.history.note.holes = Some(Holes { server_uuid, folder, why: danger.what });
+        }
         match &self.local.role {
             DesiredRole::Primary { .. } if state.is_writable() => {
                 let strict = state.semi_sync_source.is_some_and(|source| {

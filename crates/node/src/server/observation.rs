@@ -219,7 +219,8 @@ impl Node {
             let non_members = self.non_members.extra();
             server.acknowledging_clients = server.acknowledging_clients.saturating_sub(non_members);
             let (synced, lost_rows) = self.history.what_the_end_took(server.server_uuid);
-            (server.synced, server.lost_rows) = (synced, lost_rows.or(server.lost_rows.take()));
+            let holes = self.local.server.as_deref().and_then(|state| self.history.holes(state));
+            (server.synced, server.lost_rows) = (synced, lost_rows.or(server.lost_rows.take()).or(holes));
         }
         LocalView {
             server,

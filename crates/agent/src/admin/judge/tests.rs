@@ -41,7 +41,7 @@ fn good() -> ServerSettings {
         .collect(),
         grants: vec!["GRANT ALL PRIVILEGES ON *.* TO `root`@`localhost` WITH GRANT OPTION".to_owned()],
         utc_offset_s: Some(0),
-        unbound: Vec::new(),
+        ..ServerSettings::default()
     }
 }
 
@@ -98,6 +98,7 @@ fn every_setting_is_judged() {
         ("binlog_transaction_dependency_tracking", "COMMIT_ORDER", "dependency-tracking", false, Level::Warn),
         ("performance_schema", "OFF", "performance-schema", false, Level::Error),
         ("max_allowed_packet", "1048576", "packet-size", false, Level::Warn),
+        ("binlog_error_action", "IGNORE_ERROR", "binlog-errors", false, Level::Error),
         ("binlog_space_limit", "1073741824", "binlog-space", false, Level::Warn),
     ] {
         let mut settings = good();

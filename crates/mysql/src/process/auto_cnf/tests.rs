@@ -92,3 +92,13 @@ fn a_copy_starts_closed_whoever_starts_it() {
     std::fs::write(&path, r#"{"Version": 3}"#).expect("write");
     assert!(close_at_start(folder.path()).is_err(), "a form that nobody knows");
 }
+
+#[test]
+fn a_variable_is_found_in_whichever_group() {
+    let folder = tempfile::tempdir().expect("folder");
+    assert_eq!(value(folder.path(), "gtid_mode"), None);
+    let text = json!({ "Version": 1, "mysql_server": { "mysql_server_static_options": { "gtid_mode": variable("ON") } } });
+    std::fs::write(folder.path().join(FILE), text.to_string()).expect("write");
+    assert_eq!(value(folder.path(), "gtid_mode").as_deref(), Some("ON"));
+    assert_eq!(value(folder.path(), "read_only"), None);
+}

@@ -1,0 +1,76 @@
+//! Channels from systems outside the cluster. Their appliers write whatever `super_read_only` says, so they rest while
+//! writes are closed for a handover: else the old primary would have transactions that its successor lacks.
+
+use std::sync::{Mutex, PoisonError};
+
+use tokio::time::Instant;
+
+use super::Control;
+use crate::SqlError;
+use crate::link::named;
+use crate::literal::quoted;
+
+/// Channels of Xenon's own.
+const OURS: [&str; 2] = ["", "xenon_rescue"];
+
+/// Those whose appliers were stopped here, and go on if this server opens again before it follows another.
+#[derive(Default)]
+pub(crate) struct Resting(Mutex<Vec<String>>);
+
+impl Resting {
+    pub(crate) fn take(&self) -> Vec<String> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn add(&self, channel: &str) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(channel.to_owned());
+    }
+}
+
+impl Control {
+    pub(super) async fn stop_other_appliers(&mut self, until: Instant) -> Result<(), SqlError> {
+        let what = "stopping the appliers of channels from other systems";
+        let dialect = self.dialect()?;
+        let sql = match dialect.is_mariadb() {
+            true => "SHOW ALL SLAVES STATUS".to_owned(),
+            false => format!("SHOW {} STATUS", dialect.words.replica),
+        };
+        for row in self.link()?.ask(what, sql, until).await?.iter().flatten() {
+            let name = named(row, &["Channel_Name", "Connection_name"]).unwrap_or_default();
+            let runs = named(row, &["Replica_SQL_Running", "Slave_SQL_Running"]).as_deref() == Some("Yes");
+            if runs && !OURS.contains(&name.as_str()) {
+                self.mysql_client.resting().add(&name);
+                self.switch_applier(what, "STOP", &name, until).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn resume_other_appliers(&mut self, until: Instant) -> Result<(), SqlError> {
+        for name in self.mysql_client.resting().take() {
+            self.switch_applier(
+                "starting the applier of a channel from another system",
+                "START",
+                &name,
+                until,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn switch_applier(
+        &mut self,
+        what: &str,
+        verb: &str,
+        name: &str,
+        until: Instant,
+    ) -> Result<(), SqlError> {
+        let (dialect, name) = (self.dialect()?, quoted(name));
+        let sql = match dialect.is_mariadb() {
+            true => format!("{verb} SLAVE {name} SQL_THREAD"),
+            false => format!("{verb} {} SQL_THREAD FOR CHANNEL {name}", dialect.words.replica),
+        };
+        self.link()?.run(what, sql, until).await
+    }
+}
