@@ -106,8 +106,8 @@ cases! {
     },
     binary_logs_not_synced: Case {
         setting: "`sync_binlog` or `innodb_flush_log_at_trx_commit` other than 1",
-        outcome: "A crash of mysqld loses nothing by it. A node whose host loses power is rebuilt, and is not elected before. An error of \
-            `xenoncli doctor` on the primary.",
+        outcome: "A node whose host loses power is rebuilt, and is not elected before; with `innodb_flush_log_at_trx_commit=0` also after \
+            a crash of mysqld. An error of `xenoncli doctor` on the primary.",
         options: &["sync-binlog=0"],
         steps: &[DoctorError(On::Primary, "sync_binlog is 0"), Kill(On::Primary), Served],
     },

@@ -29,7 +29,7 @@ pub(super) fn proposal(options: &InitOptions) -> String {
         "\nThe server is MariaDB.{lines}\n\
          As its administrator, with the password of mysql.passwd:\n\
          \x20    SET sql_log_bin = 0;\n\
-         \x20    CREATE USER IF NOT EXISTS '{user}'@'localhost' IDENTIFIED BY '…';\n\
+         \x20    CREATE USER IF NOT EXISTS '{user}'@'localhost' IDENTIFIED BY '…' PASSWORD EXPIRE NEVER;\n\
          \x20    GRANT ALL ON *.* TO '{user}'@'localhost' WITH GRANT OPTION;\n\
          \x20    SET sql_log_bin = 1;",
         user = quoted(&options.admin),
