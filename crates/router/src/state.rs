@@ -79,6 +79,7 @@ impl State {
             (Some(locks), _) if locks.starts_with("locks") => self.locks = Some(locks),
             (Some(other), _) => self.tied = Some(other),
             (None, Some(text)) if statement.kind == Kind::Set => self.keep(text),
+            (None, _) if statement.sets_for_itself => {}
             (None, _) if info.changed && info.schema.is_none() && statement.kind != Kind::SetOnce => {
                 self.tied = Some("temporary tables or variables");
             }
@@ -184,6 +185,8 @@ mod tests {
         }
         assert_eq!(state.settings(), [b"SET autocommit=1".to_vec(), b"SET NAMES latin1".to_vec()]);
         assert_eq!(state.stays(), None);
+        done(&mut state, "SET STATEMENT max_statement_time=5 FOR DELETE FROM t", &changed);
+        assert_eq!((state.stays(), state.settings().len()), (None, 2));
         let moved = SessionInfo { changed: true, schema: Some(b"shop".to_vec()), ..SessionInfo::default() };
         done(&mut state, "USE shop", &moved);
         assert_eq!((state.stays(), state.schema.as_deref()), (None, Some(&b"shop"[..])));

@@ -35,17 +35,26 @@ pub(crate) struct Statement {
     pub(crate) leaves: Option<&'static str>,
     /// Locks of a session are released by it.
     pub(crate) unlocks: bool,
+    /// The server reports a change of the session, for settings that have ended with the statement.
+    pub(crate) sets_for_itself: bool,
 }
 
 impl Statement {
     pub(crate) fn of(text: &[u8]) -> Statement {
-        let text = behind_own_settings(text).unwrap_or(text);
+        let inner = behind_own_settings(text);
+        let text = inner.unwrap_or(text);
         let are_several = statements(text).nth(1).is_some();
         let (word, rest) = first_word(text);
         let rest = rest.get(..LOOKED_THROUGH).unwrap_or(rest);
         let is = |other: &str| word.eq_ignore_ascii_case(other.as_bytes());
         let has = |needle: &str| contains(rest, needle.as_bytes());
-        let mut statement = Statement { kind: Kind::Other, looks_back: false, leaves: None, unlocks: false };
+        let mut statement = Statement {
+            kind: Kind::Other,
+            looks_back: false,
+            leaves: None,
+            unlocks: false,
+            sets_for_itself: false,
+        };
         if ["insert", "update", "delete", "replace", "savepoint", "rollback"].into_iter().any(is) {
             statement.kind = Kind::Row;
         } else if is("select") || is("with") || is("do") || is("show") || is("(") {
@@ -87,6 +96,8 @@ impl Statement {
             // A later one may commit.
             statement.kind = Kind::Other;
         }
+        statement.sets_for_itself =
+            inner.is_some() && statement.kind == Kind::Row && !has(":=") && !has("into @");
         statement
     }
 }

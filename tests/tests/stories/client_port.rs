@@ -302,7 +302,9 @@ async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
         };
         cluster.wait_until(ANSWER, "the statement runs", asleep).await?;
         run(&mut other, &format!("KILL QUERY {id}")).await?;
-        ensure!(sleeper.await?? == 1, "it was given up");
+        // MySQL says so by the value, MariaDB by an error.
+        let slept = sleeper.await?;
+        ensure!(matches!(slept, Ok(1)) || code(slept.map(drop))? == 1317, "it was given up");
     }
     let mut wrong = cluster.accounts().app;
     wrong.password.push('x');
