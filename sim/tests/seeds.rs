@@ -80,8 +80,8 @@ const FIVE_VOTE: &str = "seed 84 nodes 5 mariadb 1 length 20072
 
 /// MariaDB: a leader writes its marker while nobody hears it.
 const MARKER_COUNTS: &str = "seed 3635 nodes 5 spares 1 mariadb 1 length 14795
-    5276 split n1 all 1325
-    8384 split n2+n4+n6 all 3120";
+    5165 split n1 all 1325
+    7594 split n2+n4+n6 all 3120";
 
 /// MariaDB: those that would acknowledge a marker need a copy first.
 const COPY_BESIDE_A_MARKER: &str = "seed 1095 nodes 5 mariadb 1 length 20413
