@@ -79,7 +79,7 @@ const ACCOUNTS: &str = "SELECT User, Host, Super_priv, CONVERT(ssl_type USING ut
 const ACCOUNTS_MARIADB: &str = "SELECT u.User, u.Host, u.Super_priv, CONVERT(u.ssl_type USING utf8mb4) AS ssl_type, \
      IF(JSON_VALUE(g.Priv, '$.account_locked'), 'Y', 'N') AS account_locked, u.plugin \
      FROM mysql.user AS u JOIN mysql.global_priv AS g ON g.User = u.User AND g.Host = u.Host \
-     WHERE u.is_role = 'N' ORDER BY u.User, u.Host LIMIT 10000";
+     WHERE BINARY u.is_role = 'N' ORDER BY u.User, u.Host LIMIT 10000";
 
 impl MysqlClient {
     /// The server's accounts, by name and host.

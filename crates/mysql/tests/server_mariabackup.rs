@@ -2,6 +2,9 @@
 //! backup. The same functions carry xtrabackup's stream for MySQL.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "support/sql_files.rs"]
+mod sql_files;
+
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -63,10 +66,9 @@ impl MariaDb {
     fn new(base: &Path, folder: &Path, id: u32) -> Self {
         let mut server = Self::at(base, folder, id);
         std::fs::create_dir_all(server.data()).unwrap();
-        let share = base.join("share/mysql");
         let mut sql = b"CREATE DATABASE mysql;\nUSE mysql;\n".to_vec();
         for file in ["mysql_system_tables.sql", "mysql_system_tables_data.sql"] {
-            sql.extend(std::fs::read(share.join(file)).unwrap());
+            sql.extend(sql_files::read(base, file));
         }
         let mut command = server.mysqld();
         command.args(["--bootstrap", "--skip-log-bin"]);

@@ -1,6 +1,9 @@
 //! The steps of a role change on real MariaDB servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "support/sql_files.rs"]
+mod sql_files;
+
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -53,10 +56,9 @@ impl MariaDb {
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let client = agent(&folder, port);
         let mut server = Self { base: base.to_owned(), folder, id, port, child: None, client };
-        let share = base.join("share/mysql");
         let mut sql = b"CREATE DATABASE mysql;\nUSE mysql;\n".to_vec();
         for file in ["mysql_system_tables.sql", "mysql_system_tables_data.sql"] {
-            sql.extend(std::fs::read(share.join(file)).unwrap());
+            sql.extend(sql_files::read(base, file));
         }
         sql.extend(
             b"FLUSH PRIVILEGES;\nCREATE USER agent@localhost IDENTIFIED BY 'secret';\n\

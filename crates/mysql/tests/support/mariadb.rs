@@ -81,7 +81,7 @@ fn write_defaults(
 
 /// A data folder that is made once for all tests.
 fn template(base: &Path) -> PathBuf {
-    let folder = scratch().join("template-mariadb-1");
+    let folder = scratch().join(format!("template-{}", base.to_string_lossy().replace('/', "-")));
     let lock = std::fs::File::create(scratch().join("template.lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
     let data = folder.join("data");
@@ -93,7 +93,7 @@ fn template(base: &Path) -> PathBuf {
     // One statement ends with each line that ends with a semicolon.
     let mut sql = b"CREATE DATABASE mysql;\nUSE mysql;\n".to_vec();
     for file in SQL_FILES {
-        sql.extend(std::fs::read(base.join("share/mysql").join(file)).unwrap());
+        sql.extend(super::sql_files::read(base, file));
     }
     let password = PASSWORD.replace('\\', "\\\\").replace('\'', "''");
     let accounts = format!(
