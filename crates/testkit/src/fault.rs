@@ -293,7 +293,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Something does not end, or files cannot be written.
-    pub fn give_fresh_data(&self, index: usize) -> Result<()> {
+    fn give_fresh_data(&self, index: usize) -> Result<()> {
         self.switch_off(index)?;
         let node = self.node(index)?;
         remove_folder(&node.data())?;

@@ -9,17 +9,16 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use xenon_api::NodeStatus;
 use xenon_testkit::{
-    Check, Delay, History, Inserter, InserterOptions, LocalCluster, Sighting, Struck, WriterWatch, check,
+    Check, Delay, Fault, History, Inserter, InserterOptions, LocalCluster, Sighting, Struck, WriterWatch,
+    check,
 };
 
 /// The cluster comes up within this.
 const COMES_UP: Duration = Duration::from_secs(90);
 /// Clients are served within this after all faults are taken back.
 const SERVES: Duration = Duration::from_secs(60);
-/// All nodes follow within this after all faults are taken back, fresh data included.
+/// All nodes follow within this after all faults are taken back, a rebuild included.
 const WHOLE: Duration = Duration::from_secs(180);
-/// A node that is INVALID for so long gets fresh data.
-const INVALID: Duration = Duration::from_secs(5);
 /// Pause between two checks of the cluster.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(100);
 /// Clients count as served after so many inserts.
@@ -122,6 +121,7 @@ impl Chaos<'_> {
         if self.round.is_multiple_of(CHECK_EVERY) {
             self.whole().await?;
             self.check(Vec::new()).await?;
+            self.empty_quarantines()?;
             self.client = Inserter::start(self.cluster, self.options.clone()).await?;
         }
         Ok(())
@@ -131,6 +131,10 @@ impl Chaos<'_> {
         let fault = struck.fault;
         if fault.delays_answers() {
             self.delays.push(Delay { node: fault.node(), from: struck.there, until: Instant::now() });
+        }
+        if matches!(fault, Fault::DataDeleted(_)) {
+            // Its agent rebuilds it. An empty server in its place would replay all that the run has written.
+            return Ok(());
         }
         let lasted = struck.at.elapsed();
         self.cluster.heal(struck).await.with_context(|| format!("taking back: {fault}"))?;
@@ -152,12 +156,11 @@ impl Chaos<'_> {
     async fn serves(&mut self, begun: Instant) -> Result<()> {
         let healed = Instant::now();
         let wanted = self.client.acknowledged() + SERVED;
-        let mut invalid = None;
         while self.client.acknowledged() < wanted {
             if healed.elapsed() > SERVES {
                 bail!("clients are not served within {} s:{}", SERVES.as_secs(), self.states().await);
             }
-            self.tend(&mut invalid).await?;
+            self.revive()?;
             tokio::time::sleep(OBSERVE_INTERVAL).await;
         }
         let waited = self.client.seen(|history| history.longest_gap(begun));
@@ -173,28 +176,15 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// What a machine's service manager and an operator do: agents that have ended are started again, and a node that has been
-    /// INVALID for a while gets fresh data: one that had to start before it could be rewound (W1), say. Of three nodes two that are INVALID leave nobody to acknowledge, and no agent
-    /// mends that yet. A leader was elected then, open for writes or not, so it has everything that was acknowledged (I2).
-    async fn tend(&self, invalid: &mut Option<(usize, Instant)>) -> Result<()> {
-        self.revive()?;
-        let statuses = self.cluster.statuses().await;
-        let Some(node) = statuses.iter().position(|status| status.as_ref().is_some_and(is_invalid)) else {
-            *invalid = None;
-            return Ok(());
-        };
-        let since = invalid.filter(|(same, _)| *same == node).map_or_else(Instant::now, |(_, since)| since);
-        *invalid = Some((node, since));
-        let led = statuses.iter().flatten().any(|status| status.state == "LEADER");
-        if led && since.elapsed() > INVALID {
-            let status = statuses.get(node).and_then(Option::as_ref);
-            let errant = status.map(|status| status.errant.to_string()).unwrap_or_default();
-            let why = status
-                .and_then(|status| status.warnings.iter().find(|warning| warning.contains("not rewound")));
-            let why = why.map_or("no word on why it was not rewound", String::as_str);
-            self.say("fresh", &format!("node{} was INVALID with {errant}: {why}", node + 1));
-            self.cluster.give_fresh_data(node)?;
-            *invalid = None;
+    /// What an operator does who has read them: the agent's own disk is small here.
+    fn empty_quarantines(&self) -> Result<()> {
+        for node in self.cluster.nodes() {
+            let kept = std::fs::read_dir(node.meta().join("quarantine")).into_iter().flatten().flatten();
+            for folder in
+                kept.map(|entry| entry.path()).filter(|path| path.is_dir() && path.extension().is_none())
+            {
+                std::fs::remove_dir_all(&folder).with_context(|| format!("removing {}", folder.display()))?;
+            }
         }
         Ok(())
     }
@@ -212,12 +202,11 @@ impl Chaos<'_> {
     async fn whole(&self) -> Result<()> {
         let until = Instant::now() + WHOLE;
         let followers = self.cluster.nodes().len() - 1;
-        let mut invalid = None;
         while self.cluster.followed_by(followers).await.is_none() {
             if Instant::now() > until {
                 bail!("not all nodes follow within {} s:{}", WHOLE.as_secs(), self.states().await);
             }
-            self.tend(&mut invalid).await?;
+            self.revive()?;
             tokio::time::sleep(OBSERVE_INTERVAL).await;
         }
         self.applied(until).await?;
