@@ -16,7 +16,7 @@ impl Node {
             Request::Explain => Reply::Ok(Response::Explanation(self.explanation())),
             Request::History => Reply::Ok(Response::History(self.history_of_server())),
             Request::Status => Reply::Ok(Response::Status(Box::new(self.status()))),
-            Request::Duties => Reply::Ok(Response::Duties(Box::new(self.duties.answer()))),
+            Request::Duties => self.duties.reply(),
             Request::Ping => Reply::Ok(Response::Pong { id: self.core.id().clone() }),
             Request::ClusterAdd { nodes, idle } => match self.cannot_add(&nodes) {
                 Some(answer) => answer,

@@ -12,7 +12,7 @@ use crate::out::Out;
 use crate::report::follow_up::FollowUp;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
+use xenon_api::{EventKind, Refusal, Reply, Response};
 use xenon_election::NodeId;
 use xenon_plan::duties::{Doings, Duties, take_over};
 use xenon_plan::readers::{MemberServers, Readers, told_after};
@@ -48,6 +48,12 @@ pub struct DutiesOutcome {
     pub failed: Vec<String>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LastObservation {
+    Due,
+    UnderWay,
+}
+
 /// What the node knows of the primary's duties.
 pub(crate) struct DutiesWatch {
     known: Option<Known>,
@@ -59,8 +65,8 @@ pub(crate) struct DutiesWatch {
     /// What of that this one does not do: for an operator, and for errors.
     by_hand: Vec<String>,
     failed: Vec<String>,
-    /// It has just ceased to lead: its successor is about to ask what it did at the end.
-    is_asked_soon: bool,
+    /// After it has ceased to lead: its successor asks what it did at the end.
+    last_observation: Option<LastObservation>,
     /// Who reads this server's binary log, and read the former primary's.
     readers: Readers,
 }
@@ -76,7 +82,7 @@ impl DutiesWatch {
             former: None,
             by_hand: Vec::new(),
             failed: Vec::new(),
-            is_asked_soon: false,
+            last_observation: None,
             readers: Readers::default(),
         }
     }
@@ -97,7 +103,8 @@ impl DutiesWatch {
             self.led = leads;
             (self.former, self.by_hand, self.failed) = (None, Vec::new(), Vec::new());
             self.readers = Readers::default();
-            self.is_asked_soon = !leads && self.primary() == Some(core.id());
+            self.last_observation =
+                (!leads && self.primary() == Some(core.id())).then_some(LastObservation::Due);
             self.next = now + if leads { AFTER_PROMOTION_DELAY } else { AFTER_PROMOTION_DELAY / 2 };
         }
         if self.running || self.next > now {
@@ -107,7 +114,8 @@ impl DutiesWatch {
         if context.config.raft.witness {
             return;
         }
-        let observes = leads || std::mem::take(&mut self.is_asked_soon);
+        self.last_observation = self.last_observation.map(|_| LastObservation::UnderWay);
+        let observes = leads || self.last_observation.is_some();
         let leader = core.leader().filter(|leader| !observes && *leader != core.id()).cloned();
         if observes || leader.is_some() {
             self.running = true;
@@ -120,7 +128,15 @@ impl DutiesWatch {
         self.known.as_ref().map(|known| &known.of)
     }
 
-    /// The known duties, for another agent that asks.
+    /// For another agent that asks.
+    pub(crate) fn reply(&self) -> Reply {
+        match self.last_observation {
+            Some(_) => Reply::refused("its server is being observed once more", Refusal::LATER),
+            None => Reply::Ok(Response::Duties(Box::new(self.answer()))),
+        }
+    }
+
+    /// The known duties.
     pub(crate) fn answer(&self) -> Duties {
         self.known.as_ref().map(|known| known.duties.clone()).unwrap_or_default()
     }
@@ -129,6 +145,7 @@ impl DutiesWatch {
 impl Node {
     pub(crate) fn on_duties(&mut self, mut news: DutiesOutcome) {
         self.duties.running = false;
+        self.duties.last_observation.take_if(|last| *last == LastObservation::UnderWay);
         let now_ms = self.now_ms();
         for text in news.done {
             self.out.log(EventKind::Mysqld, text);

@@ -56,7 +56,12 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
     };
     if let Some(former) = former {
         // After a planned switchover it still lives, and knows what was changed a moment before.
-        let duties = ask(context, &former.of).await.unwrap_or(former.duties);
+        let duties = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
+            Ok(Reply::Ok(Response::Duties(duties))) => *duties,
+            // Asked again at the next observation.
+            Ok(Reply::Refused(refusal)) if refusal.is_for_the_moment() => return news,
+            _ => former.duties,
+        };
         let succession = take_over(&duties, &here);
         news.by_hand = succession.by_hand;
         news.taken_up = Some(Known { of: former.of, duties });
