@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeStatus, Request};
 use xenon_election::Rejoin;
-use xenon_testkit::{LocalCluster, Options, Signal};
+use xenon_testkit::{Family, LocalCluster, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, options, strike};
 
 const SEEN: Duration = Duration::from_secs(20);
@@ -87,8 +87,10 @@ async fn nightly_binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them()
         let by_itself: Vec<(String, String)> = sql.rows(EXPIRY, ANSWERS).await?;
         let switch = by_itself.iter().find(|(name, _)| name == "binlog_expire_logs_auto_purge");
         // Before 8.0.29 the age itself is the switch.
-        let is_off = switch
-            .map_or_else(|| by_itself.iter().all(|(_, age)| age == "0"), |(_, switched)| switched == "OFF");
+        let is_off = switch.map_or_else(
+            || by_itself.iter().all(|(_, age)| age.parse() == Ok(0.0)),
+            |(_, switched)| switched == "OFF",
+        );
         ensure!(is_off, "the server of node{} does not purge by itself", node + 1);
     }
 
@@ -147,9 +149,12 @@ async fn nightly_one_that_is_gone_for_too_long_is_warned_of_let_go_and_needs_a_r
     println!("warned after {warned:?}, let go after {:?}", at.elapsed());
     tell(&story, replica, Request::MysqlStart).await?;
     story.warning(replica, "this node needs a rebuild", at, HEALS).await?;
-    story
-        .warning(leader, &format!("{id} lacks transactions whose binlogs are purged here"), at, SEEN)
-        .await?;
+    // A MariaDB server does not say what it has purged.
+    let lacks = match story.cluster.base().family {
+        Family::MySql => "lacks transactions whose binlogs are purged here",
+        Family::MariaDb => "answers, lacks transactions, and has executed nothing new",
+    };
+    story.warning(leader, &format!("{id} {lacks}"), at, SEEN).await?;
     // It does not hold anything any more.
     goes_on(&story, leader).await?;
     // Left to itself it is rebuilt, and finds what its copy lacks: nothing is purged meanwhile.
