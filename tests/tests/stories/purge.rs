@@ -46,10 +46,12 @@ async fn tell(story: &Story, node: usize, request: Request) -> Result<()> {
 async fn goes_on(story: &Story, node: usize) -> Result<()> {
     let before = story.cluster.status(node).await?.purge;
     let now = until(story, node, "binlogs are purged", |status| {
-        status.purge.purged_files > before.purged_files + 3 && status.purge.oldest != before.oldest
+        let purge = &status.purge;
+        // What was held goes a few files at a time.
+        purge.purged_files > before.purged_files + 3 && purge.oldest != before.oldest && purge.files < 100
     })
     .await?;
-    ensure!(now.purge.on && now.purge.files < 100, "{:?}", now.purge);
+    ensure!(now.purge.on, "{:?}", now.purge);
     Ok(())
 }
 
