@@ -92,7 +92,8 @@ impl Fault {
     }
 
     pub(crate) fn runs(self, arguments: &Arguments) -> u32 {
-        arguments.runs * if self.is_planned() { 4 } else { 1 }
+        // A crowd takes a quarter of a minute to come and go.
+        arguments.runs * if self.is_planned() && self != Fault::SwitchoverMany { 4 } else { 1 }
     }
 
     /// Group Replication notices a hung server and a lost host as it does a killed one, in half a minute a run.

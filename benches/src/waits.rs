@@ -57,7 +57,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         &format!(
             "A client without TLS inserts a row every 10 ms, is connected to all three nodes, and uses the one that takes its rows. The gap\n\
              runs from its last OK before the fault to the first OK from another node, so its own pause is in it. The systems take turns:\n\
-             {} runs of a switchover, {} of a fault. Group Replication has its defaults. All {acknowledged} rows that Xenon's clusters\n\
+             {} runs of the first two rows, {} of the others. Group Replication has its defaults. All {acknowledged} rows that Xenon's clusters\n\
              acknowledged were found on the servers that were not struck.",
             Fault::Switchover.runs(arguments),
             arguments.runs,
