@@ -66,6 +66,11 @@ fn five_handing_over() -> Cluster {
     Cluster::of_voters(5).writes(1).handover_prepared().once().only_ways(&ways).only_stands(&[1])
 }
 
+/// T1: an agent may start again on the record that it has saved ahead. With all ways there are over a million states.
+fn crash_in_a_handover() -> Cluster {
+    three().writes(1).handover_prepared().restarts(1).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
+}
+
 /// One node has the only data that votes, and another one follows it for ever.
 pub(crate) fn alone() -> Cluster {
     Cluster::of_voters(1).and(Some(Standing::Idle)).writes(2).once()
@@ -176,10 +181,7 @@ fn usual() -> Vec<Named> {
         ("a rewound server leads", crashed(2).terms(3)),
         ("a handover", three().writes(1).handovers(1).once()),
         ("a handover, prepared", three().writes(1).handover_prepared().once()),
-        (
-            "a prepared handover, an agent crashes",
-            three().writes(1).handover_prepared().restarts(1).once().only_stands(&[1]),
-        ),
+        ("a prepared handover, an agent crashes", crash_in_a_handover()),
         ("a handover of two", Cluster::of_voters(2).writes(1).handover_prepared().once()),
         ("a handover of five", five_handing_over()),
         ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),
