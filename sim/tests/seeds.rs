@@ -85,8 +85,8 @@ const MARKER_COUNTS: &str = "seed 3635 nodes 5 spares 1 mariadb 1 length 14795
 
 /// MariaDB: those that would acknowledge a marker need a copy first.
 const COPY_BESIDE_A_MARKER: &str = "seed 1095 nodes 5 mariadb 1 length 20413
-    7286 split n2+n3+n4+n5+n6 all 2331
-    13151 split n2+n5+n6 all 7162";
+    7280 split n2+n3+n4+n5+n6 all 2331
+    10138 split n2+n5+n6 all 7162";
 
 /// MariaDB: a primary's commits wait when it is deposed, and it is rewound.
 const CUT_OFF: &str = "seed 2 nodes 3 mariadb 1 length 15000
