@@ -16,7 +16,7 @@ impl Node {
             Request::Explain => Reply::Ok(Response::Explanation(self.explanation())),
             Request::History => Reply::Ok(Response::History(self.history_of_server())),
             Request::Status => Reply::Ok(Response::Status(Box::new(self.status()))),
-            Request::Duties => self.duties.reply(),
+            Request::Duties => self.duties.reply(self.core.id()),
             Request::Ping => Reply::Ok(Response::Pong { id: self.core.id().clone() }),
             Request::ClusterAdd { nodes, idle } => match self.cannot_add(&nodes) {
                 Some(answer) => answer,

@@ -128,11 +128,12 @@ impl DutiesWatch {
         self.known.as_ref().map(|known| &known.of)
     }
 
-    /// For another agent that asks.
-    pub(crate) fn reply(&self) -> Reply {
-        match self.last_observation {
-            Some(_) => Reply::refused("its server is being observed once more", Refusal::LATER),
-            None => Reply::Ok(Response::Duties(Box::new(self.answer()))),
+    /// For another agent that asks. It may know better than this node does, which is `me`.
+    pub(crate) fn reply(&self, me: &NodeId) -> Reply {
+        let takes_up = self.led && self.primary().is_some_and(|primary| primary != me);
+        match takes_up || self.last_observation.is_some() {
+            true => Reply::refused("the duties of a primary are being handed over", Refusal::LATER),
+            false => Reply::Ok(Response::Duties(Box::new(self.answer()))),
         }
     }
 

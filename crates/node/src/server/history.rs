@@ -217,8 +217,12 @@ impl Node {
         history.server_uuid = Some(state.server_uuid);
         history.binlog_file.clone_from(&state.binlog_file);
         self.history.note.kept_closed |= state.super_read_only;
-        if let Some(danger) = lacks_rows(state)
-            && state.replication.as_ref().is_some_and(|replication| replication.applier_running)
+        // A setting under which nothing was applied has cost nothing.
+        let before = self.local.server.as_deref().filter(|before| before.server_uuid == state.server_uuid);
+        let applies = |server: &ServerState| server.replication.as_ref().is_some_and(|it| it.applier_running);
+        let danger = |server: &ServerState| lacks_rows(server).filter(|_| applies(server));
+        if let Some(danger) = danger(state).or_else(|| danger(before?))
+            && before.is_none_or(|before| before.executed != state.executed)
         {
             let (server_uuid, folder) = (state.server_uuid, state.folder);
             self.history.note.holes = Some(Holes { server_uuid, folder, why: danger.what });
