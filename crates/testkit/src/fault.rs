@@ -6,7 +6,7 @@ use crate::network::{Network, Reach, Way};
 use crate::node::Node;
 use crate::process::{Process, Signal};
 use crate::sql::Sql;
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::fmt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -19,6 +19,8 @@ const REFUSES: Duration = Duration::from_secs(10);
 const MANY: usize = 2_000;
 /// A lock is got, behind whatever statement runs, within this.
 const LOCKED: Duration = Duration::from_secs(20);
+/// So often the removal of a folder in which a server works is begun.
+const REMOVAL_PASSES_MAX: usize = 20;
 
 /// Processes of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -180,8 +182,10 @@ impl LocalCluster {
                 Held::Folder(away)
             }
             Fault::DataDeleted(_) => {
-                // A running server may make files meanwhile: its own are removed again when the fault is taken back.
-                let _ = std::fs::remove_dir_all(node.data());
+                // One pass ends at the first folder in which the running server has made a file meanwhile, as it does
+                // with its spare redo logs soon after a start, and leaves the rest.
+                let mut passes = (0..REMOVAL_PASSES_MAX).map(|_| std::fs::remove_dir_all(node.data()));
+                ensure!(passes.any(|removed| removed.is_ok()), "{} cannot be removed", node.data().display());
                 Held::Nothing
             }
             Fault::Connections(_) => {
