@@ -88,7 +88,7 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
         "MariaDB",
         &format!(
             "The same client, {} runs. A receiver that ends logs in at its source once more, and gives a silent host a second to answer.\n\
-             On 10.11 the agent cuts that short; on 11.8 it cannot.",
+             On 11.8 a replica follows another source only after that.",
             arguments.runs
         ),
     );

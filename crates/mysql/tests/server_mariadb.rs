@@ -257,6 +257,53 @@ async fn server_mariadb_leads_follows_and_keeps_what_it_has_received() {
     assert_eq!(one.sql("SELECT COUNT(*) FROM test.t").unwrap(), "30");
 }
 
+/// V3, S3. With a silent source a receiver of 11.8 is still leaving when the position is read, and for a second more.
+#[tokio::test(flavor = "multi_thread")]
+async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_loses_nothing() {
+    let Some(base) = base() else { return };
+    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let (one, two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
+    lead(&one, 1, 0).await;
+    one.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").unwrap();
+    follow(&two, &one).await;
+    let signal = |name: &str| {
+        let pid = one.child.as_ref().unwrap().id().to_string();
+        assert!(Command::new("kill").args([name, &pid]).status().unwrap().success());
+    };
+
+    for round in 1..=3 {
+        two.sql("STOP SLAVE SQL_THREAD").unwrap();
+        one.sql(&format!("INSERT INTO d.t VALUES ({round})")).unwrap();
+        let all = one.client.observe(LONG).await.unwrap().executed;
+        observed(&two, "it has received it", |state| state.received().contains_set(&all)).await;
+        signal("-STOP");
+        let mut control = two.client.control(LONG).await.unwrap();
+        let frozen = control.freeze_replica(None, LONG).await.unwrap().state;
+        assert_eq!(frozen.replication.as_ref().unwrap().receiver, ReceiverState::Stopped);
+        assert_eq!(frozen.received(), all);
+
+        control.start_applier(LONG).await.unwrap();
+        assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
+        control.stop_replication(LONG).await.unwrap();
+        drop(control);
+        signal("-CONT");
+        one.sql(&format!("INSERT INTO d.t VALUES (-{round})")).unwrap();
+        assert_eq!(two.client.observe(LONG).await.unwrap().received(), all);
+        follow(&two, &one).await;
+    }
+
+    // Whatever follows a freeze at once finds the receiver gone.
+    let all = one.client.observe(LONG).await.unwrap().executed;
+    observed(&two, "it follows", |state| state.executed.contains_set(&all)).await;
+    signal("-STOP");
+    let mut control = two.client.control(LONG).await.unwrap();
+    control.freeze_replica(None, LONG).await.unwrap();
+    control.stop_replication(LONG).await.unwrap();
+    control.reset_replication_all(LONG).await.unwrap();
+    assert!(two.client.observe(LONG).await.unwrap().replication.is_none());
+    assert_eq!(two.sql("SELECT COUNT(*) FROM d.t").unwrap(), "6");
+}
+
 /// A replica that received a commit when it did not acknowledge yet says nothing of it later.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {

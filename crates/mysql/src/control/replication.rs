@@ -107,8 +107,11 @@ impl Control {
                 return Ok(Frozen { state });
             }
         }
-        if link.dialect().is_mariadb() {
-            mariadb::end_receiver(link, what, until).await?;
+        if link.dialect().is_mariadb() && mariadb::end_receiver(link, what, until).await? {
+            let state = observe::observe(link, true, until).await?;
+            if state.replication.as_ref().is_some_and(|it| it.receiver == ReceiverState::Stopped) {
+                return Ok(Frozen { state });
+            }
         }
         let stop = format!("STOP {} IO_THREAD FOR CHANNEL ''", link.dialect().words.replica);
         // STOP returns when the thread has ended, so an observation begun after it comes after that. Otherwise the
@@ -259,8 +262,7 @@ impl Control {
     /// once, and rolls the part back.
     pub async fn stop_replication(&mut self, deadline: Duration) -> Result<Stopped, SqlError> {
         if self.dialect()?.is_mariadb() {
-            self.replica_statement("stopping replication", "STOP", " FOR CHANNEL ''", deadline).await?;
-            return Ok(Stopped::Whole);
+            return self.mariadb_stop_replication(deadline).await.map(|()| Stopped::Whole);
         }
         let until = until(deadline);
         let had_a_part = self.give_up_a_part(until).await?;
@@ -324,6 +326,9 @@ impl Control {
     /// Forgets the source and **throws the relay logs away**: only when all that was received is executed (S3).
     pub async fn reset_replication_all(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "forgetting the source";
+        if self.dialect()?.is_mariadb() {
+            self.mariadb_settled_threads(what, until(deadline)).await?;
+        }
         let state = observe::observe(self.link()?, true, until(deadline)).await?;
         if !state.unapplied().is_empty() {
             return Err(SqlError::unsupported(

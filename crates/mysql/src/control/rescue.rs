@@ -119,6 +119,9 @@ impl Control {
     pub async fn begin_rescue(&mut self, files: &RescueFiles, deadline: Duration) -> Result<(), SqlError> {
         let what = "applying rescued transactions";
         let until = until(deadline);
+        if self.dialect()?.is_mariadb() {
+            self.mariadb_settled_threads(what, until).await?;
+        }
         // The usual applier may hold the part of a transaction that the source had sent when it died, and with it its GTID
         // and locks. This channel's would wait for that for ever, and neither STOP nor KILL ends that wait (seen on 9.7.4).
         if self.stop_replication(deadline).await? == Stopped::RollsBack {

@@ -126,6 +126,9 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
 /// Fills in what a row of `SHOW SLAVE STATUS` says in MariaDB's own columns.
 pub(crate) fn tell_position(row: &Row, replication: &mut Replication) -> Result<(), SqlError> {
     let Some(using) = named(row, &["Using_Gtid"]) else { return Ok(()) };
+    if super::replication::is_leaving(row) {
+        replication.receiver = ReceiverState::Stopped;
+    }
     replication.auto_position = using.eq_ignore_ascii_case("Slave_Pos");
     replication.retrieved = position(&named(row, &["Gtid_IO_Pos"]).unwrap_or_default())?;
     let source = named(row, &["Master_Server_Id"]).and_then(|id| id.parse().ok());

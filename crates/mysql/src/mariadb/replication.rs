@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use mysql_async::Row;
 use tokio::time::Instant;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::last_of_domains;
@@ -25,45 +26,77 @@ const RECEIVERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COM
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(50);
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Ends the receiver ahead of `STOP SLAVE`, so that this need not wait for a source that is silent.
+/// What a receiver of 11.8 says when it has left its connection for good. It receives and acknowledges nothing more,
+/// but counts as running until its last login at the source is over: 30 ms with TLS, a second with a lost host.
+const LEAVING: [&str; 2] = ["Ending IO thread", "Waiting for slave mutex on exit"];
+
+/// Whether a row of `SHOW SLAVE STATUS` is that of such a receiver.
+pub(super) fn is_leaving(row: &Row) -> bool {
+    named(row, &["Slave_IO_State"]).is_some_and(|state| LEAVING.contains(&state.as_str()))
+}
+
+/// Ends the receiver ahead of `STOP SLAVE`. True when it is seen leaving: then nobody needs to wait for its end.
 ///
 /// A receiver that ends logs in at its source once more, to have its old session killed there, and gives a lost host a
-/// second to answer. `STOP SLAVE` sends the receiver one signal, at its beginning. That interrupts the login when the
-/// receiver has come that far, which it has by KILL. (Seen on 10.11; 11.8 sends no signal, and the second passes.)
-pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) -> Result<(), SqlError> {
+/// second to answer. On 10.11 `STOP SLAVE` sends the receiver one signal, at its beginning. That interrupts the login
+/// when the receiver has come that far, which it has by KILL.
+pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
     let sets = link.ask(what, RECEIVERS, until).await?;
     let ids: Vec<String> = sets.first().into_iter().flatten().filter_map(|row| text(row, 0)).collect();
-    let [id] = ids.as_slice() else { return Ok(()) };
-    match link.run(what, format!("KILL {id}"), until).await {
-        Ok(()) => {}
-        // It has ended, or this account may not: STOP SLAVE does it alone.
-        Err(error) if error.code().is_some() => return Ok(()),
-        Err(error) => return Err(error),
+    match ids.as_slice() {
+        [id] => match link.run(what, format!("KILL {id}"), until).await {
+            Ok(()) => {}
+            // It has ended, or this account may not: STOP SLAVE does it alone.
+            Err(error) if error.code().is_some() => return Ok(false),
+            Err(error) => return Err(error),
+        },
+        _ => return Ok(status(link, what, until).await?.is_some_and(|row| is_leaving(&row))),
     }
-    let still_there = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE ID = {id}");
     let leaves_until = until.min(Instant::now() + LEAVE_TIMEOUT);
     while Instant::now() < leaves_until {
-        let sets = link.ask(what, still_there.as_str(), until).await?;
-        if sets.first().is_none_or(Vec::is_empty) {
-            break;
+        match status(link, what, until).await? {
+            Some(row) if is_leaving(&row) => return Ok(true),
+            Some(row) if runs(&row, "Slave_IO_Running") => tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await,
+            _ => break,
         }
-        tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
     }
-    Ok(())
+    Ok(false)
+}
+
+/// `None` without a source.
+async fn status(link: &mut Link, what: &str, until: Instant) -> Result<Option<Row>, SqlError> {
+    let sets = link.ask(what, "SHOW SLAVE STATUS FOR CHANNEL ''", until).await?;
+    Ok(sets.into_iter().next().and_then(|rows| rows.into_iter().next()))
+}
+
+fn runs(row: &Row, column: &str) -> bool {
+    named(row, &[column]).is_some_and(|state| !state.eq_ignore_ascii_case("No"))
 }
 
 impl Control {
-    /// Whether receiver and applier run; `None` without a source.
-    async fn mariadb_threads(
+    /// Whether receiver and applier run; `None` without a source. A receiver that is leaving is waited for: it would
+    /// stand in the way of what comes next, or end in the middle of it.
+    pub(crate) async fn mariadb_settled_threads(
         &mut self,
         what: &str,
         until: Instant,
     ) -> Result<Option<(bool, bool)>, SqlError> {
-        let sets = self.link()?.ask(what, "SHOW SLAVE STATUS FOR CHANNEL ''", until).await?;
-        let Some(row) = sets.first().and_then(|rows| rows.first()) else { return Ok(None) };
-        let runs =
-            |column: &str| named(row, &[column]).is_some_and(|state| !state.eq_ignore_ascii_case("No"));
-        Ok(Some((runs("Slave_IO_Running"), runs("Slave_SQL_Running"))))
+        let link = self.link()?;
+        let Some(row) = status(link, what, until).await? else { return Ok(None) };
+        if is_leaving(&row) {
+            link.run(what, "STOP SLAVE IO_THREAD FOR CHANNEL ''", until).await?;
+        }
+        Ok(Some((runs(&row, "Slave_IO_Running") && !is_leaving(&row), runs(&row, "Slave_SQL_Running"))))
+    }
+
+    /// Stops receiver and applier, but does not wait for a receiver that is leaving.
+    pub(crate) async fn mariadb_stop_replication(&mut self, deadline: Duration) -> Result<(), SqlError> {
+        let what = "stopping replication";
+        let until = until(deadline);
+        let link = self.link()?;
+        let leaves = status(link, what, until).await?.is_some_and(|row| is_leaving(&row));
+        let threads = if leaves { " SQL_THREAD" } else { "" };
+        link.run(what, format!("STOP SLAVE{threads} FOR CHANNEL ''"), until).await
     }
 
     /// Starts the applier where it has stopped: by the files when nothing else keeps them.
@@ -72,7 +105,7 @@ impl Control {
         let until = until(deadline);
         self.finish_forgetting(what, until).await?;
         let mut start = "START SLAVE SQL_THREAD".to_owned();
-        if self.mariadb_threads(what, until).await? == Some((false, false)) {
+        if self.mariadb_settled_threads(what, until).await? == Some((false, false)) {
             let link = self.link()?;
             let position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
             let notes = std::sync::Arc::clone(&link.notes);
@@ -101,6 +134,7 @@ impl Control {
         let what = "starting the receiver";
         let until = until(deadline);
         self.finish_forgetting(what, until).await?;
+        self.mariadb_settled_threads(what, until).await?;
         let state = observe::observe(self.link()?, true, until).await?;
         let applier_runs = state.replication.as_ref().is_some_and(|replication| replication.applier_running);
         if !applier_runs && !state.unapplied().is_empty() {
@@ -121,6 +155,7 @@ impl Control {
         let what = format!("following {source}");
         let until = until(deadline);
         self.finish_forgetting(&what, until).await?;
+        self.mariadb_settled_threads(&what, until).await?;
         let link = self.link()?;
         let state = observe::observe(link, true, until).await?;
         let replication = state.replication.as_ref();
