@@ -65,6 +65,7 @@ impl Arguments {
 fn section_of(name: &str) -> &str {
     match name {
         "idle" => "growth",
+        "slow-disk" => "pressure",
         "mha" | "rebuild-large" => "rejoin",
         name => name,
     }

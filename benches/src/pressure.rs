@@ -10,22 +10,27 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use tempfile::{NamedTempFile, TempDir};
-use xenon_testkit::Options;
+use xenon_testkit::{Node, Options};
 
 /// Every kill is over within this, milliseconds.
 const TARGET_MS: f64 = 1_500.0;
 
 pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let mut system = System::of(Kind::Agents, options);
-    let busy = kills(&system, arguments, || Busy::start(4)).await;
+    let mut done = Vec::new();
+    if !arguments.only.iter().any(|name| name == "slow-disk") {
+        done.push((
+            "four threads a core that only compute",
+            kills(&system, arguments, || Busy::start(4)).await,
+        ));
+    }
     let slow = async {
         let disk = SlowDisk::under(&mut system.options)?;
         kills(&system, arguments, || disk.slow_down()).await
     };
+    done.push(("every sync takes 50 ms more", slow.await));
     let mut rows = Vec::new();
-    for (what, gaps) in
-        [("four threads a core that only compute", busy), ("every sync takes 50 ms more", slow.await)]
-    {
+    for (what, gaps) in done {
         let Some(gaps) = page.keep(what, gaps) else { continue };
         rows.push(vec![
             what.to_owned(),
@@ -48,7 +53,22 @@ async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Re
     for _ in 0..arguments.runs {
         let cluster = system.start().await?;
         for _ in 0..4 {
+            let logs: Vec<_> = cluster.nodes().iter().map(Node::agent_log).collect();
+            let before: Vec<_> =
+                logs.iter().map(|log| std::fs::read(log).map_or(0, |text| text.len())).collect();
+            let missed = gaps.numbers.values().iter().filter(|ms| **ms > TARGET_MS).count();
             kill_and_heal(system, &cluster, arguments, &mut gaps, press()?).await?;
+            if gaps.numbers.values().iter().filter(|ms| **ms > TARGET_MS).count() > missed {
+                // The cluster is gone by the time that anybody asks why.
+                for (log, from) in logs.iter().zip(before) {
+                    let text = std::fs::read(log)?;
+                    eprintln!(
+                        "{}:\n{}",
+                        log.display(),
+                        String::from_utf8_lossy(text.get(from..).unwrap_or_default())
+                    );
+                }
+            }
         }
     }
     Ok(gaps)
