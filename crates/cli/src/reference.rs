@@ -1,109 +1,268 @@
 //! The reference of all commands (`docs/reference/xenoncli.md`), generated from the command line's own description.
 
 use clap::{Arg, Command};
-use std::fmt::Write;
+
+/// Commands whose notes `--help` prints and the manual has in a section of its own: the page links there instead.
+const GUIDES: &[(&str, &str)] = &[
+    ("status", "../operate.md#status"),
+    ("switchover", "../operate.md#switch-over"),
+    ("backup", "../operate.md#back-up-and-restore"),
+    ("restore", "../operate.md#restore"),
+    ("rebuild", "../node-not-back.md#rebuild"),
+    ("rolling restart", "../operate.md#all-servers-in-turn"),
+    ("rolling set", "../operate.md#all-servers-in-turn"),
+    ("maintenance", "../operate.md#maintenance"),
+    ("cluster add", "../install.md#servers-that-have-data"),
+    ("cluster force-majority", "../troubleshooting.md#a-majority-is-gone-for-good"),
+    ("cluster pause", "../operate.md#pause-elections"),
+    ("cluster resume", "../operate.md#pause-elections"),
+    ("raft trytoleader", "../operate.md#switch-over"),
+    ("mysql createuser", "../operate.md#accounts-and-variables"),
+    ("mysql createsuperuser", "../operate.md#accounts-and-variables"),
+    ("raft enablepurgebinlog", "../operate.md#binary-logs"),
+    ("cluster log", "http-api.md#storage"),
+    ("context add", "../operate.md#names-and-other-clusters"),
+    ("context export", "../operate.md#names-and-other-clusters"),
+];
+
+/// Second names, each with the command that the page describes. A test compares their arguments.
+const ALIASES: &[(&str, &str)] = &[
+    ("cluster switchover", "switchover"),
+    ("cluster events", "events"),
+    ("raft add", "cluster add"),
+    ("raft remove", "cluster remove"),
+    ("mysql rebuildme", "rebuild"),
+    ("mysql backup", "backup"),
+    ("mysql restore", "restore"),
+];
+
+/// What `--help` repeats, since it shows one command at a time, and the page says once.
+const SAID_ONCE: &[&str] = &[
+    ": its name, its host, or the endpoint of its agent",
+    " Every user of this host can read it in the process list: use one of the next two.",
+    " Every user of this host can read it in the process list: use one of the options, or leave it out to be asked.",
+    "; --output json: with detail and error as in cluster status --help",
+    " --output json: the same, and for each node detail and error as in cluster status --help.",
+    "; on hosts without a node: xenoncli context --help",
+    " All that the agents say: xenoncli cluster status --output json.",
+    " For all servers: xenoncli rolling restart.",
+    " Exit codes: 0 done, 1 refused or failed, 2 wrong usage; more in status --help.",
+];
+
+const INTRODUCTION: &str = "\
+# xenoncli: all commands
+
+Made by `xenoncli reference`; change the program, not this page. Each command's `--help` has examples.
+
+Every command takes `-c FILE` (the configuration), `--context CONTEXT` and `--on NODE` \
+([another cluster or node](../operate.md#names-and-other-clusters)), and `-o table|json`. \
+Arguments in brackets may be left out. One that several commands share is described at the first of them.
+
+Every user of the host can read a password on the command line: give it by a file or standard input, or leave it out to be asked. \
+Commands of `cluster` that take `json` all add `detail` and `error` with `--output json`. [Exit codes](http-api.md#exit-codes-of-xenoncli).
+";
 
 /// The whole document.
 pub(crate) fn document(command: &Command) -> String {
     let mut command = command.clone().disable_help_subcommand(true);
     command.build();
-    let mut out = String::from(
-        "# xenoncli: all commands\n\nMade by `xenoncli reference`; change the program, not this page. \
-         Every command also takes `-c FILE` (the configuration), `--context CONTEXT` and `--on NODE` \
-         ([another cluster or node](../operate.md#names-and-other-clusters)), `-o table|json` and `--help`.\n",
-    );
-    if let Some(about) = command.get_about() {
-        line(&mut out, &format!("\n{about}"));
+    let mut page = Page { text: INTRODUCTION.to_owned(), ..Page::default() };
+    for note in notes(&command) {
+        page.paragraph(&note);
     }
-    after(&mut out, &command);
     for sub in shown(&command) {
-        section(&mut out, sub, &format!("xenoncli {}", sub.get_name()), 2);
+        page.section(&command, sub, sub.get_name());
     }
-    out
+    page.text
+}
+
+#[derive(Default)]
+struct Page {
+    text: String,
+    /// The arguments that are described so far, each with the command where that is.
+    described: Vec<(String, String)>,
+}
+
+impl Page {
+    fn paragraph(&mut self, text: &str) {
+        if !text.is_empty() {
+            self.text.push_str(&format!("\n{text}\n"));
+        }
+    }
+
+    fn section(&mut self, root: &Command, command: &Command, name: &str) {
+        let depth = name.split(' ').count() + 1;
+        self.paragraph(&format!("{} `xenoncli {name}`", "#".repeat(depth)));
+        let guide = lookup(GUIDES, name);
+        let link = guide.map(|guide| format!(" [More]({guide}).")).unwrap_or_default();
+        // A mere group of commands is described by them.
+        if shown(command).next().is_none() || own(command).next().is_some() {
+            self.paragraph(&format!("{}{link}", about(command)));
+        }
+        self.arguments(command, name);
+        // No guide has the formats of JSON.
+        for note in notes(command).iter().filter(|note| guide.is_none() || note.contains('{')) {
+            self.paragraph(note);
+        }
+        let (mut brief, mut long) = (Vec::new(), Vec::new());
+        for sub in shown(command) {
+            let name = format!("{name} {}", sub.get_name());
+            match summary(root, sub, &name) {
+                Some(summary) => brief.push(format!("- `{name}`: {summary}")),
+                None => long.push((sub, name)),
+            }
+        }
+        self.paragraph(&brief.join("\n"));
+        for (sub, name) in long {
+            self.section(root, sub, &name);
+        }
+    }
+
+    fn arguments(&mut self, command: &Command, name: &str) {
+        let mut items = Vec::new();
+        // Neighbours that are described at the same command share a line.
+        let mut shared: Option<(Vec<String>, String)> = None;
+        let line = |(names, place): (Vec<String>, String)| {
+            format!("- {}: as in {}.", names.join(", "), link(&place))
+        };
+        for argument in own(command) {
+            let item = format!("- {}: {}", spelled(argument), meaning(argument));
+            let first =
+                self.described.iter().find(|(known, _)| *known == item).map(|(_, place)| place.clone());
+            // A link is no shorter than a few words.
+            let first = first.filter(|_| meaning(argument).split(' ').count() > 4);
+            items.extend(shared.take_if(|(_, place)| Some(&*place) != first.as_ref()).map(line));
+            match first {
+                Some(place) => shared.get_or_insert((Vec::new(), place)).0.push(spelled(argument)),
+                None => {
+                    self.described.push((item.clone(), name.to_owned()));
+                    items.push(item);
+                }
+            }
+        }
+        items.extend(shared.map(line));
+        self.paragraph(&items.join("\n"));
+    }
+}
+
+/// All there is to say of a command that needs no section: it is a second name, or takes no arguments.
+fn summary(root: &Command, command: &Command, name: &str) -> Option<String> {
+    if let Some(first) = lookup(ALIASES, name) {
+        let taken: Vec<String> = own(command).map(spelled).collect();
+        let all = own(find(root, first)?).map(spelled);
+        let lacking: Vec<String> = all.filter(|argument| !taken.contains(argument)).collect();
+        let without =
+            if lacking.is_empty() { String::new() } else { format!(", without {}", lacking.join(" and ")) };
+        return Some(format!("The same as {}{without}.", link(first)));
+    }
+    if own(command).next().is_some() {
+        return None;
+    }
+    let more = match lookup(GUIDES, name) {
+        Some(guide) => vec![format!("[More]({guide}).")],
+        None => notes(command),
+    };
+    Some([vec![about(command)], more].concat().join(" "))
+}
+
+fn lookup(table: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
+    table.iter().find(|(command, _)| *command == name).map(|(_, value)| *value)
+}
+
+fn find<'a>(root: &'a Command, name: &str) -> Option<&'a Command> {
+    name.split(' ').try_fold(root, |command, word| command.find_subcommand(word))
+}
+
+fn link(name: &str) -> String {
+    format!("[`{name}`](#xenoncli-{})", name.replace(' ', "-"))
 }
 
 fn shown(command: &Command) -> impl Iterator<Item = &Command> {
     command.get_subcommands().filter(|sub| !sub.is_hide_set())
 }
 
-fn line(out: &mut String, text: &str) {
-    // Writing to a text cannot fail.
-    let _ = writeln!(out, "{text}");
+fn own(command: &Command) -> impl Iterator<Item = &Arg> {
+    command.get_arguments().filter(|argument| {
+        !argument.is_hide_set()
+            && !argument.is_global_set()
+            && !matches!(argument.get_id().as_str(), "help" | "version")
+    })
 }
 
-fn section(out: &mut String, command: &Command, name: &str, depth: usize) {
-    line(out, &format!("\n{} `{name}`\n", "#".repeat(depth)));
-    if let Some(about) = command.get_long_about().or(command.get_about()) {
-        line(out, &about.to_string());
-    }
-    if shown(command).next().is_none() || command.get_arguments().any(is_own) {
-        let usage = command.clone().render_usage().to_string();
-        line(
-            out,
-            &format!(
-                "\n`{}`",
-                usage
-                    .trim_start_matches("Usage: ")
-                    .replace('\n', " ")
-                    .split_whitespace()
-                    .collect::<Vec<_>>()
-                    .join(" ")
-            ),
-        );
-    }
-    let arguments: Vec<&Arg> = command.get_arguments().filter(|argument| is_own(argument)).collect();
-    if !arguments.is_empty() {
-        line(out, "\n| argument | meaning |\n|---|---|");
-        for argument in arguments {
-            line(out, &format!("| {} | {} |", spelled(argument), meaning(argument)));
+/// The text on one line and with its full stop, without what is said once.
+fn sentence(text: &str) -> String {
+    let whole = format!("{}.", text.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.'));
+    SAID_ONCE.iter().fold(whole, |text, said| text.replace(said, ""))
+}
+
+fn about(command: &Command) -> String {
+    sentence(&command.get_long_about().or(command.get_about()).map(ToString::to_string).unwrap_or_default())
+}
+
+/// The paragraphs that `--help` prints below the arguments, without the examples.
+fn notes(command: &Command) -> Vec<String> {
+    let text = command.get_after_long_help().or(command.get_after_help());
+    let text = text.map(ToString::to_string).unwrap_or_default();
+    let is_example =
+        |paragraph: &str| paragraph.starts_with("Example") || paragraph.contains("\n  xenoncli ");
+    let paragraphs = text.split("\n\n").filter(|paragraph| !paragraph.is_empty() && !is_example(paragraph));
+    // A format has a line of its own; other lines are broken for the terminal.
+    let joined = |paragraph: &str| paragraph.replace("}\n", "}. ").replace("\n--", ". --");
+    paragraphs.map(|paragraph| with_code(&sentence(&joined(paragraph)))).collect()
+}
+
+/// Puts backticks around each piece of JSON.
+fn with_code(text: &str) -> String {
+    let mut out = String::new();
+    let mut depth = 0_usize;
+    for letter in text.chars() {
+        let (opens, closes) = (matches!(letter, '{' | '['), matches!(letter, '}' | ']'));
+        if opens && depth == 0 {
+            out.push('`');
+        }
+        out.push(letter);
+        depth = (depth + usize::from(opens)).saturating_sub(usize::from(closes));
+        if closes && depth == 0 {
+            out.push('`');
         }
     }
-    after(out, command);
-    for sub in shown(command) {
-        section(out, sub, &format!("{name} {}", sub.get_name()), depth + 1);
-    }
+    out
 }
 
-fn is_own(argument: &Arg) -> bool {
-    !argument.is_hide_set()
-        && !argument.is_global_set()
-        && !matches!(argument.get_id().as_str(), "help" | "version")
+fn takes_value(argument: &Arg) -> bool {
+    argument.get_num_args().is_some_and(|range| range.takes_values())
 }
 
 fn spelled(argument: &Arg) -> String {
-    let names: Vec<&str> =
-        argument.get_value_names().unwrap_or_default().iter().map(clap::builder::Str::as_str).collect();
-    let takes_value = argument.get_num_args().is_some_and(|range| range.takes_values());
-    let value = if takes_value { names.join(" ") } else { String::new() };
-    let text = match argument.get_long() {
-        Some(long) if value.is_empty() => format!("--{long}"),
-        Some(long) => format!("--{long} {value}"),
-        None => value,
+    let choices = argument.get_possible_values();
+    let value = if choices.is_empty() {
+        let names = argument.get_value_names().unwrap_or_default();
+        names.iter().map(clap::builder::Str::as_str).collect::<Vec<_>>().join(" ")
+    } else {
+        choices.iter().map(clap::builder::PossibleValue::get_name).collect::<Vec<_>>().join("|")
     };
-    format!("`{}`", text.replace('|', "\\|"))
+    let is_repeated = matches!(argument.get_action(), clap::ArgAction::Append) && !value.contains('…');
+    let several = if is_repeated { "…" } else { "" };
+    match argument.get_long() {
+        Some(long) if takes_value(argument) => format!("`--{long} {value}`"),
+        Some(long) => format!("`--{long}`"),
+        None if argument.is_required_set() => format!("`{value}{several}`"),
+        None => format!("`[{value}]{several}`"),
+    }
 }
 
 fn meaning(argument: &Arg) -> String {
     let help = argument.get_long_help().or(argument.get_help()).map(ToString::to_string).unwrap_or_default();
-    let mut text = help.split_whitespace().collect::<Vec<_>>().join(" ");
-    let takes_value = argument.get_num_args().is_some_and(|range| range.takes_values());
-    let values: Vec<String> =
-        argument.get_possible_values().iter().map(|value| format!("`{}`", value.get_name())).collect();
-    if takes_value && !values.is_empty() {
-        text.push_str(&format!(". One of {}", values.join(", ")));
+    let mut text = sentence(&help);
+    if argument.is_required_set() && !argument.is_positional() {
+        text.push_str(" Required.");
     }
     let defaults: Vec<String> =
         argument.get_default_values().iter().map(|value| format!("`{}`", value.to_string_lossy())).collect();
-    if takes_value && !defaults.is_empty() {
-        text.push_str(&format!(". Default: {}", defaults.join(", ")));
+    if takes_value(argument) && !defaults.is_empty() {
+        text.push_str(&format!(" Default: {}.", defaults.join(", ")));
     }
-    text.replace('|', "\\|")
-}
-
-fn after(out: &mut String, command: &Command) {
-    if let Some(text) = command.get_after_long_help().or(command.get_after_help()) {
-        line(out, &format!("\n```text\n{text}\n```"));
-    }
+    text
 }
 
 #[cfg(test)]
@@ -125,6 +284,18 @@ mod tests {
             kept == document,
             "docs/reference/xenoncli.md is old; generate it again: xenoncli reference > docs/reference/xenoncli.md"
         );
+    }
+
+    #[test]
+    fn second_names_take_no_other_arguments_and_guides_are_of_commands() {
+        let mut root = Arguments::command();
+        root.build();
+        let arguments = |name| own(find(&root, name).expect(name)).map(|one| (spelled(one), meaning(one)));
+        for (second, first) in ALIASES {
+            let described: Vec<_> = arguments(first).collect();
+            assert!(arguments(second).all(|argument| described.contains(&argument)), "{second}");
+        }
+        assert!(GUIDES.iter().all(|(name, _)| find(&root, name).is_some()));
     }
 
     /// Help is broken at 100 columns: an example that is longer cannot be copied.

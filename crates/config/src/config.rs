@@ -13,38 +13,32 @@ use std::path::PathBuf;
 section! {
     /// The agent itself: its name, its HTTP API, and how agents know each other.
     Server = "server" {
-        /// `host:port` where this agent listens for the others, and by which they know it. Its host is where replicas
-        /// reach this node's mysqld, unless `replication.host` says otherwise.
+        /// `host:port` where this agent listens for the others, and by which they know it.
         "endpoint" endpoint: Endpoint = Endpoint::default(),
-        /// A short name for this node, such as `db1`, to type and to read instead of its endpoint: letters, digits, `-`,
-        /// `_` and `.`. Another one on every node.
+        /// A unique short name for this node, such as `db1`: letters, digits, `-`, `_` and `.`.
         "name" name: Option<String> = None,
-        /// A short name for the cluster, such as `shop`, which stands in titles, questions and metrics. The same on every
-        /// node.
+        /// A short name for the cluster, such as `shop`, the same on every node.
         "cluster-name" cluster_name: Option<String> = None,
         /// Serve the HTTP API at `peer-address`.
         "enable-apis" enable_apis: bool = false,
         /// Where the HTTP API listens: `host:port`, or `:port` for every address of the host.
         "peer-address" peer_address: ListenAddress = ListenAddress::default(),
-        /// A file with tokens for the HTTP API, beside the login of `mysql.admin`: a line each of a role (`read` or
-        /// `operate`), the token, and whose it is. Readable by the agent's user only. Relative to the folder of
-        /// xenon.json.
+        /// A file with tokens for the HTTP API, a line each: role (`read` or `operate`), token, owner. Readable by the
+        /// agent's user only. Relative to the folder of xenon.json.
         "api-tokens-file" api_tokens_file: Option<PathBuf> = None,
-        /// PEM file with the certificate that the HTTP API is served with, over TLS; together with `api-tls-key`.
-        /// Relative to the folder of xenon.json.
+        /// PEM file with the HTTP API's certificate; together with `api-tls-key`. Relative to the folder of xenon.json.
         "api-tls-cert" api_tls_cert: Option<PathBuf> = None,
         /// PEM file with the private key of `api-tls-cert`. Relative to the folder of xenon.json.
         "api-tls-key" api_tls_key: Option<PathBuf> = None,
-        /// Random text that all agents of a cluster share and that their certificates come from. Without it and
-        /// without `secret-file` it is derived from the replication account.
+        /// Random text that all agents share, from which their certificates are made. Without it or `secret-file` it is
+        /// derived from the replication account.
         "secret" secret: Option<Secret> = None,
         /// A file that holds the secret instead, readable by the agent's user only. Relative to the folder of
         /// xenon.json.
         "secret-file" secret_file: Option<PathBuf> = None,
-        /// PEM file with the certificates of the authorities that sign the agents' certificates; instead of `secret`,
-        /// together with `tls-cert` and `tls-key`. Every certificate that they sign may command the cluster, as
-        /// xenoncli does: use an authority for this cluster alone, not the company's. Relative to the folder of
-        /// xenon.json.
+        /// PEM file with the authorities that sign the agents' certificates; instead of `secret`, with `tls-cert` and
+        /// `tls-key`. Every certificate that they sign may command the cluster: use an authority for this cluster
+        /// alone. Relative to the folder of xenon.json.
         "tls-ca" tls_ca: Option<PathBuf> = None,
         /// PEM file with this agent's certificate. Relative to the folder of xenon.json.
         "tls-cert" tls_cert: Option<PathBuf> = None,
@@ -68,17 +62,15 @@ section! {
         "admit-defeat-hearbeat-count" admit_defeat_hearbeat_count: u32 = 10,
         /// Pause between two rounds of purging binlogs, milliseconds.
         "purge-binlog-interval" purge_binlog_interval_ms: u64 = 300_000,
-        /// The agent purges no binlogs: the server's own expiry by age is left as it is, and waits for nobody.
-        /// Otherwise what every member (idle ones, too) has executed goes, and the server's own expiry is switched
-        /// off.
+        /// Leave binlogs to the server's own expiry by age, which waits for nobody. Otherwise the agent switches that
+        /// off, and purges them.
         "purge-binlog-disabled" purge_binlog_disabled: bool = false,
-        /// How long binlogs are kept for a member that says nothing of its server, or for a rebuild or backup that
-        /// does not end, milliseconds. After that such a member needs a rebuild; half of it before, it is warned of.
+        /// How long binlogs are kept for a silent member, or an unfinished rebuild or backup, milliseconds. Such a
+        /// member is warned of at half that time, and needs a rebuild afterwards.
         "purge-binlog-wait" purge_binlog_wait_ms: u64 = 86_400_000,
         /// This node follows for ever: it neither votes nor leads nor acknowledges.
         "super-idle" super_idle: bool = false,
-        /// This node has no mysqld: it only votes, so that two nodes with data have a majority when one of them is
-        /// lost.
+        /// This node has no mysqld, and only votes.
         "witness" witness: bool = false,
         /// Run with `bash -c` when this node has become the primary; `nop` for nothing.
         "leader-start-command" leader_start_command: Hook = Hook::Nothing,
@@ -86,7 +78,7 @@ section! {
         "leader-stop-command" leader_stop_command: Hook = Hook::Nothing,
         /// Accepted from files of the Go tool; not needed any longer, milliseconds.
         "candidate-wait-for-2nodes" candidate_wait_for_2nodes_ms: u64 = 60_000,
-        /// How long one of the two commands may run before it is killed and counts as failed, milliseconds.
+        /// How long either command may run before it is killed as failed, milliseconds.
         "hook-timeout" hook_timeout_ms: u64 = 10_000,
         /// Which of equally recent nodes leads: the higher one, 0 to 100. 0 never leads.
         "priority" priority: u32 = 1,
@@ -96,9 +88,8 @@ section! {
 section! {
     /// The service address: an address that the agent itself moves to whoever is the primary.
     Address = "address" {
-        /// Addresses that follow the primary, each with the prefix of its network: `["10.0.0.100/24",
-        /// "fd00::100/64"]`. The same on every node. The agent takes them itself (netlink, announced by ARP and
-        /// neighbour discovery), for which it needs the capabilities CAP_NET_ADMIN and CAP_NET_RAW, and no command.
+        /// Addresses that the agent moves to the primary, with their networks' prefixes: `["10.0.0.100/24",
+        /// "fd00::100/64"]`. The same on every node. Needs CAP_NET_ADMIN and CAP_NET_RAW.
         "service-address" service_address: Vec<Vip> = Vec::new(),
         /// Network interface for them; without it the one that has an address of the same network.
         "service-interface" service_interface: Option<String> = None,
@@ -116,8 +107,7 @@ section! {
         "host" host: String = "localhost".to_owned(),
         /// Port of mysqld, for the agent and for replicas.
         "port" port: u16 = 3306,
-        /// Unix socket of mysqld; when given, the agent connects there, and to `host` and `port` only when nobody
-        /// listens there.
+        /// Unix socket of mysqld; `host` and `port` are used only when nobody listens there.
         "socket" socket: Option<PathBuf> = None,
         /// Server family; accepted from files of the Go tool, the server's own answer wins.
         "version" version: String = "mysql57".to_owned(),
@@ -131,7 +121,7 @@ section! {
         "user" user: Option<String> = None,
         /// The server's option file.
         "defaults-file" defaults_file: PathBuf = PathBuf::from("/etc/my3306.cnf"),
-        /// Pause between two probes of mysqld, milliseconds; a probe may take as long.
+        /// Pause between two probes of mysqld, milliseconds; a probe may take as long, but at least a second.
         "ping-timeout" ping_timeout_ms: u64 = 250,
         /// So many probes in a row must fail before mysqld counts as dead.
         "admit-defeat-ping-count" admit_defeat_ping_count: u32 = 2,
@@ -166,18 +156,18 @@ section! {
 section! {
     /// Ports for clients, at which the agent leads them to the primary or to a replica.
     Client = "client" {
-        /// Where clients reach the primary through this agent: `host:port`, or `:port` for every address of the host.
+        /// Where clients reach the primary through this agent: `host:port` or `:port`.
         "listen" listen: Option<ListenAddress> = None,
         /// Where they reach a replica to read from; the primary, while no replica is fresh enough.
         "read-listen" read_listen: Option<ListenAddress> = None,
         /// A replica that is further behind is not read from, milliseconds.
         "read-lag" read_lag_ms: u64 = 5000,
-        /// How long a client waits while there is no primary before it gets an error, milliseconds.
+        /// How long a client waits for a primary, milliseconds.
         "wait" wait_ms: u64 = 10_000,
         /// Clients at once, at both ports together.
         "max-connections" max_connections: u32 = 2000,
-        /// PEM file with the certificate that clients are shown; together with `tls-key`. Without it one is made at every
-        /// start. Relative to the folder of xenon.json.
+        /// PEM file with the certificate for clients; together with `tls-key`. Without it one is made at every start.
+        /// Relative to the folder of xenon.json.
         "tls-cert" tls_cert: Option<PathBuf> = None,
         /// PEM file with the private key of `tls-cert`.
         "tls-key" tls_key: Option<PathBuf> = None,
@@ -198,22 +188,19 @@ section! {
         "ssh-passwd" ssh_passwd: Secret = Secret::default(),
         /// Accepted from files of the Go tool; not needed.
         "ssh-port" ssh_port: u16 = 22,
-        /// The data folder of mysqld, for checking its disk while the server does not answer. What a rebuild replaces
-        /// is `datadir` in the server's option file, or what the server itself has reported; never the Go tool's
-        /// default (/u01/backup).
+        /// The data folder of mysqld, for checking its disk while the server does not answer. A rebuild replaces the
+        /// `datadir` that the option file or the server names, never the Go tool's default (/u01/backup).
         "backupdir" backupdir: Option<PathBuf> = None,
-        /// Folder of xtrabackup and xbstream (or mariadb-backup and mbstream), for rebuilds by stream. What is not
-        /// there is looked for on PATH, and MariaDB's beside the server's program first; `.` means that alone.
+        /// Folder of xtrabackup and xbstream (or mariadb-backup and mbstream). If it lacks them, or is `.`, they are
+        /// looked for on PATH, MariaDB's beside the server's program first.
         "xtrabackup-bindir" xtrabackup_bindir: PathBuf = PathBuf::from("."),
-        /// Limit for reading while a copy is served by stream, as the tool's `--throttle` counts: xtrabackup in chunks
-        /// of 10 MB a second.
+        /// The tool's `--throttle` while a copy is served by stream; xtrabackup counts 10 MB a second.
         "backup-iops-limits" backup_iops_limits: u64 = 100_000,
         /// Memory for preparing a copy that came by stream: `2GB`, `512M`.
         "backup-use-memory" backup_use_memory: String = "2GB".to_owned(),
         /// Threads that read while a copy is served by stream.
         "backup-parallel" backup_parallel: u32 = 2,
-        /// At most so many MiB a second are copied by a rebuild or a backup of this node for which nobody has said
-        /// another limit: those that the agent begins by itself, too. 0 = as fast as it goes.
+        /// Default limit of this node's backups and rebuilds, automatic ones too, in MiB a second; 0 = no limit.
         "throttle-mib-s" throttle_mib_s: u32 = 0,
         /// Accepted from files of the Go tool, not used: the kernel reports the end of mysqld at once.
         "mysqld-monitor-interval" mysqld_monitor_interval_ms: u64 = 1000,
@@ -244,17 +231,14 @@ section! {
 section! {
     /// Messages about events, sent to a chat or to whatever else takes HTTP POST.
     Webhook = "webhook" {
-        /// Where they go, `http://…` or `https://…`. Only the host is ever shown: many receivers let in whoever knows the
-        /// rest.
+        /// Where messages go, `http://…` or `https://…`. Only the host is ever shown, since the rest may be a secret.
         "url" url: Option<WebhookUrl> = None,
-        /// What they are about: `primary` (a node has become the primary), `trouble` (warnings, and that they are over), or
-        /// any other kind of event.
+        /// What they are about: `primary` (a new one), `trouble` (warnings and their end), or any other kind of event.
         "events" events: Vec<WebhookEvent> = vec![WebhookEvent::PRIMARY, WebhookEvent::TROUBLE],
         /// A file with a token that is sent along as `Authorization: Bearer …`. Readable by the agent's user only. Relative
         /// to the folder of xenon.json.
         "token-file" token_file: Option<PathBuf> = None,
-        /// JSON to send instead of the event, for receivers that want their own: `{text}`, `{node}` and the event's other
-        /// fields are filled in.
+        /// JSON to send instead of the event: `{text}`, `{node}` and its other fields are filled in.
         "body" body: Option<WebhookBody> = None,
     }
 }

@@ -41,31 +41,19 @@ fn default(key: &Value) -> String {
     }
 }
 
-fn kind(key: &Value) -> String {
-    let types = match &key["type"] {
-        Value::Array(types) => types.iter().filter_map(Value::as_str).find(|word| *word != "null"),
-        other => other.as_str(),
-    };
-    if let Some(words) = key["enum"].as_array() {
-        let words: Vec<&str> = words.iter().filter_map(Value::as_str).collect();
-        return words.join(", ");
-    }
-    let chosen = key["items"]["enum"].as_array();
-    if let Some(words) = chosen {
-        let words: Vec<&str> = words.iter().filter_map(Value::as_str).collect();
-        return format!("list of {}", words.join(", "));
-    }
-    let text = key["description"].as_str().unwrap_or_default();
-    match types {
-        Some("integer") if text.contains("milliseconds") => "milliseconds",
-        Some("integer") => "number",
-        Some("boolean") => "true or false",
-        Some("array") => "list of texts",
-        Some("object") => "object",
-        _ if key["format"] == "password" => "text, secret",
-        _ => "text",
-    }
-    .to_owned()
+/// The key's description, without what the top of the page says of all keys, and with the words that it takes.
+fn meaning(key: &Value) -> String {
+    let text = key["description"].as_str().unwrap().replace(" Relative to the folder of xenon.json.", "");
+    let words = key["enum"].as_array().or(key["items"]["enum"].as_array()).into_iter().flatten();
+    let others: Vec<&str> = words.filter_map(Value::as_str).filter(|word| !text.contains(word)).collect();
+    cell(&if others.is_empty() { text } else { format!("{text} Also: {}.", others.join(", ")) })
+}
+
+/// Of a key that only the Go tool uses: what stands for it here, if anything does.
+fn instead(key: &Value) -> Option<&str> {
+    let rest = key["description"].as_str()?.strip_prefix("Accepted from files of the Go tool")?;
+    let rest = rest.trim_start_matches([',', ';', ' ']);
+    Some(rest.strip_prefix("not used: ").unwrap_or(if rest.starts_with("not ") { "" } else { rest }))
 }
 
 fn reference() -> String {
@@ -74,49 +62,54 @@ fn reference() -> String {
 # The configuration file
 
 `/etc/xenon/xenon.json`, or what `xenon -c FILE` names: JSON with comments, trailing commas and keys without quotes allowed (JSON5), in UTF-8, or
-in UTF-16 with its mark. No key is required. `xenoncli init` writes a file to begin with ([like this one](../samples/xenon.json)); an editor that knows
-JSON schemas checks it against [xenon.schema.json](xenon.schema.json).
+in UTF-16 with its mark. No key is required. `xenoncli init` writes one ([a sample](../samples/xenon.json)), and editors can check it against
+[xenon.schema.json](xenon.schema.json).
 
 | what stands in it | what the agent does |
 |---|---|
-| a note as a key: `\"_why\"`, `\"//\"`, `\"#\"`, `\"comment\"`, `\"port-note\"`, a sentence, a key in another script than Latin | nothing, silently |
-| a key that is not known | starts, and names line, column and the nearest known key in its log, in `xenoncli doctor` too |
+| a note as a key: `\"_why\"`, `\"//\"`, `\"#\"`, `\"comment\"`, `\"port-note\"`, a sentence, a key in another script than Latin | ignores it |
+| a key that is not known | starts, and warns in its log and in `xenoncli doctor` |
 | one that is probably meant for a key that the Go tool never had (`server.secert`, `raft.witnes`) | does not start: left out, it could leave a door open |
-| a key or a section that is given twice | the last one counts, and a warning says so |
-| a value that cannot work, or of another kind than the key's | does not start, and says what to write |
+| a key or a section that is given twice | takes the last one, and warns |
+| a value that cannot work, or of another kind than the key's | does not start |
 
 The file holds passwords: it belongs to the agent's user, mode 0600. A change takes effect when the agent is restarted; `xenon --check FILE` says
 beforehand whether it would start, and touches nothing.
+
+A value is of the kind of its default; where there is none it is text, except for `webhook.body`. Files that the sections `server`, `client`
+and `webhook` name are relative to the folder of `xenon.json`.
 
 <!-- Written from crates/config: XENON_UPDATE=1 cargo test -p xenon-config --test reference -->
 "
     .to_owned();
     // In the order of the documentation, which a schema does not keep.
     let settings = explain(&parse("{}", Path::new("xenon.json")).unwrap());
-    let mut last = "";
+    let (mut last, mut replaced, mut accepted) = ("", String::new(), Vec::new());
     for setting in &settings {
         let (name, key) = setting.key.split_once('.').unwrap();
         let property = &schema["properties"][name];
-        if name != last {
-            last = name;
-            let about = property["description"].as_str().unwrap_or_default();
-            text += &format!(
-                "\n## {name}\n\n{about}\n\n| key | value | default | meaning |\n|---|---|---|---|\n"
-            );
-        }
         let value = &section(&schema, property)[key];
-        let meaning = cell(value["description"].as_str().unwrap());
-        text += &format!("| `{name}.{key}` | {} | {} | {meaning} |\n", kind(value), default(value));
+        match instead(value) {
+            Some("") => accepted.push(format!("`{name}.{key}`")),
+            Some(instead) => replaced += &format!("- `{name}.{key}`: {instead}\n"),
+            None => {
+                if name != last {
+                    last = name;
+                    text += &format!("\n## {name}\n\n| key | default | meaning |\n|---|---|---|\n");
+                }
+                text += &format!("| `{name}.{key}` | {} | {} |\n", default(value), meaning(value));
+            }
+        }
     }
     let sections = schema["properties"].as_object().unwrap().iter();
     let keys = sections.flat_map(|(name, property)| {
         let keys = section(&schema, property).iter();
         keys.filter(|(_, value)| value["deprecated"] == true).map(move |(key, _)| format!("`{name}.{key}`"))
     });
-    let mut accepted: Vec<String> = keys.collect();
+    accepted.extend(keys);
     accepted.sort();
     text += &format!(
-        "\n## Accepted and not used\n\nFound in files that the Go tool wrote: {}.\n",
+        "\n## Accepted and not used\n\nKeys in files of the Go tool:\n\n{replaced}- {}.\n",
         accepted.join(", ")
     );
     text

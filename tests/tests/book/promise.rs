@@ -1,10 +1,12 @@
-//! The promise of the book: every command in it is run by a test. What is not is listed here, each with the reason.
+//! The promise of the book: every command in it and in `--help` is run by a test. What is not is listed here, with the reason.
 
 use crate::shell::{Document, Shown, documents};
 use crate::story::{self, orders};
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::process::Command;
+use xenon_testkit::Bins;
 
 /// Commands that no story of the book runs: how they begin, and why.
 const NOT_RUN: &[(&str, &str)] = &[
@@ -19,7 +21,6 @@ const NOT_RUN: &[(&str, &str)] = &[
     ),
     ("chown ", "needs the user that the package makes: packaging/test looks at the owners"),
     ("export PATH", "is for a person's shell; tests name their programs"),
-    ("haproxy ", "tests/tests/stories/http/haproxy.rs runs it with the sample"),
     ("kubectl ", "needs Kubernetes"),
     (
         "make ",
@@ -126,7 +127,23 @@ pub(crate) fn run_commands(root: &Path) -> Result<Vec<Vec<String>>> {
     Ok(all.into_iter().map(|shown| on_one_network(shown.words)).collect())
 }
 
-/// Those below a command's description in the reference, each with what it is for behind it.
+/// The examples in the `--help` of a command and of all below it, as a block of text.
+fn examples_of_help(xenoncli: &Path, words: &[&str]) -> Result<String> {
+    let output = Command::new(xenoncli).args(words).arg("--help").output()?;
+    ensure!(output.status.success(), "xenoncli {} --help fails", words.join(" "));
+    let help = String::from_utf8(output.stdout)?;
+    let lines = help.lines().filter(|line| line.trim_start_matches("Example:").starts_with("  xenoncli "));
+    let mut text = format!("```text\n{}\n```\n", lines.collect::<Vec<_>>().join("\n"));
+    let listed = help.lines().take_while(|line| !["Arguments:", "Options:"].contains(line));
+    // Commands stand above the options; a description that goes on in the next line is indented further.
+    let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    for name in names.filter(|name| !["", "help"].contains(name)) {
+        text += &examples_of_help(xenoncli, &[words, &[name]].concat())?;
+    }
+    Ok(text)
+}
+
+/// Those in blocks of text, each with what it is for behind it.
 fn examples(document: &Document) -> Vec<Shown> {
     let texts = document.blocks.iter().filter(|block| block.info == ["text"]);
     let lines = texts.flat_map(|block| (block.line..).zip(block.text.lines()));
@@ -182,6 +199,8 @@ fn every_command_is_run_or_has_a_reason() -> Result<()> {
         let name = path.strip_prefix(root)?.display().to_string();
         wrong.extend(broken(&text, &run, &mut used).into_iter().map(|shown| format!("{name}:{shown}")));
     }
+    let help = examples_of_help(&Bins::find()?.xenoncli, &[])?;
+    wrong.extend(broken(&help, &run, &mut used).into_iter().map(|shown| format!("--help:{shown}")));
     ensure!(
         wrong.is_empty(),
         "shown, and neither run by a story nor listed with a reason:\n{}",

@@ -19,7 +19,7 @@ const APPLIES: &str = "SELECT CAST(SERVICE_STATE AS CHAR) FROM performance_schem
 cases! {
     events_after_a_failover: Case {
         setting: "Scheduled events (`CREATE EVENT`)",
-        outcome: "The new primary runs those that were enabled on the old one; those that somebody had disabled stay so.",
+        outcome: "The new primary runs those that were enabled on the old one.",
         options: &["event-scheduler=ON"],
         steps: &[
             Sql(On::Primary, EVENTS),

@@ -7,14 +7,13 @@ use xenon_testkit::Family::MySql;
 cases! {
     databases_left_out_of_the_binary_log: Case {
         setting: "`binlog-do-db`, or `binlog-ignore-db` of an application's database",
-        outcome: "What clients write there would be on one node only. Such a node is never elected; `cluster status` names the \
-            lines to take out.",
+        outcome: "What clients write there would be on one node only. Such a node is never elected.",
         options: &["binlog-ignore-db=mysql", "binlog-ignore-db=stock"],
         steps: &[Refused("Binlog_Ignore_DB=mysql,stock")],
     },
     errors_passed_over: Case {
         setting: "`replica-skip-errors`, `replica_exec_mode=IDEMPOTENT`",
-        outcome: "Such a replica may lack rows that its GTIDs promise. It is never elected; `cluster status` says how to make it sound.",
+        outcome: "Such a replica may lack rows that its GTIDs promise. It is never elected.",
         options: &["loose-replica-skip-errors=1062", "loose-slave-skip-errors=1062"],
         steps: &[Refused("_skip_errors=1062")],
     },
@@ -64,7 +63,7 @@ cases! {
     },
     the_agents_own_password_expires: Case {
         setting: "A password of `mysql.admin` that expires",
-        outcome: "An error of `xenoncli doctor`, with the statement that ends it.",
+        outcome: "An error of `xenoncli doctor`.",
         options: &[],
         steps: &[
             Sql(On::Primary, "ALTER USER CURRENT_USER() PASSWORD EXPIRE INTERVAL 90 DAY"),
@@ -95,7 +94,7 @@ cases! {
     },
     relay_logs_thrown_away: Case {
         setting: "`relay_log_recovery=ON`",
-        outcome: "The agent starts mysqld with it off: what a replica has received and acknowledged stays.",
+        outcome: "The agent starts mysqld with it off.",
         options: &["relay-log-recovery=ON"],
         steps: &[
             Gives(On::All, "SELECT CAST(@@relay_log_recovery + 0 AS CHAR)", "0"),
@@ -106,8 +105,7 @@ cases! {
     },
     binary_logs_not_synced: Case {
         setting: "`sync_binlog` or `innodb_flush_log_at_trx_commit` other than 1",
-        outcome: "A node whose host loses power is rebuilt, and is not elected before; with `innodb_flush_log_at_trx_commit=0` also after \
-            a crash of mysqld. An error of `xenoncli doctor` on the primary.",
+        outcome: "A [loss of power](node-not-back.md#loss-of-power) costs a rebuild. An error of `xenoncli doctor` on the primary.",
         options: &["sync-binlog=0"],
         steps: &[DoctorError(On::Primary, "sync_binlog is 0"), Kill(On::Primary), Served],
     },

@@ -18,7 +18,7 @@ cases! {
     },
     flush_of_what_is_written_down: Case {
         setting: "`FLUSH STATUS`, `TABLES`, `PRIVILEGES`, `ERROR LOGS` and the like, `mysqladmin refresh` on replicas",
-        outcome: "MySQL writes transactions for them that change no rows. They are taken for what they are: nobody is INVALID or rebuilt.",
+        outcome: "MySQL writes transactions for them that change no rows. Nobody is INVALID or rebuilt.",
         options: &[],
         steps: &[
             Sql(On::Replicas, "FLUSH STATUS; FLUSH TABLES; FLUSH PRIVILEGES; FLUSH ERROR LOGS; FLUSH SLOW LOGS"),
@@ -56,7 +56,7 @@ cases! {
     },
     a_replication_account_that_is_gone: Case {
         setting: "`DROP USER`, `ACCOUNT LOCK` or another password for the replication account",
-        outcome: "The agent of the primary makes it anew within seconds, and so does that of the next one.",
+        outcome: "The primary's agent repairs it within seconds.",
         options: &[],
         steps: &[Sql(On::Primary, "DROP USER repl@'%'"), Kill(On::Primary), Served],
     },

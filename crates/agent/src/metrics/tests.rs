@@ -1,7 +1,7 @@
 //! The page, its reference and the samples beside it.
 
 use super::names::ALL;
-use super::page::Kind;
+use super::page::{Family, Kind};
 use super::*;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -312,23 +312,37 @@ fn reference() -> String {
     let mut text = "\
 # Metrics
 
-`GET /metrics` at the address of the HTTP API (`server.enable-apis`, `server.peer-address`), without a login, in Prometheus' text
-format or, to who asks for it, OpenMetrics. A page costs nothing at mysqld: it is what the agent has observed last.
+`GET /metrics` of [the HTTP API](http-api.md) answers in Prometheus' text format or, on request, OpenMetrics, with what the agent has
+observed last: it costs mysqld nothing.
 Counters restart with the agent. What is not known is absent, not 0: while mysqld does not answer there are no positions.
 
-Samples: [alert rules](../samples/alerts.yml), [Grafana dashboard](../samples/grafana.json).
+Names that end in `_total` are counters, all others gauges. Those that end in `_info` are always 1: the meaning is that of their
+labels, which stand in braces.
 
 <!-- Written from crates/agent/src/metrics/names.rs: XENON_UPDATE=1 cargo test -p xenon-agent metrics -->
 
-| metric | kind | labels | meaning |
-|---|---|---|---|
+| metric | meaning |
+|---|---|
 "
     .to_owned();
-    for family in ALL {
-        let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
-        let (name, kind, help) = (family.name, family.kind.word(), family.help);
-        let _ = writeln!(text, "| `{name}` | {kind} | {} | {help} |", labels.join(", "));
+    let (process, ours): (Vec<&Family>, _) =
+        ALL.iter().partition(|family| family.name.starts_with("process_"));
+    for family in ours {
+        let name = family.name;
+        // What the top of the page says.
+        assert_eq!(name.ends_with("_total"), family.kind == Kind::Counter, "{name}");
+        let info = family.help.strip_prefix("Always 1; ");
+        assert_eq!(name.ends_with("_info"), info.is_some(), "{name}");
+        let (first, rest) = info.unwrap_or(family.help).split_at(1);
+        let labels = match family.labels {
+            [] => String::new(),
+            labels => format!("{{{}}}", labels.join(", ")),
+        };
+        let _ = writeln!(text, "| `{name}{labels}` | {}{rest} |", first.to_uppercase());
     }
+    let names: Vec<String> = process.iter().map(|family| format!("`{}`", family.name)).collect();
+    let _ =
+        writeln!(text, "\nThe agent's own process has Prometheus' standard metrics: {}.", names.join(", "));
     text
 }
 

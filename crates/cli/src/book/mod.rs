@@ -71,7 +71,7 @@ fn every_command_that_is_shown_is_understood() {
         wrong.extend(mistakes(&text, &makefile).into_iter().map(|mistake| format!("{name}:{mistake}")));
     }
     assert!(wrong.is_empty(), "shown and not understood:\n{}", wrong.join("\n"));
-    assert!(count > 80, "only {count} commands were found: are they still looked for where they stand?");
+    assert!(count > 60, "only {count} commands were found: are they still looked for where they stand?");
 }
 
 #[test]
