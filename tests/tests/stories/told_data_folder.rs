@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use std::time::Duration;
-use xenon_testkit::Fault;
-use xenon_tests::{HEALS, SERVES_AGAIN, Story, at_most};
+use xenon_testkit::{Fault, Signal};
+use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, Story, at_most};
 
 const SEEN: Duration = Duration::from_secs(10);
 
@@ -38,6 +38,32 @@ async fn deleted_under_a_replica_which_then_acknowledges_nothing() -> Result<()>
     };
     story.cluster.wait_until(SEEN, what, acknowledges).await?;
     story.heal(struck).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+    story.cluster.end()
+}
+
+/// InnoDB then looks for its redo logs once a second, for ever. A stopped process stands for that, at any moment.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_deleted_under_a_server_that_is_starting() -> Result<()> {
+    let (story, leader) = Story::quiet(3).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+    let replica = (leader + 1) % 3;
+    let (node, old) = (story.cluster.node(replica)?, story.cluster.mysqld(replica)?);
+    old.signal(Signal::KILL)?;
+    let starts = async || {
+        let new = node.mysqld().filter(|new| new.pid != old.pid)?;
+        (std::fs::read_link(format!("/proc/{}/cwd", new.pid)).ok()? == node.data()).then_some(new)
+    };
+    story
+        .cluster
+        .wait_until(HEALS, "the next one works in the folder", starts)
+        .await?
+        .value
+        .signal(Signal::STOP)?;
+    let at = story.strike(Fault::DataDeleted(replica)).await?.at;
+    story.warning(replica, "was deleted", at, SEEN).await?;
+    story.job(replica, "it is being rebuilt", HEALS, |_| true).await?;
+    story.rebuilt(replica, REBUILT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     story.cluster.end()
 }

@@ -156,6 +156,9 @@ impl Node {
             disk.on_news(self.now, report);
         }
         if folder == watch.data {
+            // Until it has said where its data is, it may work elsewhere with good reason.
+            let is_early = !watch.paths_known && matches!(place, Folder::Moved(_));
+            let place = if is_early { Folder::Unknown } else { place };
             watch.folder_lost = if place.is_lost() { watch.folder_lost + 1 } else { 0 };
             // Without a process nothing is known of where it works, and nothing has come back.
             let still_missing = watch.folder == Folder::Missing && place == Folder::Unknown;
@@ -249,8 +252,11 @@ impl Node {
         watch.folder = Folder::Unknown;
         watch.folder_lost = 0;
         let targets: Vec<Target> = watch.disks.iter().map(|disk| disk.target.clone()).collect();
+        let pid = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid);
         for target in targets {
-            self.watch_disk(Target { worker: None, binlog: None, ..target });
+            // From its start on: a server whose folder is deleted while it recovers neither answers nor ends.
+            let worker = pid.filter(|_| target.folder == self.watch.data);
+            self.watch_disk(Target { worker, binlog: None, ..target });
         }
     }
 
