@@ -13,12 +13,15 @@ use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
-use xenon_election::{Election, NodeId, State};
+use xenon_election::{Election, NodeId, State, Term};
 
 /// Rewinds that wait for it, at most.
 const WAITING_MAX: usize = 8;
-/// The first attempt comes so long after the node follows: its clients come back first. Doubled after each that fails.
-const FIRST_TRY_DELAY: Duration = Duration::from_secs(1);
+/// An attempt comes when the node has followed one leader for so long. Failures come in series, and a vote waits while
+/// the applier is stopped and started: for 2 s where a sync takes 50 ms.
+const CALM_WINDOW: Duration = Duration::from_secs(10);
+/// Pause after an attempt; doubled after each that fails.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Attempts to find a moment for it.
 const TRIES_MAX: u32 = 8;
 /// A table differs when so many comparisons have found that: its definition may be changed during one.
@@ -47,7 +50,8 @@ pub(crate) struct Comparisons {
     rounds: u32,
     /// Tables that differed in each comparison so far.
     other: Vec<String>,
-    at: Option<Instant>,
+    /// The next attempt, unless the term changes before.
+    at: Option<(Term, Instant)>,
     running: bool,
     /// Tables that differ, until the node is rebuilt or its agent restarted.
     differing: BTreeSet<String>,
@@ -138,7 +142,9 @@ impl Comparisons {
         if !follows || self.running {
             return;
         }
-        let at = *self.at.get_or_insert(now + FIRST_TRY_DELAY);
+        let term = context.core.record().term;
+        self.at.take_if(|(of, _)| *of != term);
+        let (_, at) = *self.at.get_or_insert((term, now + CALM_WINDOW));
         if now < at {
             return;
         }
@@ -162,7 +168,8 @@ impl Comparisons {
             return Vec::new();
         }
         if self.judge(&mut result) {
-            self.at = Some(context.now + FIRST_TRY_DELAY * 2_u32.saturating_pow(self.tries));
+            let again = context.now + RETRY_INTERVAL * 2_u32.saturating_pow(self.tries);
+            self.at = self.at.map(|(term, _)| (term, again));
             return Vec::new();
         }
         self.next_one();
