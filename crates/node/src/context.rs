@@ -1,27 +1,76 @@
 //! What a part of the node may know of the others: it reads them, changes only itself, and asks for all else by
 //! actions.
 
-use crate::members::addresses::Addresses;
+use crate::clock::Clock;
+use crate::members::peers::Peers;
 use crate::server::local::Local;
-use std::collections::BTreeMap;
 use std::time::Instant;
+use xenon_api::{Refusal, Reply};
 use xenon_config::Config;
-use xenon_election::{Election, NodeId};
+use xenon_election::{Directive, Election, State};
 use xenon_plan::disk::Disk;
 
+/// The agent that drives the node, as it was at its start.
+pub(crate) struct Agent {
+    pub(crate) began: Instant,
+    /// Formats milliseconds since 1970 as a date and time of day.
+    pub(crate) calendar: fn(u64) -> String,
+    /// Identifies this boot of the host.
+    pub(crate) boot: Option<String>,
+    pub(crate) pid: u32,
+    /// There is a program that could be started as mysqld.
+    pub(crate) has_program: bool,
+    pub(crate) config_path: String,
+}
+
 /// The rest of the node in this turn.
+#[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
     pub(crate) now: Instant,
-    /// Milliseconds since the node started.
-    pub(crate) now_ms: u64,
+    /// The wall clock, milliseconds since 1970.
+    pub(crate) unix_ms: u64,
+    pub(crate) agent: &'a Agent,
     pub(crate) config: &'a Config,
     pub(crate) core: &'a Election,
     pub(crate) local: &'a Local,
     /// The disk of the server's data.
     pub(crate) disk: &'a Disk,
-    /// When each member was heard last.
-    pub(crate) heard: &'a BTreeMap<NodeId, Instant>,
-    pub(crate) addresses: &'a Addresses,
+    pub(crate) clock: &'a Clock,
+    pub(crate) peers: &'a Peers,
+}
+
+impl Context<'_> {
+    /// Milliseconds since the node started.
+    pub(crate) fn now_ms(&self) -> u64 {
+        ms_between(self.agent.began, self.now)
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        leads(self.core)
+    }
+
+    /// The refusal of what only a leader does.
+    pub(crate) fn must_lead(&self) -> Option<Reply> {
+        if self.core.state() == State::Leader {
+            return None;
+        }
+        let ask = self.core.leader().cloned();
+        let hint = match &ask {
+            Some(leader) => format!("ask {leader}"),
+            None => "wait until a leader is elected: xenoncli status".to_owned(),
+        };
+        let what = match &ask {
+            Some(_) => "this node does not lead".to_owned(),
+            None => "no leader is known here".to_owned(),
+        };
+        Some(Reply::Refused(Refusal { what, hint, ask }))
+    }
+}
+
+/// The core leads, even if it serves nobody at the moment.
+pub(crate) fn leads(core: &Election) -> bool {
+    core.state() == State::Leader
+        || matches!(core.directive(), Directive::Lead { .. } | Directive::Suspend { .. })
 }
 
 /// Borrows the fields one by one, so that a part may change itself meanwhile.
@@ -29,13 +78,14 @@ macro_rules! context {
     ($node:expr) => {
         $crate::context::Context {
             now: $node.now,
-            now_ms: $crate::context::ms_between($node.began, $node.now),
+            unix_ms: $node.unix_ms,
+            agent: &$node.agent,
             config: &$node.config,
             core: &$node.core,
             local: &$node.local,
             disk: &$node.watch.faults.disk,
-            heard: &$node.heard,
-            addresses: &$node.addresses,
+            clock: &$node.clock,
+            peers: &$node.peers,
         }
     };
 }

@@ -96,8 +96,8 @@ impl DutiesWatch {
     }
 
     /// Called every turn.
-    pub(crate) fn check(&mut self, context: &Context, out: &mut Out) {
-        let Context { now, core, .. } = *context;
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+        let Context { now, core, .. } = *cx;
         let leads = core.is_open_leader();
         if leads != self.led {
             self.led = leads;
@@ -111,7 +111,7 @@ impl DutiesWatch {
             return;
         }
         self.next = now + CHECK_INTERVAL;
-        if context.config.raft.witness {
+        if cx.config.raft.witness {
             return;
         }
         self.last_observation = self.last_observation.map(|_| LastObservation::UnderWay);

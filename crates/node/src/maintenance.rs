@@ -6,8 +6,9 @@
 //! and no cluster is without a primary because the others are down.
 
 use crate::action::{self, Action, NoteFile};
-use crate::calls::done;
-use crate::{Asker, Caller, Node};
+use crate::asker::Asker;
+use crate::out::done;
+use crate::{Caller, Node};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -77,7 +78,7 @@ impl Node {
         Some(Maintenance {
             node: self.core.id().clone(),
             until_unix_ms: note.until_unix_ms,
-            until: (self.calendar)(note.until_unix_ms),
+            until: (self.agent.calendar)(note.until_unix_ms),
             by: note.by.clone(),
         })
     }
@@ -112,17 +113,17 @@ impl Node {
                 }
                 false => Reply::refused("this node is not in maintenance", "nothing to end"),
             };
-            return self.answer(caller, answer);
+            return self.out.answer(caller, answer);
         };
         if let Some(refused) = self.cannot_be_maintained(until_unix_ms) {
-            return self.answer(caller, refused);
+            return self.out.answer(caller, refused);
         }
         let note = Note { until_unix_ms, by, stays_down: self.is_left_down() };
         self.maintenance.next_notification = None;
         let mut message = format!(
             "in maintenance until {}: others lead, and its warnings are kept back; to end it before: xenoncli \
              maintenance {} --end",
-            (self.calendar)(until_unix_ms),
+            (self.agent.calendar)(until_unix_ms),
             self.core.id()
         );
         if note.stays_down {
@@ -134,7 +135,7 @@ impl Node {
     }
 
     fn cannot_be_maintained(&self, until_unix_ms: u64) -> Option<Reply> {
-        let (at, now) = ((self.calendar)(until_unix_ms), self.unix_ms);
+        let (at, now) = ((self.agent.calendar)(until_unix_ms), self.unix_ms);
         if self.core.record().config.is_none() {
             return Some(Reply::refused(
                 "this node belongs to no cluster",
@@ -142,7 +143,7 @@ impl Node {
             ));
         }
         if until_unix_ms <= now {
-            let what = format!("{at} has passed: it is {} here", (self.calendar)(now));
+            let what = format!("{at} has passed: it is {} here", (self.agent.calendar)(now));
             return Some(Reply::refused(what, "give a later time"));
         }
         if until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS {
@@ -245,7 +246,7 @@ impl Node {
         let maintenance = Maintenance {
             node: me.clone(),
             until_unix_ms,
-            until: (self.calendar)(until_unix_ms),
+            until: (self.agent.calendar)(until_unix_ms),
             by: self.maintenance.note.as_ref().map(|note| note.by.clone()).unwrap_or_default(),
         };
         let members = self.core.record().config.iter().flat_map(|config| config.members.keys());

@@ -97,9 +97,9 @@ impl Purge {
     }
 
     /// Asks the other members when a round is due.
-    pub(crate) fn check(&mut self, context: &Context, out: &mut Out) {
-        let Context { now, core, .. } = *context;
-        let is_short = matches!(context.disk, Disk::Low { .. } | Disk::Full);
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+        let Context { now, core, .. } = *cx;
+        let is_short = matches!(cx.disk, Disk::Low { .. } | Disk::Full);
         if is_short {
             self.next = self.next.min(now + LOW_SPACE_INTERVAL);
         }
@@ -108,8 +108,7 @@ impl Purge {
         }
         let (me, state) = (core.id().clone(), core.state());
         let config = core.record().config.clone().filter(|config| config.members.contains_key(&me));
-        let Some(config) = config.filter(|_| context.local.server().is_some() && state != State::Stopped)
-        else {
+        let Some(config) = config.filter(|_| cx.local.server().is_some() && state != State::Stopped) else {
             self.next = now + self.interval.min(FIRST_ROUND_DELAY);
             return;
         };
@@ -122,17 +121,17 @@ impl Purge {
     /// `own_hold`: see [`Node::holds_binlogs`].
     pub(crate) fn on_answers(
         &mut self,
-        context: &Context,
+        cx: &Context,
         out: &mut Out,
         answers: BTreeMap<String, PurgeAnswer>,
         own_hold: Option<String>,
     ) {
-        let (Some(config), Some(server)) = (&context.core.record().config, context.local.server()) else {
+        let (Some(config), Some(server)) = (&cx.core.record().config, cx.local.server()) else {
             self.running = false;
             return;
         };
-        let standpoint = match (context.core.state(), context.core.leader()) {
-            (State::Leader, _) if context.core.is_open_leader() => Standpoint::Leads,
+        let standpoint = match (cx.core.state(), cx.core.leader()) {
+            (State::Leader, _) if cx.core.is_open_leader() => Standpoint::Leads,
             (State::Follower | State::Idle | State::Learner, Some(leader)) => {
                 Standpoint::Follows(leader.to_string())
             }
@@ -140,9 +139,9 @@ impl Purge {
             _ => Standpoint::Neither,
         };
         let round = PurgeRound {
-            now_ms: context.now_ms,
+            now_ms: cx.now_ms(),
             standpoint,
-            members: with_data(config, context.core.id()).map(ToString::to_string).collect(),
+            members: with_data(config, cx.core.id()).map(ToString::to_string).collect(),
             answers,
             own_hold,
             executed: server.executed.clone(),

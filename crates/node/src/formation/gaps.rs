@@ -99,18 +99,18 @@ impl Gaps {
     }
 
     /// Called at the end of every turn.
-    pub(crate) fn check(&mut self, context: &Context, out: &mut Out) {
-        let Some(server) = context.local.server() else { return };
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+        let Some(server) = cx.local.server() else { return };
         if self.server != Some(server.server_uuid) {
             let (due, is_newcomer) = (self.lacks_something(), self.is_newcomer);
             *self = Gaps { server: Some(server.server_uuid), due, is_newcomer, ..Gaps::default() };
         }
-        let state = context.core.state();
+        let state = cx.core.state();
         if matches!(state, State::Learner | State::Idle) && !self.is_over {
             (self.due, self.is_newcomer) = (true, true);
         }
-        let audit_at = *self.audit_at.get_or_insert(context.now + AUDIT_DELAY);
-        if !self.due && audit_at <= context.now && matches!(state, State::Follower | State::Idle) {
+        let audit_at = *self.audit_at.get_or_insert(cx.now + AUDIT_DELAY);
+        if !self.due && audit_at <= cx.now && matches!(state, State::Follower | State::Idle) {
             (self.due, self.is_newcomer) = (true, false);
             (self.silent, self.incomplete, self.restless) = (0, 0, 0);
         }
@@ -122,9 +122,9 @@ impl Gaps {
         if self.asking {
             return;
         }
-        let Some((leader, info)) = context.core.followed().filter(|(_, info)| info.open) else { return };
+        let Some((leader, info)) = cx.core.followed().filter(|(_, info)| info.open) else { return };
         let has_all = server.executed.contains_set(&info.received) && server.unapplied().is_empty();
-        if !has_all || self.next.is_some_and(|at| at > context.now) {
+        if !has_all || self.next.is_some_and(|at| at > cx.now) {
             return;
         }
         let leader = leader.clone();

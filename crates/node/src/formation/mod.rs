@@ -7,7 +7,8 @@
 pub(crate) mod gaps;
 
 use crate::action::Action;
-use crate::{Asker, Caller, Node};
+use crate::asker::Asker;
+use crate::{Caller, Node};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::{NodeId, Request as Ask, Term};
@@ -71,8 +72,6 @@ pub(crate) struct Leaderless {
     /// When it is inspected next.
     next: Option<Instant>,
     asked: bool,
-    /// The result of the inspection.
-    pub(super) answer: Option<Reply>,
     /// What an operator has to do about it.
     pub(super) warning: Option<String>,
 }
@@ -107,7 +106,7 @@ impl Node {
         let after = match &entry {
             Entry::Join => {
                 match self.must_lead() {
-                    Some(refused) => self.answer(reply, refused),
+                    Some(refused) => self.out.answer(reply, refused),
                     None => self.ask_core(Ask::Add { nodes, idle }, Asker::Caller(reply)),
                 }
                 return;
@@ -138,7 +137,7 @@ impl Node {
             self.out.log(EventKind::Config, what.clone());
             *message = what;
         }
-        self.answer(caller, answer);
+        self.out.answer(caller, answer);
     }
 
     /// Forms a cluster again, as `cluster add` would do it, if that needs no decision of an operator. One whose nodes
@@ -147,11 +146,12 @@ impl Node {
     pub(crate) fn mend_formation(&mut self) {
         if !self.core.has_never_had_a_leader() || self.core.is_paused() {
             self.leaderless = Leaderless::default();
+            self.out.take_answer(Caller::FORMATION);
             return;
         }
         let now = self.now;
         if self.leaderless.asked {
-            let Some(reply) = self.leaderless.answer.take() else { return };
+            let Some(reply) = self.out.take_answer(Caller::FORMATION) else { return };
             self.leaderless.asked = false;
             let warning = match reply {
                 Reply::Refused(refusal) if !refusal.is_for_the_moment() => Some(refusal.to_string()),

@@ -34,8 +34,8 @@ impl Absent {
     }
 
     /// Called every turn.
-    pub(crate) fn check(&mut self, context: &Context, out: &mut Out) {
-        let Context { now, core, heard, .. } = *context;
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+        let (Context { now, core, .. }, heard) = (*cx, cx.peers.heard());
         if self.asking || self.next.is_some_and(|next| next > now) {
             return;
         }
@@ -45,7 +45,7 @@ impl Absent {
             let (host, port) = info.server();
             self.servers.insert(leader.clone(), (host.to_owned(), port));
         }
-        let own = context.local.server().map(|server| server.server_uuid);
+        let own = cx.local.server().map(|server| server.server_uuid);
         let (Some(config), Some(own), true) = (&core.record().config, own, core.is_open_leader()) else {
             return self.found.clear();
         };
@@ -60,7 +60,7 @@ impl Absent {
             }
             // Not by a name: nothing here may wait for name servers.
             let server = self.servers.get(id);
-            let found = server.and_then(|(host, port)| Some((context.addresses.find(id, host)?, *port)));
+            let found = server.and_then(|(host, port)| Some((cx.peers.find(id, host)?, *port)));
             asked.extend(found.map(|(host, port)| (id.clone(), host.to_string(), port)));
         }
         if asked.is_empty() {
@@ -71,8 +71,8 @@ impl Absent {
     }
 
     /// These have answered, with the `server_uuid` that each replicates from. `own`: that of the server here.
-    pub(crate) fn on_sources(&mut self, context: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
-        let Context { now, heard, .. } = *context;
+    pub(crate) fn on_sources(&mut self, cx: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
+        let (now, heard) = (cx.now, cx.peers.heard());
         self.asking = false;
         self.found = servers
             .into_iter()

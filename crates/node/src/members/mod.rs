@@ -1,6 +1,6 @@
 //! The other members: from where they speak, which of their agents are away, and what happens when most are lost.
 
 pub(crate) mod absent;
-pub(crate) mod addresses;
 pub(crate) mod majority;
+pub(crate) mod peers;
 pub(crate) mod roster;

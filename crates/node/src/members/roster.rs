@@ -15,8 +15,8 @@ pub(crate) struct Roster {
 
 impl Roster {
     /// Called every turn: the list is written when it is another one.
-    pub(crate) fn check(&mut self, context: &Context, out: &mut Out) {
-        let Some(config) = &context.core.record().config else { return };
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+        let Some(config) = &cx.core.record().config else { return };
         if self.noted == Some(config.id) {
             return;
         }

@@ -173,7 +173,7 @@ impl Node {
             self.other_job()
         };
         if let Some(refused) = refused {
-            self.answer(reply, refused);
+            self.out.answer(reply, refused);
             return;
         }
         let possible_loss = self.doubtful_data();
@@ -286,7 +286,7 @@ impl Node {
         if let Some(answer) = answer
             && let Some(caller) = job.reply.take()
         {
-            self.answer(caller, answer);
+            self.out.answer(caller, answer);
         }
         self.out.log(kind, text);
     }

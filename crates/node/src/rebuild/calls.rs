@@ -23,7 +23,7 @@ impl Node {
     /// The answer comes when the check has ended.
     pub(crate) fn on_rebuild_call(&mut self, options: RebuildOptions, who: &str, reply: Caller) {
         if let Some(refusal) = self.cannot_rebuild() {
-            self.answer(reply, refusal);
+            self.out.answer(reply, refusal);
             return;
         }
         if options.dry_run {
@@ -116,7 +116,7 @@ impl Node {
         job.journal.ended = Some(Ended::Cancelled);
         let word = job.journal.word();
         if let Some(reply) = job.reply.take() {
-            self.answer(
+            self.out.answer(
                 reply,
                 Reply::refused("the rebuild was cancelled", "start it again: xenoncli mysql rebuildme"),
             );
@@ -170,7 +170,8 @@ impl Node {
                 job.well_since = None;
             }
             // The state of the server may not be known yet.
-            return self.need_of_rebuild().is_some() || self.now.duration_since(self.began) > STARTUP_WINDOW;
+            return self.need_of_rebuild().is_some()
+                || self.now.duration_since(self.agent.began) > STARTUP_WINDOW;
         }
         if let Some(job) = &mut self.rebuild.job {
             // A receiver that was just started again has not yet heard that what it lacks is purged.
@@ -226,7 +227,7 @@ impl Node {
         let Refused { what, hint, .. } = refused;
         if let Some(reply) = job.reply.take() {
             self.out.log(EventKind::Warning, format!("no rebuild: {what}"));
-            self.answer(reply, Reply::refused(what, hint));
+            self.out.answer(reply, Reply::refused(what, hint));
             // Nothing was begun, so nothing has failed.
             self.rebuild.job = None;
             return;

@@ -28,7 +28,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use work::Work;
 use xenon_api::{EventKind, GivenCopy};
-use xenon_election::{Directive, Event, NodeId, Replaced, State};
+use xenon_election::{Event, NodeId, Replaced, State};
 use xenon_plan::health::Verdict;
 use xenon_plan::rebuild::{Ended, Journal, OnDisk, Phase, Resume};
 
@@ -304,7 +304,7 @@ impl Node {
                 if is_down
                     && self.config.mysql.monitor_disabled
                     && self.now.duration_since(at) > OTHER_STARTER_TIMEOUT
-                    && self.has_program
+                    && self.agent.has_program
                 {
                     // Nobody else does. Two servers that start at once would wait for each other's locks; and in a
                     // container without the program only the other one can.
@@ -348,12 +348,6 @@ impl Node {
         {
             job.attempt = Attempt::Failed(why.to_owned());
         }
-    }
-
-    /// The core leads, even if it serves nobody at the moment.
-    pub(crate) fn leads(&self) -> bool {
-        self.core.state() == State::Leader
-            || matches!(self.core.directive(), Directive::Lead { .. } | Directive::Suspend { .. })
     }
 
     fn donor_name(&self) -> String {

@@ -33,7 +33,7 @@ impl Node {
                 if let Some(message) = job.promise.take()
                     && let Some(reply) = job.reply.take()
                 {
-                    self.answer(reply, Reply::Ok(Response::Done { message }));
+                    self.out.answer(reply, Reply::Ok(Response::Done { message }));
                 }
             }
             PhaseOutcome::Noted(Err(why)) => {
@@ -46,7 +46,7 @@ impl Node {
                     // policy from one.
                     (job.journal.ended, job.journal.outlived) = (Some(Ended::Failed), true);
                     job.journal.last_error.clone_from(&why);
-                    self.answer(reply, Reply::refused(why, "check the disk of raft.meta-datadir"));
+                    self.out.answer(reply, Reply::refused(why, "check the disk of raft.meta-datadir"));
                     if !has_begun {
                         self.rebuild.job = None;
                         return;
@@ -185,7 +185,7 @@ impl Node {
 
     fn on_checked(&mut self, checked: Result<Checked, Refused>) {
         let caller = self.rebuild.job.as_ref().and_then(|job| job.reply);
-        let has_left = caller.is_some_and(|caller| self.has_left(caller));
+        let has_left = caller.is_some_and(|caller| self.out.has_left(caller));
         let Some(job) = &mut self.rebuild.job else { return };
         if checked.is_ok() && has_left {
             // They were told that there is no answer, and must not be surprised later.
@@ -226,7 +226,7 @@ impl Node {
         }
         self.out.log(EventKind::Job, text.clone());
         let what = format!("{}: {text}", self.core.id());
-        self.tell_leader(FollowUp { what, decide, ..FollowUp::default() });
+        self.out.tell_leader(FollowUp { what, decide, ..FollowUp::default() });
         self.release_lock_if_over();
         self.note_journal();
     }

@@ -10,7 +10,7 @@ impl Node {
     /// The answer comes when the check has ended.
     pub(crate) fn on_restore_call(&mut self, options: RestoreOptions, who: &str, reply: Caller) {
         if let Some(refusal) = self.cannot_restore() {
-            self.answer(reply, refusal);
+            self.out.answer(reply, refusal);
             return;
         }
         let mut journal =

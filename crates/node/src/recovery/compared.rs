@@ -131,18 +131,18 @@ impl Comparisons {
     }
 
     /// Called at the end of every turn.
-    pub(crate) fn check(&mut self, context: &Context, out: &mut Out) {
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(quarantine) = self.waiting.front() else { return };
-        let replication = context.local.server().and_then(|server| server.replication.as_ref());
+        let replication = cx.local.server().and_then(|server| server.replication.as_ref());
         let caught_up = replication.and_then(|it| it.lag_us).is_some_and(|lag| lag < LAG_MAX_US);
-        let open = context.core.followed().filter(|(_, leader)| leader.open);
-        let (Some((leader, _)), Some(config)) = (open, context.core.record().config.as_ref()) else { return };
-        let follows = context.core.state() == State::Follower && caught_up && context.local.is_running();
-        let now = context.now;
+        let open = cx.core.followed().filter(|(_, leader)| leader.open);
+        let (Some((leader, _)), Some(config)) = (open, cx.core.record().config.as_ref()) else { return };
+        let follows = cx.core.state() == State::Follower && caught_up && cx.local.is_running();
+        let now = cx.now;
         if !follows || self.running {
             return;
         }
-        let term = context.core.record().term;
+        let term = cx.core.record().term;
         self.at.take_if(|(of, _)| *of != term);
         let (_, at) = *self.at.get_or_insert((term, now + CALM_WINDOW));
         if now < at {
@@ -159,7 +159,7 @@ impl Comparisons {
     /// Gives what the leader has to know.
     pub(crate) fn on_compared(
         &mut self,
-        context: &Context,
+        cx: &Context,
         out: &mut Out,
         mut result: Result<Comparison, String>,
     ) -> Vec<FollowUp> {
@@ -168,13 +168,13 @@ impl Comparisons {
             return Vec::new();
         }
         if self.judge(&mut result) {
-            let again = context.now + RETRY_INTERVAL * 2_u32.saturating_pow(self.tries);
+            let again = cx.now + RETRY_INTERVAL * 2_u32.saturating_pow(self.tries);
             self.at = self.at.map(|(term, _)| (term, again));
             return Vec::new();
         }
         self.next_one();
         match result {
-            Ok(comparison) => self.report(context.core.id(), out, &comparison),
+            Ok(comparison) => self.report(cx.core.id(), out, &comparison),
             Err(why) => {
                 let text = format!("tables not compared with the leader's after the rewind: {why}");
                 out.log(EventKind::Mysqld, text);

@@ -45,7 +45,7 @@ impl Node {
     /// Whether the dead server may be started, as far as its GTIDs are concerned.
     pub(crate) fn has_own_numbers(&mut self, places: &LogPaths) -> bool {
         if self.crash_recovery.numbers == Numbers::Unasked {
-            let (history, boot) = (self.history.last_run(), self.boot.clone());
+            let (history, boot) = (self.history.last_run(), self.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.
             let is_mariadb = places.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
             if is_mariadb

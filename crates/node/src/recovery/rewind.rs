@@ -201,10 +201,10 @@ impl Node {
             return info.reserves == Reserves::All;
         }
         let lately = self.clock.election() * 2;
-        if self.now.duration_since(self.began) < lately {
+        if self.now.duration_since(self.agent.began) < lately {
             return false;
         }
-        let heard = |id: &&NodeId| self.heard.get(*id).is_some_and(|at| now - *at < lately);
+        let heard = |id: &&NodeId| self.peers.heard().get(*id).is_some_and(|at| now - *at < lately);
         config.voters().filter(|id| *id != self.core.id()).filter(heard).count() < config.majority()
     }
 
@@ -293,7 +293,7 @@ impl Node {
             leader_uuid: comparison.leader_uuid,
             leader_term: comparison.term,
             history,
-            boot: self.boot.clone(),
+            boot: self.agent.boot.clone(),
         };
         match decide(&facts) {
             Decision::Rewind { why } if matches!(found, Ok(Some(_))) => {
@@ -335,7 +335,7 @@ impl Node {
             self.core.id()
         );
         let quarantined = rewind.gtids.clone();
-        self.tell_leader(FollowUp { what, quarantined, decide: true });
+        self.out.tell_leader(FollowUp { what, quarantined, decide: true });
         let (bytes, folders) = rewind.kept;
         if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_FOLDERS_WARN {
             self.out.log(

@@ -8,7 +8,7 @@ use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
 /// Follow-ups that wait for a leader, or for a report.
-const WAITING_MAX: usize = 16;
+pub(crate) const WAITING_MAX: usize = 16;
 /// Follow-ups that a report holds.
 const FOLLOW_UPS_MAX: usize = 50;
 
@@ -50,12 +50,6 @@ impl FollowUp {
 }
 
 impl Node {
-    /// Reports to the leader what is known of the primary that was here, or of what it has left.
-    pub(crate) fn tell_leader(&mut self, follow_up: FollowUp) {
-        self.trace_context.untold.truncate(WAITING_MAX - 1);
-        self.trace_context.untold.push_back(follow_up);
-    }
-
     /// Called at the end of every turn.
     pub(crate) fn go_on_recording(&mut self) {
         if let Some(trace) = self.out.trace_faded() {
@@ -69,14 +63,9 @@ impl Node {
             let what = format!("{away} follows this node again");
             self.amend(&away, &FollowUp { what, ..FollowUp::default() });
         }
-        if self.trace_context.untold.is_empty() {
-            return;
+        if let Some(leader) = self.core.leader().filter(|leader| *leader != self.core.id()) {
+            self.out.send_follow_ups(leader);
         }
-        let Some(leader) = self.core.leader().filter(|leader| *leader != self.core.id()).cloned() else {
-            return;
-        };
-        let follow_up = self.trace_context.untold.drain(..).collect();
-        self.out.act(Action::TellLeader { leader, follow_up });
     }
 
     /// Another node reports what became known there.

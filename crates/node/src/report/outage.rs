@@ -36,12 +36,12 @@ impl LastWrites {
 
 impl Node {
     /// The outage, as this node knows it.
-    pub(super) fn outage(&self) -> Option<Outage> {
+    pub(crate) fn outage(&self) -> Option<Outage> {
         if self.core.record().config.is_none() || self.serves_clients() {
             return None;
         }
         let heartbeat = Duration::from_millis(self.config.timers().heartbeat_ms);
-        let last = self.trace_context.last_writes(self.began);
+        let last = self.trace_context.last_writes(self.agent.began);
         let (since, at_least) = last.over_since(self.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
         let for_ms = ms_between(since, self.now);
         Some(Outage {

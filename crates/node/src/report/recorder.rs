@@ -3,8 +3,8 @@
 use super::follow_up::FollowUp;
 use super::outage::LastWrites;
 use super::trace::{Ending, FailoverTrace, HandedOver, Told, timing_of};
+use crate::Node;
 use crate::action::Action;
-use crate::{Caller, Node};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::{Envelope, EventKind, ReportOutcome, ReportVote, TraceMetadata};
@@ -37,15 +37,8 @@ pub(crate) struct TraceContext {
     cannot_serve: Option<(String, Instant)>,
     /// What this node heard of a leader that cannot serve, and when, as it is passed on to one that has more (V7).
     told: Option<(Instant, TraceMetadata)>,
-    /// What an operator asked for that moves the primary.
-    pub(super) asked: Option<Asked>,
-    /// The switchover that was asked for last, as it was logged, and when: a caller that waits for one asks again and
-    /// again.
-    pub(super) switchover_told: Option<(String, Instant)>,
     /// The position that the last freeze has read.
     frozen: Option<GtidSet>,
-    /// What the leader should hear of the primary that was here.
-    pub(super) untold: VecDeque<FollowUp>,
     /// What was heard of an old primary for which there is no report yet.
     pub(super) early: VecDeque<(Instant, NodeId, FollowUp)>,
     /// The old primary of the last promotion here that has a report.
@@ -81,35 +74,6 @@ impl TraceContext {
     }
 }
 
-/// Who asked for what.
-#[derive(Clone)]
-pub(crate) struct Asked {
-    pub(super) by: String,
-    pub(super) what: String,
-    pub(super) caller: Caller,
-    /// How it was answered, and when: a refusal explains nothing that comes later, and a wait may be long.
-    pub(super) answered: Option<(Answered, Instant)>,
-}
-
-/// How a request was answered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answered {
-    Done,
-    /// The request was refused, or nobody waited for its answer.
-    Refused,
-}
-
-impl Asked {
-    /// Whether the request explains what happens now.
-    fn counts_for(&self, now: Instant, bound: Duration) -> bool {
-        match self.answered {
-            None => true,
-            Some((Answered::Done, at)) => now.duration_since(at) < bound,
-            Some((Answered::Refused, _)) => false,
-        }
-    }
-}
-
 /// Why this node was told to campaign, as a sentence.
 fn cause_of(from: &NodeId, planned: bool, said: &TraceMetadata) -> String {
     let from = said.about.as_ref().unwrap_or(from);
@@ -131,10 +95,6 @@ impl Node {
         u64::try_from(self.now.duration_since(at).as_millis()).unwrap_or(u64::MAX)
     }
 
-    fn asked_within(&self, bound: Duration) -> Option<&Asked> {
-        self.trace_context.asked.as_ref().filter(|asked| asked.counts_for(self.now, bound))
-    }
-
     /// The metadata that is sent with a message.
     pub(crate) fn metadata_for(&self, message: &Message) -> Option<Box<TraceMetadata>> {
         let metadata = match message {
@@ -149,7 +109,7 @@ impl Node {
             }
             // T1: planned.
             Message::TimeoutNow { after: Some(_), .. } => {
-                let asked = self.asked_within(REQUEST_WINDOW);
+                let asked = self.out.asked_within(REQUEST_WINDOW);
                 let stops = self.stopping.is_some().then(|| "its agent was asked to stop".to_owned());
                 // V8: by itself, and its own trace says why.
                 let own = || self.out.trace_cause().map(str::to_owned);
@@ -177,7 +137,7 @@ impl Node {
                     let served_ms_ago = told.served_ms_ago.map(|ago| ago.saturating_add(self.ago_ms(*at)));
                     return Some(Box::new(TraceMetadata { served_ms_ago, ..told.clone() }));
                 }
-                let asked = self.asked_within(KILL_WINDOW).filter(|_| why.is_some());
+                let asked = self.out.asked_within(KILL_WINDOW).filter(|_| why.is_some());
                 TraceMetadata {
                     why: why.map(|(why, _)| match asked {
                         Some(asked) => format!("{why} ({})", asked.what),
@@ -286,7 +246,7 @@ impl Node {
             Note::Standing { term, .. } => self.out.trace(|trace| trace.stood = Some(*term)),
             Note::Leading { term, resumed: false } => {
                 // It was asked of an earlier leadership, and explains nothing that comes of this one.
-                self.trace_context.asked = None;
+                self.out.forget_asked();
                 let received = self.core.received().cloned();
                 let node = self.core.id().clone();
                 let why = String::new();
@@ -317,13 +277,13 @@ impl Node {
                     // Reported by the node that takes over.
                     return;
                 }
-                let by = self.asked_within(REQUEST_WINDOW).map(|asked| asked.by.clone());
+                let by = self.out.asked_within(REQUEST_WINDOW).map(|asked| asked.by.clone());
                 self.out.trace(|trace| {
                     trace.evidence(what.clone());
                     trace.handover = Some(HandedOver { by, given_up: *given_up });
                 });
                 if *given_up {
-                    self.trace_context.asked = None;
+                    self.out.forget_asked();
                     let trace = self.out.trace_ends();
                     self.report_given_up(trace, what.clone());
                 }
@@ -482,21 +442,6 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_was_asked_for_explains_only_what_follows_from_it() {
-        let (begin, caller) = (Instant::now(), Caller(Caller::FIRST));
-        let mut asked = Asked { by: "a@b".into(), what: "cluster switchover".into(), caller, answered: None };
-        // A switchover may wait long for its blockers.
-        let late = begin + Duration::from_secs(3000);
-        assert!(asked.counts_for(late, REQUEST_WINDOW));
-        asked.answered = Some((Answered::Done, late));
-        assert!(asked.counts_for(late, REQUEST_WINDOW));
-        let later = late + REQUEST_WINDOW + Duration::from_secs(1);
-        assert!(!asked.counts_for(later, REQUEST_WINDOW), "the leader gave way by itself since");
-        asked.answered = Some((Answered::Refused, late));
-        assert!(!asked.counts_for(late, REQUEST_WINDOW));
-    }
 
     #[test]
     fn causes_in_words() {

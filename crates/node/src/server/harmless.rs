@@ -213,8 +213,8 @@ impl Node {
 
     /// V8: why this node does not campaign yet when its group elects its first leader.
     pub(crate) fn lets_its_source_lead(&self) -> Option<String> {
-        let is_early =
-            self.now.duration_since(self.began) < PRIMARY_FIRST_WINDOW && self.core.has_never_had_a_leader();
+        let is_early = self.now.duration_since(self.agent.began) < PRIMARY_FIRST_WINDOW
+            && self.core.has_never_had_a_leader();
         self.local.server.as_deref().filter(|_| is_early).and_then(lets_its_source_lead)
     }
 

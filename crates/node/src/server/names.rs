@@ -11,8 +11,8 @@ impl Node {
     pub(crate) fn surroundings(&mut self) -> Surroundings {
         Surroundings {
             drain: self.local.drain_left(self.now),
-            members: self.account_members(),
-            source: self.source_addresses(),
+            members: self.peers.account_members(&self.core),
+            source: self.peers.source_addresses(&self.core, &self.local.role),
         }
     }
 
@@ -20,7 +20,7 @@ impl Node {
     pub(crate) fn name_of_source(&self, source: &SourceAddress) -> String {
         match &self.local.role {
             DesiredRole::Replica { source: wanted, .. }
-                if wanted.is_also(source, &self.source_addresses()) =>
+                if wanted.is_also(source, &self.peers.source_addresses(&self.core, &self.local.role)) =>
             {
                 wanted.to_string()
             }

@@ -33,16 +33,16 @@ impl NonMemberWatch {
     }
 
     /// Takes an observation: asks who acknowledges, when that is due.
-    pub(crate) fn on_observation(&mut self, context: &Context, out: &mut Out, state: &ServerState) {
-        let leads = matches!(context.local.role, DesiredRole::Primary { acknowledgements: 1.., .. });
-        if !leads || context.local.promoted.is_none() {
+    pub(crate) fn on_observation(&mut self, cx: &Context, out: &mut Out, state: &ServerState) {
+        let leads = matches!(cx.local.role, DesiredRole::Primary { acknowledgements: 1.., .. });
+        if !leads || cx.local.promoted.is_none() {
             if !leads {
                 self.watch = NonMembers::default();
             }
             return;
         }
         self.waits_for_one = state.waits_for_one;
-        if self.asking || !self.watch.wants_list(context.now_ms, state) {
+        if self.asking || !self.watch.wants_list(cx.now_ms(), state) {
             return;
         }
         self.asking = true;
@@ -52,19 +52,19 @@ impl NonMemberWatch {
     /// Gives whether commits are to wait in another way from now on.
     pub(crate) fn on_list(
         &mut self,
-        context: &Context,
+        cx: &Context,
         out: &mut Out,
         began: Instant,
         result: Result<AcknowledgingList, SqlError>,
     ) -> bool {
         self.asking = false;
         let Ok(mut list) = result else { return false };
-        if began < context.local.started || !context.local.role_is_primary() {
+        if began < cx.local.started || !cx.local.role_is_primary() {
             return false;
         }
-        list.now_ms = context.now_ms;
-        let (known, unknown) = context.core.acknowledgers();
-        let clients = context.local.server.as_deref().and_then(|server| server.semi_sync_source);
+        list.now_ms = cx.now_ms();
+        let (known, unknown) = cx.core.acknowledgers();
+        let clients = cx.local.server.as_deref().and_then(|server| server.semi_sync_source);
         let clients = clients.map_or(0, |source| source.clients);
         if self.waits_for_one {
             // Such a server lists all its replicas, and says how many acknowledge: members do.
@@ -74,7 +74,7 @@ impl NonMemberWatch {
                 list.replicas.retain(is_member);
             }
         }
-        let held = context.core.held_by_enough();
+        let held = cx.core.held_by_enough();
         let before = self.extra();
         let ended = self.watch.on_list(&list, &Acknowledgers { known, unknown }, &held, clients);
         if !ended.is_empty() {

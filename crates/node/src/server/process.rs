@@ -49,7 +49,7 @@ impl Node {
         let silences = u32::try_from(SILENT_TIMEOUT.as_millis()).unwrap_or(u32::MAX)
             / u32::try_from(probe_interval_ms).unwrap_or(1);
         self.crash_recovery.reset();
-        self.history.begins(mysqld.start_id.clone(), self.boot.clone(), mysqld_is_ours);
+        self.history.begins(mysqld.start_id.clone(), self.agent.boot.clone(), mysqld_is_ours);
         self.ask_how_it_ended();
         let local = &mut self.local;
         local.in_transit = false;
@@ -161,7 +161,7 @@ impl Node {
         self.copy_did_not_start(&text);
         if std::mem::take(&mut self.local.primary_died) {
             let what = format!("mysqld of {} had ended: {text}", self.core.id());
-            self.tell_leader(FollowUp { what, ..FollowUp::default() });
+            self.out.tell_leader(FollowUp { what, ..FollowUp::default() });
         }
         self.local.mysqld_error = text;
         self.local.hold_until = Some(self.now + tail::HOLD_WINDOW);

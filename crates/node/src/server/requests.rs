@@ -1,9 +1,10 @@
 //! `xenoncli mysql start`, `shutdown`, `kill`, `startmonitor` and `stopmonitor`.
 
 use crate::action::Action;
-use crate::calls::done;
+use crate::asker::Asker;
+use crate::out::done;
 use crate::server::local::Restart;
-use crate::{Asker, Caller, Node};
+use crate::{Caller, Node};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Request as Ask, State};
 
@@ -47,7 +48,7 @@ impl Node {
         } else {
             self.terminate_mysqld()
         };
-        self.answer(caller, answer);
+        self.out.answer(caller, answer);
     }
 
     /// Stops mysqld and starts it again, whatever becomes of whoever has asked.
@@ -111,7 +112,7 @@ impl Node {
                 )
             }
         };
-        self.answer(caller, answer);
+        self.out.answer(caller, answer);
     }
 
     fn terminate_mysqld(&mut self) -> Reply {

@@ -38,20 +38,20 @@ impl Startup {
     }
 
     /// Checks how the server would start. Only for a member, and on a disk that writes: the server keeps it in a file.
-    pub(crate) fn check(&mut self, context: &Context, out: &mut Out) {
-        if self.running || self.next > context.now {
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+        if self.running || self.next > cx.now {
             return;
         }
-        self.next = context.now + FIRST_CHECK_DELAY;
+        self.next = cx.now + FIRST_CHECK_DELAY;
         let is_member = !matches!(
-            context.local.role,
+            cx.local.role,
             DesiredRole::Unmanaged | DesiredRole::Hold | DesiredRole::Removed | DesiredRole::Stopped
         );
-        let serves = context.local.server.is_some() && context.local.health.verdict() == Verdict::Serving;
-        if !is_member || !serves || context.disk.cannot_serve().is_some() {
+        let serves = cx.local.server.is_some() && cx.local.health.verdict() == Verdict::Serving;
+        if !is_member || !serves || cx.disk.cannot_serve().is_some() {
             return;
         }
-        self.next = context.now + CHECK_INTERVAL;
+        self.next = cx.now + CHECK_INTERVAL;
         self.running = true;
         out.act(Action::Ask(Question::ClosedStart));
     }

@@ -176,7 +176,7 @@ impl Node {
         if promoting {
             self.local.not_promoted = Some((self.core.record().term, format!("{step}: {why}")));
         }
-        let members = self.account_members();
+        let members = self.peers.account_members(&self.core);
         if promoting && members.refused && !self.local.account.is_checked(self.now_ms(), &members) {
             // The account is the same everywhere, so it is repaired here, and replicas get in.
             return;

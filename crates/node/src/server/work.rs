@@ -35,7 +35,7 @@ impl Node {
         } else {
             Process::Down
         };
-        let members = self.account_members();
+        let members = self.peers.account_members(&self.core);
         Seen {
             process,
             server: local.server.clone(),
@@ -60,7 +60,7 @@ impl Node {
             harmless_here: self.harmless_here(),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
             alone: self.core.has_the_only_data(),
-            source_addresses: self.source_addresses(),
+            source_addresses: self.peers.source_addresses(&self.core, &self.local.role),
             non_members: self.non_members.extra(),
             faults: self.watch.faults.clone(),
         }

@@ -1,6 +1,7 @@
 //! `raft disable` on the leader: it hands over first, and takes no part when its server follows whoever leads then.
 
-use crate::{Asker, Caller, Node};
+use crate::asker::Asker;
+use crate::{Caller, Node};
 use std::time::{Duration, Instant};
 use xenon_api::Reply;
 use xenon_election::{Request as Ask, State};
@@ -32,7 +33,7 @@ impl Node {
         let before =
             self.disabling.replace(Disabling { caller, until: now + ANSWER_TIMEOUT, next: now, begun });
         if let Some(before) = before {
-            self.answer(
+            self.out.answer(
                 before.caller,
                 Reply::refused("it was asked for again meanwhile", "wait for the newer request"),
             );
@@ -85,7 +86,7 @@ impl Node {
 
     fn end_disabling(&mut self, reply: Reply) {
         if let Some(disabling) = self.disabling.take() {
-            self.answer(disabling.caller, reply);
+            self.out.answer(disabling.caller, reply);
         }
     }
 }

@@ -6,7 +6,8 @@ pub(crate) mod scheduled_switchover;
 pub(crate) mod stop;
 
 use crate::action::Action;
-use crate::{Asker, Caller, Node};
+use crate::asker::Asker;
+use crate::{Caller, Node};
 use std::time::{Duration, Instant};
 use xenon_api::{Refusal, Reply, Response, SwitchoverPlan};
 use xenon_election::{HandoverPlan, NodeId, Refused, Request as Ask, Series, State, Term};
@@ -35,8 +36,8 @@ pub(crate) struct Wanted {
 impl Node {
     /// The answer comes when it has begun, or is refused.
     pub(crate) fn switchover(&mut self, target: Option<NodeId>, dry_run: bool, wait_ms: u64, reply: Caller) {
-        if self.switchover.as_ref().is_some_and(|wanted| !self.has_left(wanted.reply)) {
-            self.answer(
+        if self.switchover.as_ref().is_some_and(|wanted| !self.out.has_left(wanted.reply)) {
+            self.out.answer(
                 reply,
                 Reply::refused(
                     "another switchover waits for its blockers to go",
@@ -68,7 +69,7 @@ impl Node {
     fn server_to_follow(&self, target: Option<&NodeId>) -> Option<(String, u16)> {
         let target = self.core.plan_handover(target).ok()?.target;
         let (host, port) = self.core.server_of(&target)?;
-        Some((self.addresses.find(&target, host)?.to_string(), port))
+        Some((self.peers.find(&target, host)?.to_string(), port))
     }
 
     /// What clients are doing is known: begin, wait, or refuse.
@@ -81,12 +82,12 @@ impl Node {
         purged: &GtidSet,
     ) {
         let Some(wanted) = self.switchover.take() else { return self.on_work_while_stopping(work) };
-        if self.has_left(wanted.reply) {
+        if self.out.has_left(wanted.reply) {
             // Whoever asked has given up waiting, and is not to be surprised later.
             return;
         }
         if self.core.record().term != wanted.term {
-            self.answer(
+            self.out.answer(
                 wanted.reply,
                 Reply::refused(
                     "there was an election while the switchover waited for its blockers to go",
@@ -98,13 +99,13 @@ impl Node {
         let mut in_the_way = Vec::new();
         match self.core.plan_handover(wanted.target.as_ref()) {
             Err(no) if !self.may_pass(wanted.target.as_ref()) => {
-                self.answer(wanted.reply, Reply::Refused(told(no)));
+                self.out.answer(wanted.reply, Reply::Refused(told(no)));
                 return;
             }
             Err(no) => in_the_way.push(told(no)),
             // Nobody waits for an upgrade.
             Ok(HandoverPlan { too_old: Some(no), .. }) if !wanted.dry_run => {
-                self.answer(wanted.reply, Reply::Refused(told(no)));
+                self.out.answer(wanted.reply, Reply::Refused(told(no)));
                 return;
             }
             // An account that has just been made, or is being repaired, is not long in coming.
@@ -131,7 +132,7 @@ impl Node {
                         plan.target
                     )
                 }));
-                self.answer(
+                self.out.answer(
                     wanted.reply,
                     Reply::Ok(Response::Switchover(SwitchoverPlan {
                         target: plan.target.clone(),
@@ -162,7 +163,7 @@ impl Node {
         for more in found {
             first.what = format!("{}; {}", first.what, more.what);
         }
-        self.answer(wanted.reply, Reply::Refused(first));
+        self.out.answer(wanted.reply, Reply::Refused(first));
     }
 
     /// Whether what blocks a switchover may go by itself: not so a name that is wrong, or a pause that somebody has to

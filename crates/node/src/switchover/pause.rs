@@ -5,8 +5,9 @@
 //! does: one that is only cut off leads on during a pause, and by no clock can the others know when it has stopped.
 
 use crate::action::{self, Action, NoteFile};
+use crate::asker::Asker;
 use crate::maintenance::until;
-use crate::{Asker, Caller, Node};
+use crate::{Caller, Node};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Refusal, Reply, Response};
@@ -61,9 +62,9 @@ impl Node {
     /// Why a pause cannot end at this time.
     pub(crate) fn cannot_end_then(&self, until_unix_ms: u64) -> Option<Reply> {
         let now = self.unix_ms;
-        let at = (self.calendar)(until_unix_ms);
+        let at = (self.agent.calendar)(until_unix_ms);
         if until_unix_ms <= now {
-            let what = format!("{at} has passed: it is {} here", (self.calendar)(now));
+            let what = format!("{at} has passed: it is {} here", (self.agent.calendar)(now));
             return Some(Reply::refused(what, "give a later time"));
         }
         let is_far = until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS;
@@ -76,17 +77,18 @@ impl Node {
     pub(crate) fn on_pause_asked(&mut self, mut answer: Reply, reply: Caller, until: Option<u64>) {
         let Reply::Ok(response) = &mut answer else {
             // Whoever asked may be gone.
-            return self.answer(reply, answer);
+            return self.out.answer(reply, answer);
         };
         let note = until.map(|until_unix_ms| Note { term: self.core.record().term, until_unix_ms });
         self.set_pause_end(note);
         if let (Some(until), Response::Done { message }) = (until, response) {
-            message.push_str(&format!("; it ends at {}, if a leader serves then", (self.calendar)(until)));
+            message
+                .push_str(&format!("; it ends at {}, if a leader serves then", (self.agent.calendar)(until)));
         }
         let before = self.pausing.replace(Pausing { answer, reply, until: self.now + SETTLE_TIMEOUT });
         if let Some(before) = before {
             let again = "a pause was asked for again meanwhile";
-            self.answer(before.reply, Reply::refused(again, Refusal::LATER));
+            self.out.answer(before.reply, Reply::refused(again, Refusal::LATER));
         }
     }
 
@@ -98,7 +100,7 @@ impl Node {
             return;
         }
         let Some(Pausing { answer, reply, .. }) = self.pausing.take() else { return };
-        self.answer(reply, match holds {
+        self.out.answer(reply, match holds {
             true => answer,
             false => Reply::refused(
                 "no majority has confirmed the pause yet, so an election may still be held; the pause is saved, \

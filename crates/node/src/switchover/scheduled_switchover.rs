@@ -46,8 +46,6 @@ pub(crate) struct ScheduledSwitchover {
     failed: Option<(String, Instant)>,
     /// What was wrong with the note of an earlier agent.
     damaged: Option<String>,
-    /// How the switchover itself was answered.
-    answer: Option<Reply>,
 }
 
 /// How this node stands to the leadership under which the switchover was scheduled.
@@ -96,11 +94,6 @@ fn due(note: &Note, planned: &PlannedSwitchover, now_ms: u64, standing: Standing
 }
 
 impl ScheduledSwitchover {
-    /// The switchover that has begun is answered.
-    pub(crate) fn on_answer(&mut self, reply: Reply) {
-        self.answer = Some(reply);
-    }
-
     /// Takes the switchover that an earlier agent has noted; `Err`: what is wrong with the note.
     pub(crate) fn new(noted: Result<Option<Vec<u8>>, String>) -> ScheduledSwitchover {
         let (note, damaged) = match noted.map(|text| text.map(|text| serde_json::from_slice(&text))) {
@@ -112,13 +105,7 @@ impl ScheduledSwitchover {
         let damaged = damaged.map(|why| {
             format!("a scheduled switchover may be lost: its note cannot be read ({why}); schedule it again")
         });
-        ScheduledSwitchover {
-            note: note.unwrap_or_default(),
-            under_way: None,
-            failed: None,
-            damaged,
-            answer: None,
-        }
+        ScheduledSwitchover { note: note.unwrap_or_default(), under_way: None, failed: None, damaged }
     }
 
     pub(crate) fn planned(&self) -> Option<&PlannedSwitchover> {
@@ -158,7 +145,7 @@ impl Node {
         reply: Caller,
     ) {
         let longest = u64::try_from(WAIT_MAX.as_millis()).unwrap_or(u64::MAX);
-        let at = (self.calendar)(at_unix_ms);
+        let at = (self.agent.calendar)(at_unix_ms);
         let planned = PlannedSwitchover {
             at_unix_ms,
             at: at.clone(),
@@ -170,7 +157,7 @@ impl Node {
         let behind = match self.may_plan(&planned) {
             Ok(behind) => behind,
             Err(no) => {
-                self.answer(reply, no);
+                self.out.answer(reply, no);
                 return;
             }
         };
@@ -201,8 +188,8 @@ impl Node {
             return Err(Reply::refused(
                 format!(
                     "{} has passed: it is {} here",
-                    (self.calendar)(wanted.at_unix_ms),
-                    (self.calendar)(now)
+                    (self.agent.calendar)(wanted.at_unix_ms),
+                    (self.agent.calendar)(now)
                 ),
                 "give a later time, or none to do it now",
             ));
@@ -210,7 +197,7 @@ impl Node {
         if wanted.at_unix_ms - now > PlannedSwitchover::DAYS_MAX * DAY_MS {
             let what = format!(
                 "{} is more than {} days away",
-                (self.calendar)(wanted.at_unix_ms),
+                (self.agent.calendar)(wanted.at_unix_ms),
                 PlannedSwitchover::DAYS_MAX
             );
             return Err(Reply::refused(what, "schedule it when it is closer"));
@@ -229,12 +216,12 @@ impl Node {
                 Some((why, _)) => Reply::Ok(Response::Done { message: format!("dismissed: {why}") }),
                 None => Reply::refused("no switchover is scheduled", "see what goes on: xenoncli status"),
             };
-            self.answer(reply, answer);
+            self.out.answer(reply, answer);
             return;
         };
         if self.scheduled_switchover.under_way.is_some() && self.core.is_handing_over() {
             let hint = "wait until it has ended; to have the old primary back, switch over once more";
-            self.answer(reply, Reply::refused("leadership is being handed over already", hint));
+            self.out.answer(reply, Reply::refused("leadership is being handed over already", hint));
             return;
         }
         // A switchover that waits for its blockers finds nobody who wants its answer, and gives up.
@@ -297,8 +284,8 @@ impl Node {
             planned: Some(planned),
         });
         self.out.act(Action::Note(note));
-        self.scheduled_switchover.answer = None;
-        self.audit(&call, Caller::SCHEDULED_SWITCHOVER);
+        self.out.take_answer(Caller::SCHEDULED_SWITCHOVER);
+        self.out.audit(&call, Caller::SCHEDULED_SWITCHOVER);
         self.scheduled_switchover.under_way = Some(UnderWay::Asked);
         self.switchover(target, false, wait_ms.max(PATIENCE_MS), Caller::SCHEDULED_SWITCHOVER);
     }
@@ -312,7 +299,7 @@ impl Node {
     ) {
         let is_over = self.scheduled_switchover.note.term != term || standing == Standing::Gone;
         match under_way {
-            UnderWay::Asked => match self.scheduled_switchover.answer.take() {
+            UnderWay::Asked => match self.out.take_answer(Caller::SCHEDULED_SWITCHOVER) {
                 Some(Reply::Ok(_)) => self.scheduled_switchover.under_way = Some(UnderWay::HandingOver),
                 Some(Reply::Refused(no)) => self.fail_appointed(format!("{planned} was refused: {no}")),
                 // Without its receiver it is given up.

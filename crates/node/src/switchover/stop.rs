@@ -1,7 +1,8 @@
 //! SIGTERM: a leader hands over before its agent ends, and its server is left following whoever leads then.
 
+use crate::Node;
+use crate::asker::Asker;
 use crate::server::op::Op;
-use crate::{Asker, Node};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Event, Request as Ask, State};

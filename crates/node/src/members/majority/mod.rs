@@ -4,8 +4,9 @@
 mod plan;
 
 use crate::action::Action;
+use crate::asker::Asker;
 use crate::context::Context;
-use crate::{Asker, Caller, Node};
+use crate::{Caller, Node};
 use plan::Left;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -57,10 +58,10 @@ pub(crate) struct MajorityWatch {
 
 impl MajorityWatch {
     /// Called every turn.
-    pub(crate) fn check(&mut self, context: &Context) {
-        self.leaderless = match context.core.leader() {
+    pub(crate) fn check(&mut self, cx: &Context) {
+        self.leaderless = match cx.core.leader() {
             Some(_) => None,
-            None => self.leaderless.or(Some(context.now)),
+            None => self.leaderless.or(Some(cx.now)),
         };
     }
 
@@ -98,7 +99,7 @@ impl Node {
             incomplete: loss.filter(|loss| loss.rows || loss.holes).map(|loss| loss.reason.clone()),
             unfit: self.core.unfit_server(),
             primary: self.last_primary(),
-            heard_ms_ago: self.heard.iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
+            heard_ms_ago: self.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }
     }
 
@@ -118,7 +119,7 @@ impl Node {
         let config = self.core.record().config.as_ref();
         let Some(config) = config.filter(|config| config.members.contains_key(self.core.id())) else {
             let what = "this node is a member of no cluster";
-            return self.answer(caller, Reply::refused(what, "run the command on a member that is left"));
+            return self.out.answer(caller, Reply::refused(what, "run the command on a member that is left"));
         };
         let others = config.members.keys().filter(|id| *id != self.core.id()).cloned().collect();
         let question = SurvivorQuestion { lost, dry_run, by, caller };
@@ -136,15 +137,17 @@ impl Node {
         let term = left.last_term().saturating_add(TERMS_AHEAD);
         let plan = match left.plan((!dry_run).then_some(self.core.id())) {
             Ok(plan) => plan,
-            Err(refusal) => return self.answer(caller, Reply::Refused(refusal)),
+            Err(refusal) => return self.out.answer(caller, Reply::Refused(refusal)),
         };
         if dry_run {
-            return self.answer(caller, Reply::Ok(Response::Majority(plan)));
+            return self.out.answer(caller, Reply::Ok(Response::Majority(plan)));
         }
         lost.sort();
         if lost != plan.lost() {
             let what = format!("not the same members as before answer: {} do not", names(&plan.lost()));
-            return self.answer(caller, Reply::Refused(Refusal::new(what, "look again, and decide again")));
+            return self
+                .out
+                .answer(caller, Reply::Refused(Refusal::new(what, "look again, and decide again")));
         }
         self.report_decision(&plan, &by);
         self.ask_core(Ask::ForceMajority { lost, term }, Asker::Caller(caller));
@@ -204,7 +207,7 @@ impl Node {
         // Before that followers heard nobody but the leader.
         let leaderless = self.majority.leaderless.filter(|_| self.core.unfit().is_none())?;
         let silent = |id: &NodeId| {
-            let heard = self.heard.get(id).copied().unwrap_or(leaderless);
+            let heard = self.peers.heard().get(id).copied().unwrap_or(leaderless);
             self.now.duration_since(heard.max(leaderless))
         };
         let others = config.voters().filter(|id| *id != self.core.id());

@@ -1,27 +1,34 @@
 //! The node: its parts, one turn of it, and the checks at the end of every turn.
 
+pub(crate) mod admin;
+pub(crate) mod calls;
+mod effects;
+pub(crate) mod routes;
+mod status;
+mod streams;
+pub(crate) mod view;
+
 use crate::action::Action;
 use crate::address::ServiceAddress;
 use crate::chance::Chance;
 use crate::clock::Clock;
+use crate::context::Agent;
 use crate::context::{context, ms_between};
 use crate::duties::DutiesWatch;
-use crate::effects::Pending;
 use crate::formation::{Leaderless, gaps::Gaps};
 use crate::input::Input;
 use crate::maintenance::MaintenanceWatch;
 use crate::members::absent::Absent;
-use crate::members::addresses::{AccountHosts, Addresses};
 use crate::members::majority::MajorityWatch;
+use crate::members::peers::Peers;
 use crate::members::roster::Roster;
-use crate::out::{Caller, Out};
+use crate::out::Out;
 use crate::purge::Purge;
 use crate::rebuild::Rebuild;
 use crate::rebuild::backup::Backups;
 use crate::recovery::compared::Comparisons;
 use crate::recovery::rewind::CrashRecovery;
 use crate::recovery::torn_relay::TornRelayLog;
-use crate::report::audit::Audit;
 use crate::report::metric_counters::MetricCounters;
 use crate::report::recorder::TraceContext;
 use crate::report::samples::Samples;
@@ -41,13 +48,14 @@ use crate::switchover::disable::Disabling;
 use crate::switchover::pause::{PauseEnd, Pausing};
 use crate::switchover::scheduled_switchover::ScheduledSwitchover;
 use crate::switchover::stop::Stopping;
-use std::collections::{BTreeMap, BTreeSet};
+use effects::Pending;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
+use xenon_api::Reply;
 use xenon_api::{Counters, EventKind, TimingStatus};
 use xenon_config::Config;
-use xenon_election::{Election, Event, LocalView, NodeId, Record, Refused, State};
-use xenon_gtid::Uuid;
+use xenon_election::{Election, Event, LocalView, NodeId, Record, State};
 use xenon_plan::is_promoted;
 use xenon_plan::observation::ServerState;
 
@@ -62,27 +70,6 @@ pub struct Outside {
     pub not_reached: Option<String>,
 }
 
-/// Who waits for the core's answer.
-#[derive(Debug)]
-pub(crate) enum Asker {
-    /// The caller, and nobody else.
-    Caller(Caller),
-    /// The caller, who is answered when the pause holds; and when that ends, if it does by itself.
-    Pause(Caller, Option<u64>),
-    /// The time of a pause has come.
-    PauseEnd,
-    /// The node is in maintenance, and leads.
-    Maintenance,
-    /// A cluster is formed; with what it begins with, as a sentence.
-    Form { caller: Caller, what: Option<String> },
-    /// mysqld is shut down after the handover.
-    Shutdown(Caller),
-    /// The agent ends after the handover.
-    Stop,
-    /// The node takes no part after it.
-    Disable,
-}
-
 /// One node of a cluster.
 pub struct Node {
     pub(crate) now: Instant,
@@ -90,12 +77,7 @@ pub struct Node {
     pub(crate) unix_ms: u64,
     pub(crate) out: Out,
     pub(crate) chance: Chance,
-    pub(crate) calendar: fn(u64) -> String,
-    pub(crate) boot: Option<String>,
-    pub(crate) pid: u32,
-    pub(crate) has_program: bool,
     pub(crate) config: Arc<Config>,
-    pub(crate) config_path: String,
     pub(crate) outside: Outside,
     pub(crate) core: Election,
     pub(crate) pending: Pending,
@@ -106,7 +88,6 @@ pub struct Node {
     pub(crate) clock: Clock,
     /// What reports need besides the trace under way.
     pub(crate) trace_context: TraceContext,
-    pub(crate) audit: Audit,
     pub(crate) last_promotion: Option<TimingStatus>,
     /// The last hours of the server.
     pub(crate) samples: Samples,
@@ -119,10 +100,6 @@ pub struct Node {
     pub(crate) crash_recovery: CrashRecovery,
     pub(crate) torn_relay_log: TornRelayLog,
     pub(crate) comparisons: Comparisons,
-    /// When each member was heard last.
-    pub(crate) heard: BTreeMap<NodeId, Instant>,
-    pub(crate) addresses: Addresses,
-    pub(crate) account_hosts: AccountHosts,
     /// Members whose agents are away.
     pub(crate) absent: Absent,
     /// What is known of members that may be lost.
@@ -141,19 +118,13 @@ pub struct Node {
     pub(crate) serves_copy: bool,
     pub(crate) counters: Counters,
     pub(crate) metric_counters: MetricCounters,
-    pub(crate) began: Instant,
     pub(crate) state: (State, Instant),
-    /// The cluster of the last message, for answers of a node that has none yet.
-    pub(crate) heard_cluster: Option<Uuid>,
     /// The service address.
     pub(crate) address: ServiceAddress,
     /// The last leader other than this node.
     pub(crate) other_leader: Option<NodeId>,
     /// What was logged since a leader was known last, and would be again with each try at an election.
     pub(crate) told_without_leader: BTreeSet<String>,
-    /// The core's answer to the request under way, and who waits for it.
-    pub(crate) core_answer: Option<Result<String, Refused>>,
-    pub(crate) asking: Option<Asker>,
     /// T1: a switchover that waits for its blockers.
     pub(crate) switchover: Option<Wanted>,
     /// The switchover that is to begin later.
@@ -165,13 +136,15 @@ pub struct Node {
     pub(crate) leaderless: Leaderless,
     /// SIGTERM came.
     pub(crate) stopping: Option<Stopping>,
+    pub(crate) agent: Agent,
+    pub(crate) peers: Peers,
 }
 
 /// The checks at the end of every turn: whatever came in, the same ones follow (level-triggered). If the record is
 /// being saved after one of them, that one runs again when it is on disk.
 const CHECKS: [fn(&mut Node); 33] = [
     |node| node.local.on_time(node.now),
-    Node::note_account_hosts,
+    |node| node.peers.note_account_hosts(&node.core, &node.config),
     Node::gather_faults,
     Node::keep_maintenance,
     // Before anything is made of a mysqld that has ended: whoever was told of the pause may have ended it.
@@ -239,11 +212,6 @@ impl Node {
             unix_ms,
             out: Out::new(now, unix_ms),
             chance: Chance::new(start.seed),
-            calendar: start.calendar,
-            boot: start.boot,
-            pid: start.pid,
-            has_program: start.has_program,
-            config_path: start.config_path,
             outside: Outside::default(),
             core,
             pending: Pending::default(),
@@ -251,7 +219,6 @@ impl Node {
             timers_due: false,
             clock: Clock::new(times),
             trace_context: TraceContext::default(),
-            audit: Audit::default(),
             last_promotion: notes.last_promotion,
             samples: Samples::new(now),
             local,
@@ -263,9 +230,6 @@ impl Node {
             crash_recovery: CrashRecovery::new(notes.rewind),
             torn_relay_log: TornRelayLog::default(),
             comparisons: Comparisons::new(),
-            heard: BTreeMap::new(),
-            addresses: Addresses::default(),
-            account_hosts: (Default::default(), Default::default()),
             absent: Absent::default(),
             majority: MajorityWatch::default(),
             watch: FaultWatch::default(),
@@ -280,14 +244,10 @@ impl Node {
             serves_copy: false,
             counters: Counters::default(),
             metric_counters: MetricCounters::default(),
-            began: now,
             state: (State::Follower, now),
-            heard_cluster: None,
             address: ServiceAddress::new(&address, primary_of_term),
             other_leader: None,
             told_without_leader: BTreeSet::new(),
-            core_answer: None,
-            asking: None,
             switchover: None,
             scheduled_switchover: ScheduledSwitchover::new(notes.planned.transpose()),
             pausing: None,
@@ -296,6 +256,15 @@ impl Node {
             disabling: None,
             leaderless: Leaderless::default(),
             stopping: None,
+            agent: Agent {
+                began: now,
+                calendar: start.calendar,
+                boot: start.boot,
+                pid: start.pid,
+                has_program: start.has_program,
+                config_path: start.config_path,
+            },
+            peers: Peers::default(),
             config,
         };
         for text in address.told.into_iter().chain(notes.told) {
@@ -341,7 +310,7 @@ impl Node {
 
     /// What is to be done next, in order.
     pub fn poll(&mut self) -> Option<Action> {
-        self.out.actions.pop_front()
+        self.out.next_action()
     }
 
     /// When the node must turn though nothing has come in.
@@ -406,8 +375,8 @@ impl Node {
             Input::Saved(_) => {}
             Input::Peer(envelope, from) => self.on_peer(*envelope, from),
             Input::Call(call, caller) => self.on_call(*call, caller),
-            Input::Left(caller) => self.on_left(caller),
-            Input::Answered(caller, reply) => self.answer(caller, reply),
+            Input::Left(caller) => self.out.on_left(caller),
+            Input::Answered(caller, reply) => self.out.answer(caller, reply),
             Input::Stream(request, caller) => self.on_stream_request(*request, caller),
             Input::Observed { began, result } => self.on_observed(began, *result),
             Input::Probed { began, probe, detail, ending } => self.on_probed(began, probe, &detail, ending),
@@ -437,7 +406,7 @@ impl Node {
             Input::Numbers(news) => self.on_numbers(news),
             Input::Compared(result) => {
                 for follow_up in self.comparisons.on_compared(&context!(self), &mut self.out, result) {
-                    self.tell_leader(follow_up);
+                    self.out.tell_leader(follow_up);
                 }
             }
             Input::PurgeAnswers(answers) => {
@@ -471,7 +440,7 @@ impl Node {
 
     /// Milliseconds since the node started.
     pub(crate) fn now_ms(&self) -> u64 {
-        ms_between(self.began, self.now)
+        ms_between(self.agent.began, self.now)
     }
 
     fn end_turn(&mut self) {
@@ -497,6 +466,14 @@ impl Node {
             (State::Candidate, to) if to != State::Leader => self.counters.candidate_degrades += 1,
             _ => {}
         }
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        context!(self).leads()
+    }
+
+    pub(crate) fn must_lead(&self) -> Option<Reply> {
+        context!(self).must_lead()
     }
 }
 

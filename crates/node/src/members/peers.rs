@@ -1,11 +1,14 @@
-//! The addresses from which members connect: a server sees its replicas there, and they are found there when names do
-//! not resolve.
+//! When members were heard, and the addresses from which they connect: a server sees its replicas there, and they are
+//! found there when names do not resolve.
 
-use crate::Node;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
+use xenon_api::Envelope;
+use xenon_config::Config;
 use xenon_config::Endpoint;
+use xenon_election::Election;
 use xenon_election::{ConfigId, NodeId};
 use xenon_gtid::Uuid;
 use xenon_plan::DesiredRole;
@@ -14,29 +17,62 @@ use xenon_plan::account::{Members, is_refusal};
 /// The most addresses that are kept of one member.
 const ADDRESSES_MAX: usize = 4;
 
-/// The addresses of each member, in the order in which they were first seen.
+/// What messages have shown of the other members.
 #[derive(Debug, Default)]
-pub(crate) struct Addresses {
+pub(crate) struct Peers {
+    /// When each member was heard last.
+    heard: BTreeMap<NodeId, Instant>,
+    /// The cluster of the last message, for answers of a node that has none yet.
+    cluster: Option<Uuid>,
+    /// The addresses of each member, in the order in which they were first seen.
     of: BTreeMap<NodeId, Vec<IpAddr>>,
     /// How often they have changed.
     changes: u64,
+    account_hosts: AccountHosts,
 }
 
 /// The hosts of the members' servers, by the config and the addresses that they were put together from.
-pub(crate) type AccountHosts = ((Option<(Uuid, ConfigId)>, u64), Arc<[Vec<String>]>);
+type AccountHosts = ((Option<(Uuid, ConfigId)>, u64), Arc<[Vec<String>]>);
 
-impl Addresses {
-    pub(crate) fn note(&mut self, id: &NodeId, address: IpAddr) {
+impl Peers {
+    /// Takes a message that came from `address`; says whether its sender is a member.
+    pub(crate) fn on_message(
+        &mut self,
+        now: Instant,
+        core: &Election,
+        envelope: &Envelope,
+        address: IpAddr,
+    ) -> bool {
+        self.cluster = Some(envelope.cluster);
+        let id = &envelope.from;
+        if !core.record().config.as_ref().is_some_and(|config| config.members.contains_key(id)) {
+            return false;
+        }
+        self.heard.insert(id.clone(), now);
         let known = self.of(id);
         if !known.contains(&address) && known.len() < ADDRESSES_MAX {
             self.of.entry(id.clone()).or_default().push(address);
             self.changes += 1;
         }
+        true
     }
 
-    pub(crate) fn retain(&mut self, keep: impl Fn(&NodeId) -> bool) {
-        self.of.retain(|id, _| keep(id));
-        self.changes += 1;
+    /// Forgets nodes that are no members any more.
+    pub(crate) fn forget_non_members(&mut self, core: &Election) {
+        let Some(config) = &core.record().config else { return };
+        if self.heard.len() > config.members.len() {
+            self.heard.retain(|id, _| config.members.contains_key(id));
+            self.of.retain(|id, _| config.members.contains_key(id));
+            self.changes += 1;
+        }
+    }
+
+    pub(crate) fn heard(&self) -> &BTreeMap<NodeId, Instant> {
+        &self.heard
+    }
+
+    pub(crate) fn last_cluster(&self) -> Option<Uuid> {
+        self.cluster
     }
 
     /// The address of a member's host, which it calls `host`; `None` when only names are known.
@@ -55,39 +91,37 @@ impl Addresses {
     fn of(&self, id: &NodeId) -> &[IpAddr] {
         self.of.get(id).map(Vec::as_slice).unwrap_or_default()
     }
-}
 
-impl Node {
     /// Addresses of the host that the server here is to replicate from, in case its name does not resolve; none where
     /// it has no name.
-    pub(crate) fn source_addresses(&self) -> Vec<String> {
-        match (self.local.role(), self.core.followed()) {
+    pub(crate) fn source_addresses(&self, core: &Election, role: &DesiredRole) -> Vec<String> {
+        match (role, core.followed()) {
             (DesiredRole::Replica { source, .. }, Some((leader, _)))
                 if source.host.parse::<IpAddr>().is_err() =>
             {
-                self.addresses.known(leader).iter().map(IpAddr::to_string).collect()
+                self.known(leader).iter().map(IpAddr::to_string).collect()
             }
             _ => Vec::new(),
         }
     }
 
     /// The members whose servers log in here as the replication account.
-    pub(crate) fn account_members(&self) -> Members {
-        let refused = self.core.receiver_errors().into_iter().any(is_refusal);
+    pub(crate) fn account_members(&self, core: &Election) -> Members {
+        let refused = core.receiver_errors().into_iter().any(is_refusal);
         Members { hosts: Arc::clone(&self.account_hosts.1), refused }
     }
 
     /// Puts their names together, when a member or an address has come or gone: most turns need them.
-    pub(crate) fn note_account_hosts(&mut self) {
-        let config = self.core.record().config.as_ref();
-        let now = (config.map(|config| (config.cluster, config.id)), self.addresses.changes);
+    pub(crate) fn note_account_hosts(&mut self, core: &Election, settings: &Config) {
+        let config = core.record().config.as_ref();
+        let now = (config.map(|config| (config.cluster, config.id)), self.changes);
         if self.account_hosts.0 == now {
             return;
         }
         let hosts = config.into_iter().flat_map(|config| config.members.keys()).map(|id| {
             let name = id.as_str().parse::<Endpoint>().ok().map(|endpoint| endpoint.host().to_owned());
-            let here = (id == self.core.id()).then(|| self.config.replication_host().to_owned());
-            let heard = self.addresses.of(id).iter().map(IpAddr::to_string);
+            let here = (id == core.id()).then(|| settings.replication_host().to_owned());
+            let heard = self.of(id).iter().map(IpAddr::to_string);
             name.into_iter().chain(here).chain(heard).collect()
         });
         self.account_hosts = (now, hosts.collect());

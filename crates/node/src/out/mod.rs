@@ -1,10 +1,17 @@
-//! The actions of a turn, in order, and the trace of a failover that they add up to.
+//! What leaves the node: the actions of a turn in order, the answers to callers, and the trace of a failover that they
+//! add up to.
+
+use xenon_api::Response;
+mod audit;
 
 use crate::action::Action;
+use crate::report::follow_up::{FollowUp, WAITING_MAX};
 use crate::report::trace::FailoverTrace;
+use audit::Audit;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply};
+use xenon_election::NodeId;
 
 /// A trace to which nothing was added for so long is over.
 const TRACE_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -27,17 +34,29 @@ impl Caller {
 pub(crate) struct Out {
     now: Instant,
     unix_ms: u64,
-    pub(crate) actions: VecDeque<Action>,
+    actions: VecDeque<Action>,
     trace: Option<FailoverTrace>,
     /// A trace that came to nothing and is not reported yet.
     faded: Option<FailoverTrace>,
     /// Warnings are events like any other, of which nobody gets a message.
     in_maintenance: bool,
+    audit: Audit,
+    /// What the leader should hear of the primary that was here.
+    untold: Vec<FollowUp>,
 }
 
 impl Out {
     pub(crate) fn new(now: Instant, unix_ms: u64) -> Out {
-        Out { now, unix_ms, actions: VecDeque::new(), trace: None, faded: None, in_maintenance: false }
+        Out {
+            now,
+            unix_ms,
+            actions: VecDeque::new(),
+            trace: None,
+            faded: None,
+            in_maintenance: false,
+            audit: Audit::default(),
+            untold: Vec::new(),
+        }
     }
 
     pub(crate) fn begin_turn(&mut self, now: Instant, unix_ms: u64) {
@@ -119,8 +138,27 @@ impl Out {
         self.faded.take()
     }
 
-    /// Answers a caller of the driver.
-    pub(crate) fn answer(&mut self, caller: Caller, reply: Reply) {
-        self.act(Action::Answer { caller, reply });
+    /// What is to be done next.
+    pub(crate) fn next_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
     }
+
+    /// Reports to the leader what is known of the primary that was here, or of what it has left.
+    pub(crate) fn tell_leader(&mut self, follow_up: FollowUp) {
+        self.untold.truncate(WAITING_MAX - 1);
+        self.untold.push(follow_up);
+    }
+
+    /// Sends what has waited for a leader.
+    pub(crate) fn send_follow_ups(&mut self, leader: &NodeId) {
+        if !self.untold.is_empty() {
+            let follow_up = std::mem::take(&mut self.untold);
+            self.act(Action::TellLeader { leader: leader.clone(), follow_up });
+        }
+    }
+}
+
+/// The answer to a request that was carried out.
+pub(crate) fn done(message: impl Into<String>) -> Reply {
+    Reply::Ok(Response::Done { message: message.into() })
 }

@@ -1,14 +1,16 @@
 //! Requests of xenoncli, of the HTTP API and of other agents.
 
+use crate::asker::Asker;
 use crate::formation::Newcomers;
+use crate::out::done;
 use crate::report::follow_up::FollowUp;
-use crate::{Asker, Caller, Node};
-use xenon_api::{Call, Refusal, Reply, Request, Response};
-use xenon_election::{Event, NodeId, Request as Ask, State};
+use crate::{Caller, Node};
+use xenon_api::{Call, Reply, Request, Response};
+use xenon_election::{NodeId, Request as Ask, State};
 
 impl Node {
     pub(crate) fn on_call(&mut self, call: Call, reply: Caller) {
-        self.audit(&call, reply);
+        self.out.audit(&call, reply);
         let answer = match call.request {
             Request::FollowUp { node, what, quarantined, decide } => {
                 self.hear_follow_up(node, FollowUp { what, quarantined, decide })
@@ -135,7 +137,7 @@ impl Node {
                 Reply::refused("the agent answers this itself", "report this")
             }
         };
-        self.answer(reply, answer);
+        self.out.answer(reply, answer);
     }
 
     /// The answer when there is nothing to add, or when another node has to be asked. `None`: this node leads, belongs
@@ -159,60 +161,6 @@ impl Node {
         let Some(config) = self.core.record().config.as_ref() else { return true };
         self.core.leader().is_some() || nodes.iter().any(|id| config.members.contains_key(id))
     }
-
-    pub(crate) fn must_lead(&self) -> Option<Reply> {
-        if self.core.state() == State::Leader {
-            return None;
-        }
-        let ask = self.core.leader().cloned();
-        let hint = match &ask {
-            Some(leader) => format!("ask {leader}"),
-            None => "wait until a leader is elected: xenoncli status".to_owned(),
-        };
-        let what = match &ask {
-            Some(_) => "this node does not lead".to_owned(),
-            None => "no leader is known here".to_owned(),
-        };
-        Some(Reply::Refused(Refusal { what, hint, ask }))
-    }
-
-    /// Asks the election core. Its answer goes to `asker` when the record that it depends on is on disk (S1).
-    pub(crate) fn ask_core(&mut self, ask: Ask, asker: Asker) {
-        self.core_answer = None;
-        self.asking = Some(asker);
-        self.step(Event::Request(ask));
-        self.pass_on_answer();
-    }
-
-    /// Passes on the core's answer. Called again when a record was saved, or could not be.
-    pub(crate) fn pass_on_answer(&mut self) {
-        if self.is_saving() {
-            return;
-        }
-        let Some(asker) = self.asking.take() else { return };
-        let reply = match self.core_answer.take() {
-            Some(Ok(message)) => done(message),
-            Some(Err(no)) => Reply::refused(no.what, no.hint),
-            None => Reply::refused(
-                "the agent's record could not be saved",
-                "make room on the disk of raft.meta-datadir",
-            ),
-        };
-        match asker {
-            Asker::Caller(caller) => self.answer(caller, reply),
-            Asker::Pause(caller, until) => self.on_pause_asked(reply, caller, until),
-            Asker::PauseEnd => self.on_pause_ended(&reply),
-            Asker::Maintenance => {}
-            Asker::Form { caller, what } => self.on_formed(reply, caller, what),
-            Asker::Shutdown(caller) => self.on_handover_to_shut_down(reply, caller),
-            Asker::Stop => self.on_handover_to_stop(&reply),
-            Asker::Disable => self.on_handover_to_disable(reply),
-        }
-    }
-}
-
-pub(crate) fn done(message: impl Into<String>) -> Reply {
-    Reply::Ok(Response::Done { message: message.into() })
 }
 
 /// A caller names itself: nothing of it may break a log line.

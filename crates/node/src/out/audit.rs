@@ -1,9 +1,10 @@
 //! Who asked for what, and the result: both are events, refusals as well.
 
-use super::recorder::{Answered, Asked};
-use crate::{Caller, Node};
+use super::{Caller, Out};
+use crate::action::Action;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use std::time::Instant;
 use xenon_api::{Call, EventKind, Reply, Request, Response};
 
 /// The longest text of a request, or of its answer, in an event, characters.
@@ -15,12 +16,48 @@ const LEFT_MAX: usize = 64;
 
 /// Requests that change something and have no answer yet; and callers that do not wait for one any more.
 #[derive(Debug, Default)]
-pub(crate) struct Audit {
+pub(super) struct Audit {
     asked: BTreeMap<Caller, (String, bool)>,
     left: BTreeSet<Caller>,
+    /// What an operator asked for that moves the primary.
+    mover: Option<Asked>,
+    /// The switchover that was asked for last, as it was logged, and when: a caller that waits for one asks again and
+    /// again.
+    switchover_told: Option<(String, Instant)>,
+    /// Answers to what the node has asked itself, until they are fetched.
+    own: BTreeMap<Caller, Reply>,
 }
 
-impl Node {
+/// Who asked for what.
+#[derive(Debug)]
+pub(crate) struct Asked {
+    pub(crate) by: String,
+    pub(crate) what: String,
+    caller: Caller,
+    /// How it was answered, and when: a refusal explains nothing that comes later, and a wait may be long.
+    answered: Option<(Answered, Instant)>,
+}
+
+/// How a request was answered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Answered {
+    Done,
+    /// The request was refused, or nobody waited for its answer.
+    Refused,
+}
+
+impl Asked {
+    /// Whether the request explains what happens now.
+    fn counts_for(&self, now: Instant, bound: Duration) -> bool {
+        match self.answered {
+            None => true,
+            Some((Answered::Done, at)) => now.duration_since(at) < bound,
+            Some((Answered::Refused, _)) => false,
+        }
+    }
+}
+
+impl Out {
     /// Logs a request that changes something; its answer is logged, too.
     pub(crate) fn audit(&mut self, call: &Call, caller: Caller) {
         if call.request.is_read_only() {
@@ -30,10 +67,10 @@ impl Node {
         let asked = format!("{what}, asked by {by}");
         let again = matches!(call.request, Request::Switchover { .. }) && self.is_told_again(&asked);
         if !again {
-            self.out.log(EventKind::Operator, asked.clone());
+            self.log(EventKind::Operator, asked.clone());
         }
         if moves_the_primary(&call.request) {
-            self.trace_context.asked = Some(Asked { by, what, caller, answered: None });
+            self.audit.mover = Some(Asked { by, what, caller, answered: None });
         }
         self.audit.asked.insert(caller, (asked, again));
     }
@@ -41,7 +78,7 @@ impl Node {
     /// Whether this was logged a moment ago: `xenoncli cluster switchover --wait` asks several times a minute, perhaps
     /// for an hour.
     fn is_told_again(&mut self, asked: &str) -> bool {
-        let last = self.trace_context.switchover_told.replace((asked.to_owned(), self.now));
+        let last = self.audit.switchover_told.replace((asked.to_owned(), self.now));
         last.is_some_and(|(text, at)| text == asked && self.now.duration_since(at) < SAME_WINDOW)
     }
 
@@ -54,18 +91,19 @@ impl Node {
         if let Some((asked, again)) = self.take_asked(caller, how)
             && !(again && how == Answered::Refused)
         {
-            self.out.log(EventKind::Operator, format!("{asked}: {}", outcome_of(&reply)));
+            self.log(EventKind::Operator, format!("{asked}: {}", outcome_of(&reply)));
         }
         match caller {
-            Caller::SCHEDULED_SWITCHOVER => self.scheduled_switchover.on_answer(reply),
-            Caller::FORMATION => self.leaderless.answer = Some(reply),
-            _ => self.out.answer(caller, reply),
+            Caller::SCHEDULED_SWITCHOVER | Caller::FORMATION => {
+                self.audit.own.insert(caller, reply);
+            }
+            _ => self.act(Action::Answer { caller, reply }),
         }
     }
 
     fn take_asked(&mut self, caller: Caller, how: Answered) -> Option<(String, bool)> {
         self.audit.left.remove(&caller);
-        if let Some(asked) = self.trace_context.asked.as_mut().filter(|asked| asked.caller == caller) {
+        if let Some(asked) = self.audit.mover.as_mut().filter(|asked| asked.caller == caller) {
             asked.answered.get_or_insert((how, self.now));
         }
         self.audit.asked.remove(&caller)
@@ -74,7 +112,7 @@ impl Node {
     /// Nobody waits for this answer any more.
     pub(crate) fn on_left(&mut self, caller: Caller) {
         if let Some((asked, _)) = self.take_asked(caller, Answered::Refused) {
-            self.out.log(EventKind::Operator, format!("{asked}: the caller did not wait for an answer"));
+            self.log(EventKind::Operator, format!("{asked}: the caller did not wait for an answer"));
         }
         self.audit.left.insert(caller);
         if self.audit.left.len() > LEFT_MAX {
@@ -84,6 +122,21 @@ impl Node {
 
     pub(crate) fn has_left(&self, caller: Caller) -> bool {
         self.audit.left.contains(&caller)
+    }
+
+    /// The answer to what the node has asked itself, once.
+    pub(crate) fn take_answer(&mut self, caller: Caller) -> Option<Reply> {
+        self.audit.own.remove(&caller)
+    }
+
+    /// The request that moves the primary, if it explains what happens now.
+    pub(crate) fn asked_within(&self, bound: Duration) -> Option<&Asked> {
+        self.audit.mover.as_ref().filter(|asked| asked.counts_for(self.now, bound))
+    }
+
+    /// The request that moved the primary explains nothing that is to come.
+    pub(crate) fn forget_asked(&mut self) {
+        self.audit.mover = None;
     }
 }
 
@@ -119,5 +172,21 @@ mod tests {
         let done = Response::Done { message: "paused".into() };
         assert_eq!(outcome_of(&Reply::Ok(done)), "done: paused");
         assert_eq!(on_a_line(&"x".repeat(1000)).len(), ABOUT_MAX);
+    }
+
+    #[test]
+    fn what_was_asked_for_explains_only_what_follows_from_it() {
+        const REQUEST_WINDOW: Duration = Duration::from_secs(30);
+        let (begin, caller) = (Instant::now(), Caller(Caller::FIRST));
+        let mut asked = Asked { by: "a@b".into(), what: "cluster switchover".into(), caller, answered: None };
+        // A switchover may wait long for its blockers.
+        let late = begin + Duration::from_secs(3000);
+        assert!(asked.counts_for(late, REQUEST_WINDOW));
+        asked.answered = Some((Answered::Done, late));
+        assert!(asked.counts_for(late, REQUEST_WINDOW));
+        let later = late + REQUEST_WINDOW + Duration::from_secs(1);
+        assert!(!asked.counts_for(later, REQUEST_WINDOW), "the leader gave way by itself since");
+        asked.answered = Some((Answered::Refused, late));
+        assert!(!asked.counts_for(late, REQUEST_WINDOW));
     }
 }

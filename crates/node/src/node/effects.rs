@@ -2,11 +2,16 @@
 
 use crate::Node;
 use crate::action::Action;
+use crate::asker::Asker;
+use crate::out::done;
 use crate::recovery::Rescue;
 use crate::server::op::Op;
 use std::collections::VecDeque;
 use std::net::IpAddr;
+use xenon_api::Reply;
 use xenon_api::{Envelope, PROTOCOL_VERSION, StreamRequest, Wanted};
+use xenon_election::Refused;
+use xenon_election::Request as Ask;
 use xenon_election::{Directive, Effect, Event, Message, NodeId};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::SourceAddress;
@@ -23,6 +28,9 @@ pub(crate) struct Pending {
     saving: Option<Vec<Effect>>,
     /// Events that came while the record was being saved.
     events: VecDeque<Event>,
+    /// The core's answer to the request under way, and who waits for it.
+    answer: Option<Result<String, Refused>>,
+    asker: Option<Asker>,
 }
 
 impl Node {
@@ -134,7 +142,7 @@ impl Node {
                     self.clock.arm(self.now, &mut self.chance, timer, delay, term);
                 }
                 Effect::Disarm(timer) => self.clock.disarm(timer),
-                Effect::Answer(answer) => self.core_answer = Some(answer),
+                Effect::Answer(answer) => self.pending.answer = Some(answer),
                 Effect::Note(note) => {
                     self.tell(note.clone());
                     self.note_for_report(&note);
@@ -167,21 +175,12 @@ impl Node {
         self.judge_what_is_lacked(to, &message);
         self.metric_counters.on_sent(&message);
         let cluster = self.core.record().config.as_ref().map(|config| config.cluster);
-        let cluster = cluster.or(self.heard_cluster).unwrap_or_default();
+        let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
         let metadata = self.metadata_for(&message);
         let from = self.core.id().clone();
         let envelope = Envelope { version: PROTOCOL_VERSION, from, cluster, message, metadata };
         self.out.act(Action::Send { to: to.clone(), envelope: Box::new(envelope) });
-        self.forget_non_members();
-    }
-
-    /// Forgets nodes that are no members any more.
-    fn forget_non_members(&mut self) {
-        let Some(config) = &self.core.record().config else { return };
-        if self.heard.len() > config.members.len() {
-            self.heard.retain(|id, _| config.members.contains_key(id));
-            self.addresses.retain(|id| config.members.contains_key(id));
-        }
+        self.peers.forget_non_members(&self.core);
     }
 
     pub(crate) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
@@ -192,18 +191,9 @@ impl Node {
                 _ => {}
             }
         }
-        if self
-            .core
-            .record()
-            .config
-            .as_ref()
-            .is_some_and(|config| config.members.contains_key(&envelope.from))
-        {
-            self.heard.insert(envelope.from.clone(), self.now);
-            self.addresses.note(&envelope.from, address);
+        if self.peers.on_message(self.now, &self.core, &envelope, address) {
             self.metric_counters.on_received(&envelope.message);
         }
-        self.heard_cluster = Some(envelope.cluster);
         self.note_returned(&envelope.from);
         self.majority.on_message(&envelope);
         self.hear(&envelope);
@@ -240,5 +230,39 @@ impl Node {
             Directive::Invalid { errant } => DesiredRole::Invalid { errant },
         };
         self.take_role(role);
+    }
+
+    /// Asks the election core. Its answer goes to `asker` when the record that it depends on is on disk (S1).
+    pub(crate) fn ask_core(&mut self, ask: Ask, asker: Asker) {
+        self.pending.answer = None;
+        self.pending.asker = Some(asker);
+        self.step(Event::Request(ask));
+        self.pass_on_answer();
+    }
+
+    /// Passes on the core's answer. Called again when a record was saved, or could not be.
+    pub(crate) fn pass_on_answer(&mut self) {
+        if self.is_saving() {
+            return;
+        }
+        let Some(asker) = self.pending.asker.take() else { return };
+        let reply = match self.pending.answer.take() {
+            Some(Ok(message)) => done(message),
+            Some(Err(no)) => Reply::refused(no.what, no.hint),
+            None => Reply::refused(
+                "the agent's record could not be saved",
+                "make room on the disk of raft.meta-datadir",
+            ),
+        };
+        match asker {
+            Asker::Caller(caller) => self.out.answer(caller, reply),
+            Asker::Pause(caller, until) => self.on_pause_asked(reply, caller, until),
+            Asker::PauseEnd => self.on_pause_ended(&reply),
+            Asker::Maintenance => {}
+            Asker::Form { caller, what } => self.on_formed(reply, caller, what),
+            Asker::Shutdown(caller) => self.on_handover_to_shut_down(reply, caller),
+            Asker::Stop => self.on_handover_to_stop(&reply),
+            Asker::Disable => self.on_handover_to_disable(reply),
+        }
     }
 }

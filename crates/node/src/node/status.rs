@@ -64,11 +64,11 @@ impl Node {
             service_address: self.address.status(),
             outage: self.outage(),
             last_promotion: self.last_promotion.clone(),
-            config_path: self.config_path.clone(),
+            config_path: self.agent.config_path.clone(),
             settings: settings(&self.config),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            pid: self.pid,
-            uptime_s: self.now.duration_since(self.began).as_secs(),
+            pid: self.agent.pid,
+            uptime_s: self.now.duration_since(self.agent.began).as_secs(),
             state_uptime_s: self.now.duration_since(self.state.1).as_secs(),
         }
     }
@@ -92,7 +92,8 @@ impl Node {
         cluster.extend(self.leaderless.warning.clone());
         cluster.extend(self.missing_majority());
         let heard = |id: &NodeId| {
-            self.heard
+            self.peers
+                .heard()
                 .get(id)
                 .map(|at| u64::try_from(self.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX))
         };
@@ -120,7 +121,8 @@ impl Node {
         let paused = self.core.is_paused().then(|| {
             let what = "nobody is elected, whatever happens (end it: xenoncli cluster resume)";
             // Only the leader keeps the end.
-            let until = self.pause_end.until_unix_ms().map(|at| format!(" until {}", (self.calendar)(at)));
+            let until =
+                self.pause_end.until_unix_ms().map(|at| format!(" until {}", (self.agent.calendar)(at)));
             format!("{}{}: {what}", NodeStatus::PAUSED, until.unwrap_or_default())
         });
         let rebuild = self.rebuild.auto.warning().filter(|_| !repaired);

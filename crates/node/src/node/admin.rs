@@ -47,7 +47,7 @@ pub struct DonorRequest {
 impl Node {
     pub(crate) fn on_people_call(&mut self, request: Request, caller: Caller) {
         if let Some(refused) = self.cannot(&request) {
-            return self.answer(caller, refused);
+            return self.out.answer(caller, refused);
         }
         let snapshot = Box::new(self.snapshot());
         self.out.act(Action::People { request, caller, snapshot });
@@ -87,7 +87,7 @@ impl Node {
                 .collect(),
             status: self.status(),
             leads: self.core.state() == State::Leader,
-            members: others.map(|id| (id.clone(), self.addresses.known(id).first().copied())).collect(),
+            members: others.map(|id| (id.clone(), self.peers.known(id).first().copied())).collect(),
             data_voters: config.map_or(0, |config| config.data_voters().count()),
             seen: self.seen(),
             never_led: self.core.has_never_had_a_leader(),
@@ -99,7 +99,9 @@ impl Node {
     /// Another agent wants to copy this node's data. `streams`: it could do so by stream, too.
     pub(crate) fn on_donor_facts(&mut self, streams: bool, caller: Caller) {
         let Some(server) = self.local.server() else {
-            return self.answer(caller, Reply::refused("its mysqld does not answer", "name another donor"));
+            return self
+                .out
+                .answer(caller, Reply::refused("its mysqld does not answer", "name another donor"));
         };
         let facts = DonorFacts {
             host: self.config.replication_host().to_owned(),

@@ -1,7 +1,7 @@
 //! What health checks and metrics need to know, at one moment.
 
-use super::metric_counters::MetricCounters;
 use crate::Node;
+use crate::report::metric_counters::MetricCounters;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::NodeStatus;
@@ -80,8 +80,11 @@ impl Node {
     /// For metrics. Cheap: nothing is asked of anybody.
     pub fn measures(&self) -> Measures {
         let members = self.core.record().config.as_ref().map(|config| &config.members);
-        let heard =
-            self.heard.iter().filter(|(id, _)| members.is_some_and(|members| members.contains_key(id)));
+        let heard = self
+            .peers
+            .heard()
+            .iter()
+            .filter(|(id, _)| members.is_some_and(|members| members.contains_key(id)));
         let lease = self.clock.lease_until().filter(|_| self.core.state() == State::Leader);
         Measures {
             status: self.status(),
