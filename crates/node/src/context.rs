@@ -3,12 +3,12 @@
 
 use crate::clock::Clock;
 use crate::members::peers::Peers;
-use crate::server::local::Local;
+use crate::server::Server;
 use std::time::Instant;
 use xenon_api::{Refusal, Reply};
 use xenon_config::Config;
 use xenon_election::{Directive, Election, State};
-use xenon_plan::disk::Disk;
+use xenon_plan::Address;
 
 /// The agent that drives the node, as it was at its start.
 pub(crate) struct Agent {
@@ -32,9 +32,7 @@ pub(crate) struct Context<'a> {
     pub(crate) agent: &'a Agent,
     pub(crate) config: &'a Config,
     pub(crate) core: &'a Election,
-    pub(crate) local: &'a Local,
-    /// The disk of the server's data.
-    pub(crate) disk: &'a Disk,
+    pub(crate) server: &'a Server,
     pub(crate) clock: &'a Clock,
     pub(crate) peers: &'a Peers,
 }
@@ -82,14 +80,65 @@ macro_rules! context {
             agent: &$node.agent,
             config: &$node.config,
             core: &$node.core,
-            local: &$node.local,
-            disk: &$node.watch.faults.disk,
+            server: &$node.server,
             clock: &$node.clock,
             peers: &$node.peers,
         }
     };
 }
 pub(crate) use context;
+
+/// The same for the server, which is part of every other room's context. Of those rooms it learns a few facts.
+pub(crate) struct ServerContext<'a> {
+    pub(crate) now: Instant,
+    pub(crate) agent: &'a Agent,
+    pub(crate) config: &'a Config,
+    pub(crate) core: &'a Election,
+    pub(crate) peers: &'a Peers,
+    /// The service address, as plans see it.
+    pub(crate) address: Address,
+    pub(crate) agent_purges: bool,
+    pub(crate) in_maintenance: bool,
+    /// W4: nobody but the rebuild may start mysqld.
+    pub(crate) rebuild_holds_mysqld: bool,
+    /// W4: the role waits for the rebuild.
+    pub(crate) rebuild_holds_role: bool,
+    /// W1: a dead mysqld may be started.
+    pub(crate) is_recovered: bool,
+    /// W1: the server's files are being changed, and nobody may read them.
+    pub(crate) is_cutting: bool,
+}
+
+impl ServerContext<'_> {
+    /// Milliseconds since the node started.
+    pub(crate) fn now_ms(&self) -> u64 {
+        ms_between(self.agent.began, self.now)
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        leads(self.core)
+    }
+}
+
+macro_rules! server_context {
+    ($node:expr) => {
+        $crate::context::ServerContext {
+            now: $node.now,
+            agent: &$node.agent,
+            config: &$node.config,
+            core: &$node.core,
+            peers: &$node.peers,
+            address: $node.seen_address(),
+            agent_purges: $node.purge.is_on(),
+            in_maintenance: $node.maintenance.is_on(),
+            rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
+            rebuild_holds_role: $node.rebuild.holds_role(),
+            is_recovered: $node.crash_recovery.is_cleared(),
+            is_cutting: $node.crash_recovery.is_cutting(),
+        }
+    };
+}
+pub(crate) use server_context;
 
 pub(crate) fn ms_between(from: Instant, to: Instant) -> u64 {
     u64::try_from(to.duration_since(from).as_millis()).unwrap_or(u64::MAX)

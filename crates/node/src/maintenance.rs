@@ -7,6 +7,7 @@
 
 use crate::action::{self, Action, NoteFile};
 use crate::asker::Asker;
+use crate::context::server_context;
 use crate::out::done;
 use crate::{Caller, Node};
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,6 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Reply, Request};
 use xenon_election::{NodeId, Request as Ask};
-use xenon_plan::health::Verdict;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Between two notifications of the other members: one whose agent was restarted has forgotten.
@@ -99,8 +99,8 @@ impl Node {
     /// Called at the start: what is down during maintenance was shut down, by whomever.
     pub(crate) fn take_up_maintenance(&mut self) {
         let lasts = |note: &Note| note.until_unix_ms > self.unix_ms;
-        if self.maintenance.note.as_ref().is_some_and(lasts) && !self.local.is_running() {
-            self.local.set_monitored(false);
+        if self.maintenance.note.as_ref().is_some_and(lasts) && !self.server.is_running() {
+            self.server.set_monitor(&server_context!(self), false);
         }
     }
 
@@ -178,7 +178,7 @@ impl Node {
         self.notify_of_maintenance(0);
         self.maintenance.next_handover = None;
         if note.stays_down && !self.config.mysql.monitor_disabled {
-            self.set_monitor(true);
+            self.server.set_monitor(&server_context!(self), true);
         }
         self.show_change();
     }
@@ -211,7 +211,7 @@ impl Node {
     /// It had to lead, for the others were down or behind: not for longer than that.
     fn give_leadership_away(&mut self) {
         let is_due = self.maintenance.next_handover.is_none_or(|at| at <= self.now);
-        if !is_due || !self.core.is_open_leader() || self.local.has_operation() {
+        if !is_due || !self.core.is_open_leader() || self.server.has_operation() {
             return;
         }
         let Ok(plan) = self.core.plan_handover(None) else { return };
@@ -226,17 +226,7 @@ impl Node {
 
     /// mysqld is down, and is not started again by itself.
     fn is_left_down(&self) -> bool {
-        !self.config.raft.witness && !self.local.is_running() && !self.local.is_monitored()
-    }
-
-    /// The server's process has ended, or is about to. During maintenance one that was shut down stays down, whoever has
-    /// done that; after a crash it is started again as ever.
-    pub(crate) fn note_end_in_maintenance(&mut self) {
-        let restarts = self.local.take_restart();
-        let was_shut_down = self.local.health().verdict() == Verdict::Dying;
-        if self.maintenance.is_on() && was_shut_down && !restarts {
-            self.local.set_monitored(false);
-        }
+        !self.config.raft.witness && !self.server.is_running() && !self.server.is_monitored()
     }
 
     /// `until_unix_ms`: 0 when it is over.

@@ -99,7 +99,7 @@ impl Purge {
     /// Asks the other members when a round is due.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Context { now, core, .. } = *cx;
-        let is_short = matches!(cx.disk, Disk::Low { .. } | Disk::Full);
+        let is_short = matches!(cx.server.faults().disk, Disk::Low { .. } | Disk::Full);
         if is_short {
             self.next = self.next.min(now + LOW_SPACE_INTERVAL);
         }
@@ -108,7 +108,8 @@ impl Purge {
         }
         let (me, state) = (core.id().clone(), core.state());
         let config = core.record().config.clone().filter(|config| config.members.contains_key(&me));
-        let Some(config) = config.filter(|_| cx.local.server().is_some() && state != State::Stopped) else {
+        let Some(config) = config.filter(|_| cx.server.observed().is_some() && state != State::Stopped)
+        else {
             self.next = now + self.interval.min(FIRST_ROUND_DELAY);
             return;
         };
@@ -126,7 +127,7 @@ impl Purge {
         answers: BTreeMap<String, PurgeAnswer>,
         own_hold: Option<String>,
     ) {
-        let (Some(config), Some(server)) = (&cx.core.record().config, cx.local.server()) else {
+        let (Some(config), Some(server)) = (&cx.core.record().config, cx.server.observed()) else {
             self.running = false;
             return;
         };

@@ -215,7 +215,7 @@ impl Node {
             (Address::Unknown, Some(at)) if at > self.now => Address::Moving,
             (Address::Unknown | Address::Away, _)
                 if self.address.is_native()
-                    && matches!(self.local.role(), DesiredRole::Primary { .. })
+                    && matches!(self.server.role(), DesiredRole::Primary { .. })
                     && self.address_until().is_none_or(|until| until <= self.now) =>
             {
                 Address::Moving
@@ -518,5 +518,25 @@ impl Node {
             return self.address.is_here();
         }
         self.address.place == Address::Here && !self.address.start_command.is_given_up()
+    }
+
+    /// The server has another role.
+    pub(crate) fn on_role(&mut self) {
+        let deposed = matches!(
+            self.server.role(),
+            DesiredRole::Fenced { .. }
+                | DesiredRole::Suspended { .. }
+                | DesiredRole::Replica { .. }
+                | DesiredRole::Invalid { .. }
+                | DesiredRole::Removed
+        );
+        if deposed {
+            self.leave_address();
+        }
+        if matches!(self.server.role(), DesiredRole::Primary { closed: false, .. })
+            && self.server.promoted().is_none()
+        {
+            self.prepare_address();
+        }
     }
 }

@@ -100,7 +100,7 @@ impl Gaps {
 
     /// Called at the end of every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
-        let Some(server) = cx.local.server() else { return };
+        let Some(server) = cx.server.observed() else { return };
         if self.server != Some(server.server_uuid) {
             let (due, is_newcomer) = (self.lacks_something(), self.is_newcomer);
             *self = Gaps { server: Some(server.server_uuid), due, is_newcomer, ..Gaps::default() };

@@ -121,7 +121,7 @@ impl Node {
             }
         };
         if self.config.raft.super_idle { &mut idle_nodes } else { &mut voters }.push(me);
-        if self.local.server().is_none_or(|server| server.waits_for_one) && voters.len() > VOTERS_OF_ONE {
+        if self.server.observed().is_none_or(|server| server.waits_for_one) && voters.len() > VOTERS_OF_ONE {
             // L4. This node, the last one, keeps its vote. Where the server is yet to say what it can, too: the leader
             // raises the others later, if it can wait for them (C3).
             joining.extend(voters.drain(VOTERS_OF_ONE - 1..voters.len() - 1));

@@ -45,7 +45,7 @@ impl Absent {
             let (host, port) = info.server();
             self.servers.insert(leader.clone(), (host.to_owned(), port));
         }
-        let own = cx.local.server().map(|server| server.server_uuid);
+        let own = cx.server.observed().map(|server| server.server_uuid);
         let (Some(config), Some(own), true) = (&core.record().config, own, core.is_open_leader()) else {
             return self.found.clear();
         };

@@ -3,6 +3,7 @@
 
 use crate::Node;
 use crate::action::Action;
+use crate::context::server_context;
 use crate::out::Caller;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -83,22 +84,22 @@ impl Node {
             dangers: may_lead
                 .into_iter()
                 .flat_map(xenon_plan::dangers)
-                .chain(self.non_members.danger())
+                .chain(self.server.non_member_danger())
                 .collect(),
             status: self.status(),
             leads: self.core.state() == State::Leader,
             members: others.map(|id| (id.clone(), self.peers.known(id).first().copied())).collect(),
             data_voters: config.map_or(0, |config| config.data_voters().count()),
-            seen: self.seen(),
+            seen: self.server.seen(&server_context!(self)),
             never_led: self.core.has_never_had_a_leader(),
-            observe_error: self.local.observe_error().to_owned(),
-            data_dir: self.local.server().map(|server| PathBuf::from(&server.data_dir)),
+            observe_error: self.server.observe_error().to_owned(),
+            data_dir: self.server.observed().map(|server| PathBuf::from(&server.data_dir)),
         }
     }
 
     /// Another agent wants to copy this node's data. `streams`: it could do so by stream, too.
     pub(crate) fn on_donor_facts(&mut self, streams: bool, caller: Caller) {
-        let Some(server) = self.local.server() else {
+        let Some(server) = self.server.observed() else {
             return self
                 .out
                 .answer(caller, Reply::refused("its mysqld does not answer", "name another donor"));

@@ -1,6 +1,7 @@
 //! Requests of xenoncli, of the HTTP API and of other agents.
 
 use crate::asker::Asker;
+use crate::context::server_context;
 use crate::formation::Newcomers;
 use crate::out::done;
 use crate::report::follow_up::FollowUp;
@@ -127,11 +128,14 @@ impl Node {
             | Request::Stacks { .. }
             | Request::FormationFacts
             | Request::Doctor { .. }) => return self.on_people_call(request, reply),
-            Request::MysqlStart => self.mysql_start(),
-            Request::MysqlShutdown => return self.mysql_shutdown(reply),
-            Request::MysqlRestart => self.mysql_restart(),
-            Request::MysqlKill => self.mysql_kill(),
-            Request::Monitor { on } => self.set_monitor(on),
+            Request::MysqlStart => self.server.mysql_start(&server_context!(self), &mut self.out),
+            Request::MysqlShutdown => {
+                let request = self.server.mysql_shutdown(&server_context!(self), &mut self.out, reply);
+                return self.ask_core_if(request);
+            }
+            Request::MysqlRestart => self.server.mysql_restart(&server_context!(self), &mut self.out),
+            Request::MysqlKill => self.server.mysql_kill(&mut self.out),
+            Request::Monitor { on } => self.server.set_monitor(&server_context!(self), on),
             // The agent keeps events and reports, and answers these requests itself.
             Request::Events { .. } | Request::FindEvents(_) | Request::Reports | Request::Report { .. } => {
                 Reply::refused("the agent answers this itself", "report this")

@@ -3,6 +3,8 @@
 use crate::Node;
 use crate::action::Action;
 use crate::asker::Asker;
+use crate::asker::CoreRequest;
+use crate::context::server_context;
 use crate::out::done;
 use crate::recovery::Rescue;
 use crate::server::op::Op;
@@ -14,8 +16,6 @@ use xenon_election::Refused;
 use xenon_election::Request as Ask;
 use xenon_election::{Directive, Effect, Event, Message, NodeId};
 use xenon_gtid::GtidSet;
-use xenon_plan::observation::SourceAddress;
-use xenon_plan::{DesiredRole, Process, freezable, looks_like_primary};
 
 /// W2: the most that is fetched, bytes. Whoever lacks more is rebuilt rather than waited for.
 const RESCUE_BYTES_MAX: u64 = 256 << 20;
@@ -101,29 +101,27 @@ impl Node {
                 Effect::Freeze { ticket, .. } if self.config.raft.witness => {
                     self.then(rest, Event::Frozen { ticket, result: Ok(GtidSet::new()) });
                 }
-                Effect::Freeze { ticket, .. } if self.crash_recovery.is_cutting() => {
-                    let reason = "the tail of its binlog is being cut off".to_owned();
-                    self.then(rest, Event::Frozen { ticket, result: Err(reason) });
+                Effect::Freeze { ticket, spare } => {
+                    if let Err(reason) =
+                        self.server.freeze(&server_context!(self), &mut self.out, ticket, spare)
+                    {
+                        self.then(rest, Event::Frozen { ticket, result: Err(reason) });
+                    }
                 }
-                Effect::Freeze { ticket, spare } => match freezable(&self.seen()) {
-                    Ok(()) => {
-                        let is_primary = self.local.server().is_some_and(looks_like_primary);
-                        let drain = self.local.drain_left(self.now);
-                        self.start_op(Op::Freeze(ticket, drain, is_primary, spare));
-                    }
-                    Err(_) if self.may_read_dead() => {
-                        if let Some(places) = self.logs.places().cloned() {
-                            self.start_op(Op::FreezeDead(ticket, Box::new(places)));
-                        }
-                    }
-                    Err(reason) => self.then(rest, Event::Frozen { ticket, result: Err(reason) }),
-                },
-                Effect::Quiesce { ticket } => self.start_op(Op::Quiesce(ticket)),
-                Effect::CatchUp { ticket, set } => self.start_op(Op::CatchUp(ticket, set)),
+                Effect::Quiesce { ticket } => {
+                    self.server.start_op(&server_context!(self), &mut self.out, Op::Quiesce(ticket))
+                }
+                Effect::CatchUp { ticket, set } => {
+                    self.server.start_op(&server_context!(self), &mut self.out, Op::CatchUp(ticket, set))
+                }
                 Effect::Rescue { ticket, from, lacks } => {
                     self.out.trace(|trace| trace.on_rescue(&lacks));
                     match self.rescue_order(from, lacks) {
-                        Ok(order) => self.start_op(Op::Rescue(ticket, Box::new(order))),
+                        Ok(order) => self.server.start_op(
+                            &server_context!(self),
+                            &mut self.out,
+                            Op::Rescue(ticket, Box::new(order)),
+                        ),
                         Err(reason) => {
                             self.then(rest, Event::Rescued { ticket, result: Err(reason) });
                         }
@@ -131,7 +129,8 @@ impl Node {
                 }
                 Effect::Direct(directive) => {
                     let opens = matches!(directive, Directive::Lead { handed_over: true, .. });
-                    self.direct(directive);
+                    self.server.take_role(&server_context!(self), &mut self.out, directive);
+                    self.on_role();
                     if opens {
                         // Clients wait for it, and not for what is saved meanwhile.
                         self.replan();
@@ -153,7 +152,7 @@ impl Node {
 
     /// W2: what is fetched, and from whom.
     fn rescue_order(&self, from: NodeId, lacks: GtidSet) -> Result<Rescue, String> {
-        let server = self.local.server().ok_or("mysqld of this node does not answer")?;
+        let server = self.server.observed().ok_or("mysqld of this node does not answer")?;
         let cluster = self.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
         let received = server.received();
         let what = Wanted::BinlogTail { received: received.clone(), bytes_max: RESCUE_BYTES_MAX };
@@ -162,17 +161,12 @@ impl Node {
         Ok(Rescue { from, request, received, lacks })
     }
 
-    /// V4: no process runs, none is being started, and where its files are is known.
-    fn may_read_dead(&self) -> bool {
-        self.logs.places().is_some() && self.seen().process != Process::Running
-    }
-
     fn send(&mut self, to: &NodeId, message: Message) {
         if let Message::Heartbeat { term, round, .. } = &message {
             self.clock.round_sent(self.now, *term, *round);
         }
-        self.hold_for_asker(&message);
-        self.judge_what_is_lacked(to, &message);
+        self.server.hold_for_asker(&server_context!(self), &message);
+        self.server.judge_what_is_lacked(to, &message);
         self.metric_counters.on_sent(&message);
         let cluster = self.core.record().config.as_ref().map(|config| config.cluster);
         let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
@@ -199,37 +193,9 @@ impl Node {
         self.hear(&envelope);
         let Envelope { from, cluster, message, .. } = envelope;
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {
-            self.harmless.note_candidate(&from, position, *server_uuid);
+            self.server.note_candidate(&from, position, *server_uuid);
         }
         self.step(Event::Message { from, cluster, message });
-    }
-
-    /// Takes the core's directive for the local server as the role that plans work towards.
-    fn direct(&mut self, directive: Directive) {
-        let markers = self.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
-        let role = match directive {
-            Directive::Unmanaged => DesiredRole::Unmanaged,
-            Directive::Hold => DesiredRole::Hold,
-            Directive::Stopped => DesiredRole::Stopped,
-            Directive::Removed => DesiredRole::Removed,
-            Directive::Lead { term, acknowledgements, only_while_connected, closed, handed_over } => {
-                DesiredRole::Primary {
-                    term,
-                    markers,
-                    acknowledgements,
-                    only_while_connected,
-                    closed,
-                    handed_over,
-                }
-            }
-            Directive::Fence { reason } => DesiredRole::Fenced { reason },
-            Directive::Suspend { reason } => DesiredRole::Suspended { reason },
-            Directive::Follow { source_host: host, source_port: port, acknowledge, .. } => {
-                DesiredRole::Replica { source: SourceAddress { host, port }, acknowledge }
-            }
-            Directive::Invalid { errant } => DesiredRole::Invalid { errant },
-        };
-        self.take_role(role);
     }
 
     /// Asks the election core. Its answer goes to `asker` when the record that it depends on is on disk (S1).
@@ -260,9 +226,23 @@ impl Node {
             Asker::PauseEnd => self.on_pause_ended(&reply),
             Asker::Maintenance => {}
             Asker::Form { caller, what } => self.on_formed(reply, caller, what),
-            Asker::Shutdown(caller) => self.on_handover_to_shut_down(reply, caller),
+            Asker::Shutdown(caller) => self.server.on_handover_to_shut_down(&mut self.out, reply, caller),
             Asker::Stop => self.on_handover_to_stop(&reply),
             Asker::Disable => self.on_handover_to_disable(reply),
+        }
+    }
+
+    /// Asks the core what a room wants asked, if anything.
+    pub(crate) fn ask_core_if(&mut self, request: Option<CoreRequest>) {
+        if let Some((ask, asker)) = request {
+            self.ask_core(ask, asker);
+        }
+    }
+
+    /// Gives the core the event that a room has for it, if any.
+    pub(crate) fn step_if(&mut self, event: Option<Event>) {
+        if let Some(event) = event {
+            self.step(event);
         }
     }
 }

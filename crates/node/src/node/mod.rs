@@ -4,6 +4,7 @@ pub(crate) mod admin;
 pub(crate) mod calls;
 mod effects;
 pub(crate) mod routes;
+mod server;
 mod status;
 mod streams;
 pub(crate) mod view;
@@ -13,6 +14,7 @@ use crate::address::ServiceAddress;
 use crate::chance::Chance;
 use crate::clock::Clock;
 use crate::context::Agent;
+use crate::context::server_context;
 use crate::context::{context, ms_between};
 use crate::duties::DutiesWatch;
 use crate::formation::{Leaderless, gaps::Gaps};
@@ -32,16 +34,10 @@ use crate::recovery::torn_relay::TornRelayLog;
 use crate::report::metric_counters::MetricCounters;
 use crate::report::recorder::TraceContext;
 use crate::report::samples::Samples;
-use crate::server::connections::ConnectionWatch;
-use crate::server::faults::FaultWatch;
-use crate::server::harmless::Harmless;
-use crate::server::history::HistoryNote;
-use crate::server::local::Local;
-use crate::server::locks::{LockWatch, not_ended};
-use crate::server::logs::Logs;
-use crate::server::non_members::NonMemberWatch;
+use crate::server::Server;
+use crate::server::locks::not_ended;
 use crate::server::observation::{configured_unfit, server_view, wish};
-use crate::server::startup::Startup;
+use crate::server::process::on_not_killed;
 use crate::start::Start;
 use crate::switchover::Wanted;
 use crate::switchover::disable::Disabling;
@@ -91,10 +87,6 @@ pub struct Node {
     pub(crate) last_promotion: Option<TimingStatus>,
     /// The last hours of the server.
     pub(crate) samples: Samples,
-    pub(crate) local: Local,
-    pub(crate) logs: Logs,
-    pub(crate) history: HistoryNote,
-    pub(crate) harmless: Harmless,
     pub(crate) gaps: Gaps,
     pub(crate) roster: Roster,
     pub(crate) crash_recovery: CrashRecovery,
@@ -104,14 +96,9 @@ pub struct Node {
     pub(crate) absent: Absent,
     /// What is known of members that may be lost.
     pub(crate) majority: MajorityWatch,
-    pub(crate) watch: FaultWatch,
     pub(crate) purge: Purge,
     /// What the primary does beside taking writes.
     pub(crate) duties: DutiesWatch,
-    pub(crate) startup: Startup,
-    pub(crate) non_members: NonMemberWatch,
-    pub(crate) connections: ConnectionWatch,
-    pub(crate) locks: LockWatch,
     pub(crate) rebuild: Rebuild,
     pub(crate) backups: Backups,
     /// W4: a copy is being streamed to another node, one at a time.
@@ -138,32 +125,35 @@ pub struct Node {
     pub(crate) stopping: Option<Stopping>,
     pub(crate) agent: Agent,
     pub(crate) peers: Peers,
+    pub(crate) server: Server,
 }
 
 /// The checks at the end of every turn: whatever came in, the same ones follow (level-triggered). If the record is
 /// being saved after one of them, that one runs again when it is on disk.
-const CHECKS: [fn(&mut Node); 33] = [
-    |node| node.local.on_time(node.now),
+const CHECKS: &[fn(&mut Node)] = &[
+    |node| node.server.on_time(&server_context!(node)),
     |node| node.peers.note_account_hosts(&node.core, &node.config),
-    Node::gather_faults,
+    |node| {
+        if node.server.gather_faults(&server_context!(node), &mut node.out) {
+            node.show_change();
+        }
+    },
     Node::keep_maintenance,
     // Before anything is made of a mysqld that has ended: whoever was told of the pause may have ended it.
     Node::answer_pause,
     Node::check_serving,
     Node::go_on_stopping,
     Node::go_on_disabling,
-    Node::save_history,
+    |node| node.server.save_history(&server_context!(node), &mut node.out),
     Node::come_back,
-    Node::check_harmless,
+    |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,
     Node::mend_relay_log,
     Node::replan,
     |node| node.comparisons.check(&context!(node), &mut node.out),
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.duties.check(&context!(node), &mut node.out),
-    Node::check_connections,
-    |node| node.locks.check(&context!(node), &mut node.out),
-    |node| node.startup.check(&context!(node), &mut node.out),
+    |node| node.server.ask_what_is_due(&server_context!(node), &mut node.out),
     Node::hold_address,
     Node::keep_scheduled_switchover,
     Node::keep_pause_end,
@@ -171,10 +161,10 @@ const CHECKS: [fn(&mut Node); 33] = [
     |node| node.absent.check(&context!(node), &mut node.out),
     |node| node.majority.check(&context!(node)),
     |node| node.gaps.check(&context!(node), &mut node.out),
-    Node::tell_warnings,
+    |node| node.server.tell_warnings(&server_context!(node), &mut node.out),
     Node::go_on_recording,
     |node| node.roster.check(&context!(node), &mut node.out),
-    Node::shut_down_after_handover,
+    |node| node.server.shut_down_after_handover(&server_context!(node), &mut node.out),
     Node::count_turn,
     Node::end_turn,
 ];
@@ -182,7 +172,7 @@ const CHECKS: [fn(&mut Node); 33] = [
 impl Node {
     /// A node that begins. Its first actions wait for [`Node::poll`].
     pub fn start(start: Start, now: Instant, unix_ms: u64) -> Node {
-        let Start { id, config, record, server, mysqld, notes, address, .. } = start;
+        let Start { id, config, record, server, mysqld, mut notes, address, .. } = start;
         let times = config.timers();
         let witness = config.raft.witness;
         let server = server.filter(|_| !witness);
@@ -197,8 +187,7 @@ impl Node {
             wish: Some(Box::new(wish(&config))),
             ..LocalView::default()
         };
-        let monitor = !config.mysql.monitor_disabled && !witness;
-        let local = Local::new(now, times.probe_misses, monitor, server, primary_of_term);
+        let server = Server::new(now, &config, server, primary_of_term, &mut notes);
         let (core, first) = Election::start(xenon_election::Start {
             id,
             record,
@@ -221,10 +210,6 @@ impl Node {
             trace_context: TraceContext::default(),
             last_promotion: notes.last_promotion,
             samples: Samples::new(now),
-            local,
-            logs: Logs::new(notes.logs),
-            history: HistoryNote::new(notes.history),
-            harmless: Harmless::default(),
             gaps: Gaps::default(),
             roster: Roster::default(),
             crash_recovery: CrashRecovery::new(notes.rewind),
@@ -232,13 +217,8 @@ impl Node {
             comparisons: Comparisons::new(),
             absent: Absent::default(),
             majority: MajorityWatch::default(),
-            watch: FaultWatch::default(),
             purge: Purge::new(now, &config),
             duties: DutiesWatch::new(now, notes.duties),
-            startup: Startup::new(now),
-            non_members: NonMemberWatch::default(),
-            connections: ConnectionWatch::default(),
-            locks: LockWatch::default(),
             rebuild: Rebuild::new(),
             backups: Backups::new(),
             serves_copy: false,
@@ -265,6 +245,7 @@ impl Node {
                 config_path: start.config_path,
             },
             peers: Peers::default(),
+            server,
             config,
         };
         for text in address.told.into_iter().chain(notes.told) {
@@ -273,8 +254,8 @@ impl Node {
         if let Some(mysqld) = mysqld.filter(|_| !witness) {
             node.on_started(mysqld);
         }
-        if let Some(state) = node.local.server().cloned() {
-            node.note_source(&state);
+        if let Some(state) = node.server.observed().cloned() {
+            node.server.note_source(&server_context!(node), &state);
         }
         node.take_up_maintenance();
         if let Some(left) = notes.rebuild {
@@ -317,13 +298,10 @@ impl Node {
     pub fn wake_at(&self) -> Option<Instant> {
         [
             self.clock.next(),
-            self.local.wake_at(self.now),
+            self.server.wake_at(self.now),
             self.crash_recovery.wake_at(self.now),
             self.purge.wake_at(),
             self.duties.wake_at(),
-            self.startup.wake_at(),
-            self.locks.wake_at(&self.local),
-            self.watch.space_waiters.wake_at(),
             self.address.wake_at(self.now),
             self.disabling.as_ref().map(Disabling::wake_at),
             self.maintenance.wake_at(self.now, self.unix_ms),
@@ -357,7 +335,7 @@ impl Node {
 
     /// The server, as it was observed last.
     pub fn server(&self) -> Option<&ServerState> {
-        self.local.server()
+        self.server.observed()
     }
 
     fn run_timers(&mut self) {
@@ -379,27 +357,42 @@ impl Node {
             Input::Answered(caller, reply) => self.out.answer(caller, reply),
             Input::Stream(request, caller) => self.on_stream_request(*request, caller),
             Input::Observed { began, result } => self.on_observed(began, *result),
-            Input::Probed { began, probe, detail, ending } => self.on_probed(began, probe, &detail, ending),
+            Input::Probed { began, probe, detail, ending } => {
+                if self.server.on_probed(&server_context!(self), &mut self.out, began, probe, &detail, ending)
+                {
+                    self.show_change();
+                }
+            }
             Input::Started(mysqld) => self.on_started(mysqld),
-            Input::NotFound => self.on_not_found(),
+            Input::NotFound => self.server.on_not_found(&server_context!(self), &mut self.out),
             Input::StartFailed(why) => self.on_start_failed(&why),
             Input::NoData(folder) => self.on_no_data(folder),
-            Input::Exiting { pid } => self.on_exiting(pid),
+            Input::Exiting { pid } => self.server.on_exiting(&server_context!(self), &mut self.out, pid),
             Input::Gone { pid, words } => self.on_gone(pid, words),
-            Input::NotKilled { pid, why } => self.on_not_killed(pid, &why),
-            Input::HowItEnded { start, has_shut_down } => self.on_how_it_ended(&start, has_shut_down),
-            Input::ServerPaths { places, disks, as_root } => self.on_paths(*places, disks, as_root),
-            Input::Disk(news) => self.on_disk(*news),
-            Input::DiskWaits { folder, stands_still } => self.on_disk_waits(&folder, stands_still),
-            Input::Committing { began, found } => self.on_committing(began, &found),
-            Input::Locks(result) => self.locks.on_locks(&self.local, &mut self.out, result),
+            Input::NotKilled { pid, why } => on_not_killed(&mut self.out, pid, &why),
+            Input::HowItEnded { start, has_shut_down } => {
+                if self.server.on_how_it_ended(&start, has_shut_down) {
+                    self.show_change();
+                }
+            }
+            Input::ServerPaths { places, disks, as_root } => {
+                self.server.on_paths(&server_context!(self), &mut self.out, *places, disks, as_root)
+            }
+            Input::Disk(news) => self.server.on_disk(&server_context!(self), *news),
+            Input::DiskWaits { folder, stands_still } => self.server.on_disk_waits(&folder, stands_still),
+            Input::Committing { began, found } => {
+                self.server.on_committing(&server_context!(self), &mut self.out, began, &found)
+            }
+            Input::Locks(result) => self.server.on_locks(&mut self.out, result),
             Input::NotEnded(why) => self.out.log(EventKind::Warning, not_ended(&why)),
-            Input::Connections(result) => self.on_connections(result),
-            Input::Woken(result) => self.watch.space_waiters.on_woken(&mut self.out, result),
+            Input::Connections(result) => {
+                self.server.on_connections(&server_context!(self), &mut self.out, result)
+            }
+            Input::Woken(result) => self.server.on_woken(&mut self.out, result),
             Input::Enter(newcomers, entry) => self.on_newcomers(newcomers, entry),
             Input::Lacked(found) => self.gaps.on_compared(self.now, &mut self.out, found),
             Input::Work { work, login, purged } => self.on_work(work, login, &purged),
-            Input::Logs(places) => self.on_logs(*places),
+            Input::Logs(places) => self.server.on_logs(&mut self.out, *places),
             Input::Judged { reading, judged } => self.on_judged(reading, judged),
             Input::Rewind(news) => self.on_rewind_outcome(news),
             Input::Tail(found) => self.on_tail_found(found),
@@ -414,17 +407,17 @@ impl Node {
                 self.purge.on_answers(&context!(self), &mut self.out, answers, own_hold);
             }
             Input::Purged(result) => self.purge.on_purged(self.now_ms(), &mut self.out, *result),
-            Input::ClosedStart(result) => self.startup.on_answer(&mut self.out, result),
+            Input::ClosedStart(result) => self.server.on_closed_start(&mut self.out, result),
             Input::WhoAcknowledges { began, result } => {
-                if self.non_members.on_list(&context!(self), &mut self.out, began, result) {
+                if self.server.on_acknowledging(&server_context!(self), &mut self.out, began, result) {
                     // The plan that follows changes how commits wait.
                     self.show_change();
                 }
             }
-            Input::Awaited(what) => self.on_awaited(what),
+            Input::Awaited(what) => self.server.on_awaited(what),
             Input::Step(report) => self.on_step_report(*report),
             Input::Done(done) => self.on_done(*done),
-            Input::Served(result) => self.on_served(result),
+            Input::Served(result) => self.server.on_served(&server_context!(self), &mut self.out, result),
             Input::Given { to, result } => self.on_copy_served(&to, result),
             Input::ChecksumsServed => self.comparisons.on_served(),
             Input::Rebuild(news) => self.on_phase_event(*news),
@@ -449,9 +442,7 @@ impl Node {
             self.count_state(state);
             self.state = (state, self.now);
         }
-        if self.local.take_wanted_observation() {
-            self.out.act(Action::Observe);
-        }
+        self.server.observe_if_wanted(&mut self.out);
     }
 
     fn count_state(&mut self, state: State) {

@@ -50,7 +50,7 @@ impl Node {
         ClientRoutes {
             replicas: if self.reads_are_fresh() { vec![own(0, false)] } else { self.fresh_members() },
             primary,
-            version: self.local.server().map(|server| server.version.clone()),
+            version: self.server.observed().map(|server| server.version.clone()),
         }
     }
 
@@ -65,7 +65,7 @@ impl Node {
 
     /// Known on the leader only.
     fn fresh_members(&self) -> Vec<ClientServer> {
-        let uuid = self.local.server().map(|server| server.server_uuid);
+        let uuid = self.server.observed().map(|server| server.server_uuid);
         let is_fresh = |report: &&Report| {
             let lag = Duration::from_millis(report.behind_ms);
             report.position.is_some()

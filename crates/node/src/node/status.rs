@@ -1,6 +1,7 @@
 //! The status of this node.
 
 use crate::Node;
+use crate::context::server_context;
 use std::fmt::Display;
 use std::path::Path;
 use xenon_api::{
@@ -9,8 +10,7 @@ use xenon_api::{
 };
 use xenon_config::Config;
 use xenon_election::{Explained, ExplainedNode, NodeId, Rejoin};
-use xenon_plan::DesiredRole;
-use xenon_plan::observation::{ReceiverState, Replication, ServerState};
+use xenon_plan::observation::{ReceiverState, Replication};
 use xenon_plan::rebuild::Phase;
 
 impl Node {
@@ -56,10 +56,10 @@ impl Node {
             counters: self.counters,
             unfit: self.core.unfit(),
             errant: record.errant.clone(),
-            doing: self.local.doing().to_vec(),
+            doing: self.server.doing().to_vec(),
             warnings,
             repair,
-            purge: self.purge.status(self.local.server()),
+            purge: self.purge.status(self.server.observed()),
             holds_binlogs: self.holds_binlogs(),
             service_address: self.address.status(),
             outage: self.outage(),
@@ -129,7 +129,7 @@ impl Node {
         let (http, not_reached) = (self.outside.http.clone(), self.outside.not_reached.clone());
         // What keeps the new data from following is for an operator.
         let is_of_its_data = !repaired || self.rebuild.phase() == Some(Phase::Follow);
-        let of_server = self.local.warnings().iter().filter(|_| is_of_its_data).cloned();
+        let of_server = self.server.warnings().iter().filter(|_| is_of_its_data).cloned();
         let of_server = of_server.chain(self.duties.warnings(self.now_ms()));
         let lasting = of_server.chain(self.purge.warnings()).chain(self.address.warnings());
         let planned = self.scheduled_switchover.warning(self.now);
@@ -167,15 +167,6 @@ impl Node {
         }
     }
 
-    /// Clients may write to this server now. Status, metrics, alerts and pages all read it from here.
-    pub(crate) fn takes_writes(&self, server: &ServerState) -> bool {
-        // Without a majority clients are sent away, while a commit that waits may keep `super_read_only` from being
-        // set.
-        server.is_writable()
-            && !server.offline_mode
-            && !matches!(self.local.role(), DesiredRole::Suspended { .. })
-    }
-
     /// What this node does by itself to get sound data again, or is about to do: nobody is to do that by hand
     /// meanwhile.
     fn repair(&self) -> Option<String> {
@@ -209,26 +200,26 @@ impl Node {
     }
 
     fn mysqld_status(&self) -> MysqldStatus {
-        let local = &self.local;
+        let server = &self.server;
         MysqldStatus {
-            running: local.is_running(),
-            pid: local.mysqld().and_then(|mysqld| u32::try_from(mysqld.pid).ok()),
-            monitor: local.is_monitored(),
-            last_error: local.mysqld_error().to_owned(),
-            starts: local.starts(),
+            running: server.is_running(),
+            pid: server.mysqld().and_then(|mysqld| u32::try_from(mysqld.pid).ok()),
+            monitor: server.is_monitored(),
+            last_error: server.mysqld_error().to_owned(),
+            starts: server.starts(),
         }
     }
 
     fn mysql_status(&self) -> MysqlStatus {
         let address = format!("{}:{}", self.config.replication_host(), self.config.mysql.port);
-        let last_error = self.local.observe_error().to_owned();
-        let Some(server) = self.local.server() else {
+        let last_error = self.server.observe_error().to_owned();
+        let Some(server) = self.server.observed() else {
             return MysqlStatus { address, last_error, ..MysqlStatus::default() };
         };
         let cluster = self.core.record().config.as_ref().map(|config| config.cluster);
         MysqlStatus {
-            alive: last_error.is_empty() && self.local.health().cannot_serve().is_none(),
-            writable: self.takes_writes(server),
+            alive: last_error.is_empty() && self.server.health().cannot_serve().is_none(),
+            writable: self.server.takes_writes(server),
             address,
             version: server.version.clone(),
             server_uuid: Some(server.server_uuid),
@@ -238,7 +229,7 @@ impl Node {
             binlog_file: server.binlog_file.clone(),
             binlog_position: server.binlog_position,
             replication: server.replication.as_ref().map(|replication| ReplicationStatus {
-                source: self.name_of_source(&replication.source),
+                source: self.server.name_of_source(&server_context!(self), &replication.source),
                 left_out: [replication.left_out.as_str(), server.passes_over.as_str()]
                     .into_iter()
                     .filter(|setting| !setting.is_empty())

@@ -2,8 +2,9 @@
 
 use crate::Node;
 use crate::action::{Action, ServedStream};
+use crate::context::server_context;
 use crate::out::Caller;
-use crate::recovery::tail;
+use crate::server::tail;
 use std::path::PathBuf;
 use xenon_api::{EventKind, StreamRequest, Wanted};
 
@@ -22,10 +23,10 @@ impl Node {
         }
         match what {
             Wanted::BinlogTail { received, bytes_max } => {
-                let places = Box::new(self.may_serve_tail()?);
+                let places = Box::new(self.server.may_serve_tail(&server_context!(self))?);
                 let what = Wanted::BinlogTail { received: received.clone(), bytes_max };
                 self.out.log(EventKind::Election, format!("{from} asks for {what}"));
-                self.hold_start(tail::SERVE_TIMEOUT);
+                self.server.hold_start(&server_context!(self), tail::SERVE_TIMEOUT);
                 Ok(ServedStream::Tail { places, received, bytes_max })
             }
             Wanted::Checksums { tables } => {
@@ -34,7 +35,7 @@ impl Node {
             }
             Wanted::Copy { method, throttle_mib_s } => {
                 self.may_serve_copy(&from, method)?;
-                let server = self.local.server();
+                let server = self.server.observed();
                 let data_dir = server.map(|server| PathBuf::from(&server.data_dir)).unwrap_or_default();
                 Ok(ServedStream::Copy { to: from, method, throttle_mib_s, data_dir })
             }

@@ -58,7 +58,7 @@ pub struct Measures {
 impl Node {
     /// For health checks; taken at the end of a turn.
     pub fn checks(&self) -> Checks {
-        let replication = self.local.server().and_then(|server| server.replication.as_ref());
+        let replication = self.server.observed().and_then(|server| server.replication.as_ref());
         let receives = replication.filter(|it| it.receiver == ReceiverState::Running);
         // Only what the leader that is heard sends says how far behind a replica is.
         let lag = receives.filter(|_| self.core.followed().is_some()).and_then(|it| {
@@ -72,7 +72,7 @@ impl Node {
             server: self.server_check(),
             replica: self.replica_check(),
             joined: self.joined_check(),
-            lag: self.local.observed_at().zip(lag),
+            lag: self.server.observed_at().zip(lag),
             replicates: replication.is_some(),
         }
     }
@@ -94,7 +94,7 @@ impl Node {
             paused: self.core.is_paused(),
             degraded: self.core.degraded().is_some(),
             address_here: self.address_is_here(),
-            server: self.local.server().cloned(),
+            server: self.server.observed().cloned(),
         }
     }
 
@@ -104,7 +104,7 @@ impl Node {
         let (state, term) = (self.core.state(), record.term);
         let what = match (state, self.core.leader()) {
             _ if record.config.is_none() => "member of no cluster".to_owned(),
-            (State::Leader, _) if self.local.promoted() == Some(term) => {
+            (State::Leader, _) if self.server.promoted() == Some(term) => {
                 format!("LEADER, primary of term {term}")
             }
             (State::Leader, _) => format!("LEADER of term {term}, not yet open for writes"),
@@ -116,7 +116,7 @@ impl Node {
             Some(_) => "; no other agent reaches it, see its log",
             None => "",
         };
-        let warnings = match self.local.warnings().len() {
+        let warnings = match self.server.warnings().len() {
             0 => String::new(),
             count => format!("; {count} warning(s): xenoncli status"),
         };
@@ -127,10 +127,10 @@ impl Node {
         if self.config.raft.witness {
             return Ok(());
         }
-        if let Some(why) = self.local.health().cannot_serve() {
+        if let Some(why) = self.server.health().cannot_serve() {
             return Err(why);
         }
-        match self.local.server() {
+        match self.server.observed() {
             Some(_) => Ok(()),
             None => Err("mysqld does not answer"),
         }
@@ -144,10 +144,10 @@ impl Node {
             return Err("this node leads, and its server is not open for writes yet");
         }
         self.server_check()?;
-        if matches!(self.local.role(), DesiredRole::Primary { closed: true, .. }) {
+        if matches!(self.server.role(), DesiredRole::Primary { closed: true, .. }) {
             return Err("leadership is being handed over");
         }
-        match self.local.server() {
+        match self.server.observed() {
             Some(server) if server.offline_mode => Err("its server turns clients away (offline_mode)"),
             Some(server) if !server.is_writable() => Err("its server is read-only"),
             Some(_) => Ok(()),
@@ -159,7 +159,7 @@ impl Node {
         if self.config.raft.witness {
             return Err("this node is a witness: it has no data");
         }
-        if matches!(self.local.role(), DesiredRole::Primary { .. }) {
+        if matches!(self.server.role(), DesiredRole::Primary { .. }) {
             return Err("this node is the primary");
         }
         self.server_check()?;
@@ -172,7 +172,7 @@ impl Node {
         if !self.core.record().errant.is_empty() {
             return Err("this node has transactions that the leader lacks (INVALID)");
         }
-        let Some(server) = self.local.server() else { return Err("mysqld does not answer") };
+        let Some(server) = self.server.observed() else { return Err("mysqld does not answer") };
         if server.offline_mode {
             return Err("its server turns clients away (offline_mode)");
         }

@@ -119,7 +119,7 @@ impl Node {
             .as_ref()
             .filter(|possible_loss| possible_loss.rows)
             .map(|possible_loss| possible_loss.reason.as_str());
-        let need = Need::of(&self.watch.faults.folder, self.local.server(), &record.errant, lost_rows);
+        let need = Need::of(&self.server.faults().folder, self.server.observed(), &record.errant, lost_rows);
         need.or_else(|| self.gaps.need())
     }
 

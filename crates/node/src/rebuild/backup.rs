@@ -164,7 +164,7 @@ impl Node {
     pub(crate) fn on_backup_call(&mut self, options: BackupOptions, who: &str, reply: Caller) {
         let refused = if self.config.raft.witness {
             Some(Reply::refused("this node is a witness: it has no data", "name a node with data"))
-        } else if self.local.server().is_none() {
+        } else if self.server.observed().is_none() {
             Some(Reply::refused(
                 "mysqld does not answer, and only a running server can be backed up",
                 "start it: xenoncli mysql start",
@@ -192,7 +192,7 @@ impl Node {
             number,
             to,
             throttle_mib_per_s: options.throttle_mib_s.unwrap_or(self.config.backup.throttle_mib_s),
-            data_dir: self.watch.data_dir(),
+            data_dir: self.server.data_dir(),
             cluster: self.core.record().config.as_ref().map(|config| config.cluster),
             possible_loss,
         }));

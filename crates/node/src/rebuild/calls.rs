@@ -82,7 +82,7 @@ impl Node {
                 "see how far it is (xenoncli status), or cancel it: xenoncli mysql cancelrebuild",
             ));
         }
-        if self.local.mysqld().is_none() && self.local.server().is_some() {
+        if self.server.mysqld().is_none() && self.server.observed().is_some() {
             return Some(Reply::refused(
                 "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
                 "run the agent on mysqld's host, as mysqld's user or root",
@@ -284,9 +284,9 @@ impl Node {
             let with_data = config.members.iter().filter(|(id, member)| **id != me && !member.witness);
             with_data.map(|(id, _)| (id.clone(), config.is_voter(id))).collect()
         });
-        let lost = self.watch.faults.folder.is_lost();
-        let server = self.local.server();
-        let of_its_own = record.errant.union(&self.harmless.known());
+        let lost = self.server.faults().folder.is_lost();
+        let server = self.server.observed();
+        let of_its_own = record.errant.union(&self.server.harmless());
         let received = server.filter(|_| !lost).map(|server| {
             let received = server.received().subtract(&of_its_own);
             let forgotten = self.forgotten_by_leader(&received);
@@ -311,7 +311,7 @@ impl Node {
             dry_run,
             automatic: self.rebuild.job.as_ref().is_some_and(|job| job.is_active() && job.journal.automatic),
             wanted: self.rebuild.job.as_ref().and_then(|job| job.journal.wanted),
-            data_dir: self.watch.data_dir(),
+            data_dir: self.server.data_dir(),
         }
     }
 
@@ -319,7 +319,7 @@ impl Node {
     pub(crate) fn copy_order(&self) -> PhaseRequest {
         let journal = self.rebuild.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
         PhaseRequest {
-            data_dir: self.watch.data_dir(),
+            data_dir: self.server.data_dir(),
             cluster: self.core.record().config.as_ref().map(|config| config.cluster),
             dropped: self.dropped_by(&journal),
             journal,
@@ -333,7 +333,7 @@ impl Node {
             return None;
         }
         // Of a server that does not answer nothing is known: then more is kept than need be.
-        let mut known = self.local.server().map(|server| server.executed.clone()).unwrap_or_default();
+        let mut known = self.server.observed().map(|server| server.executed.clone()).unwrap_or_default();
         let record = self.core.record();
         if let Some(config) = record.config.as_ref().filter(|_| record.term > 0) {
             // Markers of terms that came to nothing are nobody's data.

@@ -18,7 +18,7 @@ impl Node {
         if self.backups.is_active() {
             return Err("the donor is making a backup; wait for it".to_owned());
         }
-        if self.local.server().is_none() || self.local.health().verdict() != Verdict::Serving {
+        if self.server.observed().is_none() || self.server.health().verdict() != Verdict::Serving {
             return Err("mysqld of the donor does not serve".to_owned());
         }
         if std::mem::replace(&mut self.serves_copy, true) {

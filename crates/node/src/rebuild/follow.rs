@@ -11,10 +11,9 @@ impl Node {
     /// This node replicates from the leader, has nothing that the leader lacks, and has not possibly lost
     /// transactions.
     pub(crate) fn follows_well(&self) -> bool {
-        let follows =
-            self.local.server().and_then(|server| server.replication.as_ref()).is_some_and(|replication| {
-                replication.receiver == ReceiverState::Running && replication.applier_running
-            });
+        let follows = self.server.observed().and_then(|server| server.replication.as_ref()).is_some_and(
+            |replication| replication.receiver == ReceiverState::Running && replication.applier_running,
+        );
         let state = self.core.state();
         // F2: the state of a member that is leaving, or never leads, does not say that it has errant transactions.
         let settled = matches!(state, State::Follower | State::Learner | State::Idle)
@@ -51,7 +50,7 @@ impl Node {
     /// An applier that stops on an error is started again every few seconds, and runs for a moment each time; but it
     /// gets no further. One that has much to apply is not waited for until it is done: others wait for their turn.
     fn applies(&mut self) -> bool {
-        let (Some(server), Some(job)) = (self.local.server(), &mut self.rebuild.job) else { return false };
+        let (Some(server), Some(job)) = (self.server.observed(), &mut self.rebuild.job) else { return false };
         let before = job.applied.get_or_insert_with(|| server.executed.clone());
         server.unapplied().is_empty() || server.executed != *before
     }
@@ -85,15 +84,15 @@ impl Node {
         if self.core.state() == State::Stopped {
             return Some(Stuck::Out);
         }
-        if let Some(warning) = self.crash_loop() {
+        if let Some(warning) = self.server.crash_loop(self.now, &self.core) {
             return Some(Stuck::CrashLoop(warning));
         }
-        let server = self.local.server();
+        let server = self.server.observed();
         // F2: until a leader is compared with what the copy has, this is still said of the data before it.
         let errant = self.core.record().errant.clone();
         let errant =
             if server.is_some() && self.core.leader().is_some() { errant } else { Default::default() };
-        if let Some(need) = Need::of(&self.watch.faults.folder, server, &errant, None) {
+        if let Some(need) = Need::of(&self.server.faults().folder, server, &errant, None) {
             return Some(Stuck::Needs(need));
         }
         let replication = server?.replication.as_ref()?;

@@ -23,6 +23,7 @@ pub(crate) use job::{Job, Progress};
 
 use crate::Node;
 use crate::action::Action;
+use crate::context::server_context;
 use job::{Attempt, START_TIMEOUT};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -181,9 +182,9 @@ impl Node {
     }
 
     fn copy_for_rebuild(&mut self) {
-        let own = self.local.server().is_some() && self.local.health().verdict() == Verdict::Serving;
+        let own = self.server.observed().is_some() && self.server.health().verdict() == Verdict::Serving;
         // A server whose files were deleted cannot be trusted to read its own plugins, and is about to end.
-        let own = own && !self.watch.faults.folder.is_lost();
+        let own = own && !self.server.faults().folder.is_lost();
         self.work(Work::Copy { own });
     }
 
@@ -209,7 +210,7 @@ impl Node {
             return;
         }
         // Of a server that does not answer nothing is known.
-        if self.local.server().is_some() && self.is_needless() {
+        if self.server.observed().is_some() && self.is_needless() {
             return;
         }
         let Some(journal) = self.rebuild.job.as_ref().map(|job| &job.journal) else { return };
@@ -248,7 +249,7 @@ impl Node {
             return self
                 .attempt_failed("the agent's record could not be saved, so the data stays as it is", true);
         }
-        self.forget_logs();
+        self.server.forget_logs(&mut self.out);
         self.enter(
             Phase::Swap,
             format!("S8  mysqld is down: the old data is moved aside, the copy of {donor} takes its place"),
@@ -258,21 +259,21 @@ impl Node {
     /// Kills mysqld for a rebuild; says whether it may still be there.
     fn end_mysqld_for_rebuild(&mut self) -> bool {
         let Some(job) = &mut self.rebuild.job else { return true };
-        if self.local.mysqld().is_some() {
+        if self.server.mysqld().is_some() {
             if job.killed.is_none_or(|at| self.now.duration_since(at) > Duration::from_secs(1)) {
                 job.killed = Some(self.now);
-                self.kill_mysqld("a rebuild replaces its data");
+                self.server.kill_mysqld(&server_context!(self), &mut self.out, "a rebuild replaces its data");
             }
             return true;
         }
-        if self.local.server().is_some() {
+        if self.server.observed().is_some() {
             self.attempt_failed(
                 "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
                 true,
             );
             return true;
         }
-        self.local.is_in_transit()
+        self.server.is_in_transit()
     }
 
     fn start_for_rebuild(&mut self) {
@@ -280,12 +281,12 @@ impl Node {
         match job.attempt.clone() {
             Attempt::NotYet => {
                 job.attempt = Attempt::Begun(self.now);
-                self.local.reset_restarts();
-                if self.local.mysqld().is_none()
-                    && !self.local.is_in_transit()
+                self.server.reset_restarts();
+                if self.server.mysqld().is_none()
+                    && !self.server.is_in_transit()
                     && !self.config.mysql.monitor_disabled
                 {
-                    self.start_mysqld();
+                    self.server.start_mysqld(&server_context!(self), &mut self.out);
                 }
             }
             Attempt::Failed(why) => {
@@ -294,13 +295,13 @@ impl Node {
             }
             Attempt::Begun(at) => {
                 let serves =
-                    self.local.server().is_some() && self.local.health().verdict() == Verdict::Serving;
+                    self.server.observed().is_some() && self.server.health().verdict() == Verdict::Serving;
                 if serves {
                     return self.work(Work::Settle);
                 }
-                let is_down = self.local.mysqld().is_none()
-                    && self.local.server().is_none()
-                    && !self.local.is_in_transit();
+                let is_down = self.server.mysqld().is_none()
+                    && self.server.observed().is_none()
+                    && !self.server.is_in_transit();
                 if is_down
                     && self.config.mysql.monitor_disabled
                     && self.now.duration_since(at) > OTHER_STARTER_TIMEOUT
@@ -308,13 +309,13 @@ impl Node {
                 {
                     // Nobody else does. Two servers that start at once would wait for each other's locks; and in a
                     // container without the program only the other one can.
-                    return self.start_mysqld();
+                    return self.server.start_mysqld(&server_context!(self), &mut self.out);
                 }
-                let denied = self.local.observe_error().contains("access denied");
+                let denied = self.server.observe_error().contains("access denied");
                 if denied && self.now.duration_since(at) > DENIED_TIMEOUT {
                     let why = format!(
                         "the copy has the donor's accounts, and this agent's account is not among them: {}",
-                        self.local.observe_error()
+                        self.server.observe_error()
                     );
                     return self.enter_put_back(&why);
                 }
@@ -329,7 +330,7 @@ impl Node {
         if self.end_mysqld_for_rebuild() {
             return;
         }
-        self.forget_logs();
+        self.server.forget_logs(&mut self.out);
         self.work(Work::PutBack);
     }
 

@@ -3,6 +3,7 @@
 use super::job;
 use super::work::{Checked, PhaseEvent, PhaseOutcome, Refused};
 use crate::Node;
+use crate::context::server_context;
 use crate::report::follow_up::FollowUp;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
@@ -64,7 +65,7 @@ impl Node {
                 job.old_data = old_data;
                 job.journal.copied = true;
                 let record = self.core.record();
-                let (config, server) = (record.config.as_ref(), self.local.server());
+                let (config, server) = (record.config.as_ref(), self.server.observed());
                 let has_no_marker =
                     |cluster| server.is_some_and(|server| server.received().last_number(cluster).is_none());
                 job.journal.foreign =
@@ -90,7 +91,7 @@ impl Node {
                 }
             }
             PhaseOutcome::Swapped(Ok(())) => {
-                self.watch.data_is_back();
+                self.server.data_is_back();
                 self.enter(
                     Phase::Start,
                     "S11  the copy is in place, the old data beside it; mysqld starts".to_owned(),
@@ -110,7 +111,7 @@ impl Node {
                     return;
                 }
                 // The source that the cloned server had is forgotten, and the next observation must show it.
-                self.local.on_change(self.now);
+                self.server.on_change(&server_context!(self));
                 self.comparisons.forget();
                 self.enter(
                     Phase::Follow,
@@ -121,7 +122,7 @@ impl Node {
             PhaseOutcome::Settled(Err(why)) => self.enter_put_back(&why),
             PhaseOutcome::PutBack(Ok(())) => {
                 let why = job.journal.last_error.clone();
-                self.watch.data_is_back();
+                self.server.data_is_back();
                 self.attempt_failed(&format!("{why}; the old data is in place again"), true);
             }
             PhaseOutcome::PutBack(Err(why)) => {

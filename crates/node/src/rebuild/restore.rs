@@ -25,7 +25,7 @@ impl Node {
     /// Whether the cluster counts on the data that a restore gives up. A fresh server has none, and that of a node
     /// that takes no part is for an operator to judge.
     pub(crate) fn is_counted_on(&self, journal: &Journal) -> bool {
-        let fresh = self.local.server().is_some_and(|server| server.executed.is_empty());
+        let fresh = self.server.observed().is_some_and(|server| server.executed.is_empty());
         let takes_part = self.core.record().config.is_some() && self.core.state() != State::Stopped;
         journal.force && !fresh && takes_part
     }
@@ -43,7 +43,7 @@ impl Node {
         if let Some(refused) = self.other_job() {
             return Some(refused);
         }
-        if self.local.mysqld().is_none() && self.local.server().is_some() {
+        if self.server.mysqld().is_none() && self.server.observed().is_some() {
             return Some(Reply::refused(
                 "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
                 "run the agent on mysqld's host, as mysqld's user or root",

@@ -133,11 +133,11 @@ impl Comparisons {
     /// Called at the end of every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(quarantine) = self.waiting.front() else { return };
-        let replication = cx.local.server().and_then(|server| server.replication.as_ref());
+        let replication = cx.server.observed().and_then(|server| server.replication.as_ref());
         let caught_up = replication.and_then(|it| it.lag_us).is_some_and(|lag| lag < LAG_MAX_US);
         let open = cx.core.followed().filter(|(_, leader)| leader.open);
         let (Some((leader, _)), Some(config)) = (open, cx.core.record().config.as_ref()) else { return };
-        let follows = cx.core.state() == State::Follower && caught_up && cx.local.is_running();
+        let follows = cx.core.state() == State::Follower && caught_up && cx.server.is_running();
         let now = cx.now;
         if !follows || self.running {
             return;

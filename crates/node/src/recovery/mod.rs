@@ -4,7 +4,6 @@
 pub(crate) mod compared;
 pub(crate) mod numbers;
 pub(crate) mod rewind;
-pub(crate) mod tail;
 pub(crate) mod torn_relay;
 
 use xenon_api::StreamRequest;

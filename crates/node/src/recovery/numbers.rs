@@ -45,7 +45,7 @@ impl Node {
     /// Whether the dead server may be started, as far as its GTIDs are concerned.
     pub(crate) fn has_own_numbers(&mut self, places: &LogPaths) -> bool {
         if self.crash_recovery.numbers == Numbers::Unasked {
-            let (history, boot) = (self.history.last_run(), self.agent.boot.clone());
+            let (history, boot) = (self.server.history().last_run(), self.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.
             let is_mariadb = places.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
             if is_mariadb
@@ -75,9 +75,7 @@ impl Node {
                 self.step(Event::DataReplaced { by: Replaced::Rewound { server_uuid }, reason });
             }
             NumbersOutcome::Renamed { server_uuid, result: Ok(()) } => {
-                if let Some(places) = self.logs.places() {
-                    self.on_logs(LogPaths { server_uuid: Some(server_uuid), ..places.clone() });
-                }
+                self.server.on_renamed(&mut self.out, server_uuid);
                 let text = format!(
                     "server_uuid changed to {server_uuid}: the host went down while sync_binlog was not 1, so mysqld \
                      might reuse GTIDs that others have"
@@ -91,9 +89,10 @@ impl Node {
 
     /// Gives the server its new name, if the record expects that.
     fn rename_server(&mut self, server_uuid: Uuid) {
-        let (true, Some(places)) =
-            (self.core.record().server_uuid == Some(server_uuid) && self.core.is_saved(), self.logs.places())
-        else {
+        let (true, Some(places)) = (
+            self.core.record().server_uuid == Some(server_uuid) && self.core.is_saved(),
+            self.server.log_paths(),
+        ) else {
             return self.keeps_its_name("the agent's record cannot be saved");
         };
         self.crash_recovery.numbers = Numbers::Asking;

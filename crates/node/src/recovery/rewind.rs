@@ -143,11 +143,11 @@ impl CrashRecovery {
 impl Node {
     /// Decides how a dead mysqld is started again. Called in every turn, before the plan.
     pub(crate) fn come_back(&mut self) {
-        let local = &self.local;
+        let server = &self.server;
         let held = self.rebuild.holds_mysqld();
-        if local.is_running()
-            || local.is_in_transit()
-            || !local.is_monitored()
+        if server.is_running()
+            || server.is_in_transit()
+            || !server.is_monitored()
             || held
             || self.crash_recovery.cleared
         {
@@ -156,14 +156,14 @@ impl Node {
         let now = self.now;
         let since = *self.crash_recovery.since.get_or_insert(now);
         // W2: another node reads the end of its binlog, and must not find it cut.
-        if self.crash_recovery.job.is_some() || self.start_is_held(now) {
+        if self.crash_recovery.job.is_some() || self.server.start_is_held(now, &self.core) {
             return;
         }
         if self.crash_recovery.is_cutting() {
             return self.go_on_cutting();
         }
         self.hear_leader(now);
-        let (Some(places), Some(_)) = (self.logs.places().cloned(), self.core.record().config.as_ref())
+        let (Some(places), Some(_)) = (self.server.log_paths().cloned(), self.core.record().config.as_ref())
         else {
             return self.clear(None);
         };
@@ -174,7 +174,7 @@ impl Node {
             Waiting {
                 waited_ms: millis(now - self.crash_recovery.alone_since.unwrap_or(since)),
                 election_ms: millis(self.clock.election()),
-                primary_in: self.history.primary_in(),
+                primary_in: self.server.history().primary_in(),
                 leads: self.core.state() == State::Leader,
                 needed: self.is_needed(now),
                 leader: self.crash_recovery.heard.as_ref().map(|heard| {
@@ -187,7 +187,7 @@ impl Node {
                 let why = waiting.primary_in.is_some().then_some(why);
                 self.clear(why);
             }
-            Next::Wait { what } => self.local.show_work(what),
+            Next::Wait { what } => self.server.show_work(what),
             Next::Compare { finally } => self.compare(places, finally),
             Next::Decide => self.decide_rewind(places),
         }
@@ -210,7 +210,7 @@ impl Node {
 
     fn hear_leader(&mut self, now: Instant) {
         let term = self.core.record().term;
-        let newer = self.history.primary_in().is_some_and(|own| term > own);
+        let newer = self.server.history().primary_in().is_some_and(|own| term > own);
         let Some((id, info)) = self.core.followed().filter(|_| newer) else {
             if self.crash_recovery.heard.take().is_some()
                 && self.crash_recovery.since.is_some_and(|at| now - at < LEADER_WAIT_MAX)
@@ -249,7 +249,7 @@ impl Node {
         let Some(leader_uuid) = info.server_uuid else { return };
         let (set, term) = (info.received.clone(), self.core.record().term);
         self.crash_recovery.job = Some(Job::Comparing { leader_uuid, term, finally });
-        self.local.show_work("compare the dead mysqld's binlog with what the new leader has");
+        self.server.show_work("compare the dead mysqld's binlog with what the new leader has");
         self.out.act(Action::FindTail { places: Box::new(places), set });
     }
 
@@ -281,7 +281,7 @@ impl Node {
         else {
             return self.refuse("it is not known whose data folder it is", HINT);
         };
-        let mut history = self.history.known().cloned();
+        let mut history = self.server.history().known().cloned();
         if let Some(history) = history.as_mut().filter(|_| comparison.found.shut_down) {
             history.degraded.get_or_insert_with(|| SHUT_DOWN.to_owned());
         }
@@ -316,7 +316,7 @@ impl Node {
     /// W3: quarantines the tail, before anything is changed.
     fn keep(&mut self, places: LogPaths, old: Uuid, why: String) {
         self.crash_recovery.job = Some(Job::Keeping);
-        self.local.show_work("quarantine the tail of the binlog");
+        self.server.show_work("quarantine the tail of the binlog");
         let new = match mariadb::server_of(&old) {
             Some((domain, _)) => mariadb::uuid_of(domain, self.chance.server_id()),
             None => self.chance.uuid(),
@@ -377,7 +377,7 @@ impl Node {
             return self.give_up("the agent's record cannot be saved, or this node leads");
         }
         self.crash_recovery.job = Some(Job::Cutting);
-        self.local.show_work("cut the tail off the binlog");
+        self.server.show_work("cut the tail off the binlog");
         self.out.act(Action::CutTail);
     }
 
@@ -389,9 +389,7 @@ impl Node {
             EventKind::Mysqld,
             format!("{count} transaction(s) cut off the binlog; the server gets server_uuid {uuid}"),
         );
-        if let Some(places) = self.logs.places() {
-            self.on_logs(LogPaths { server_uuid: Some(uuid), ..places.clone() });
-        }
+        self.server.on_renamed(&mut self.out, uuid);
         self.clear(None);
     }
 
@@ -464,7 +462,7 @@ impl Node {
     /// Why an INVALID node was not rewound. Once it follows it has come back, and what is written there later is
     /// another story.
     pub(crate) fn not_rewound(&mut self) -> Option<String> {
-        let replication = self.local.server().and_then(|server| server.replication.as_ref());
+        let replication = self.server.observed().and_then(|server| server.replication.as_ref());
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
         match self.core.state() {
             State::Invalid => self.crash_recovery.refused.clone(),

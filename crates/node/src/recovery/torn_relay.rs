@@ -6,6 +6,7 @@
 //! that.
 
 use crate::Node;
+use crate::context::server_context;
 use crate::server::op::Op;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
@@ -28,7 +29,7 @@ pub(crate) struct TornRelayLog {
 impl Node {
     /// Called in every turn, before the plan, which would start the applier once more.
     pub(crate) fn mend_relay_log(&mut self) {
-        let busy = self.local.is_changing() || self.rebuild.holds_role();
+        let busy = self.server.is_changing() || self.rebuild.holds_role();
         if busy
             || self.torn_relay_log.refetched.is_some_and(|at| self.now.duration_since(at) < RETRY_INTERVAL)
         {
@@ -57,12 +58,12 @@ impl Node {
              leader again"
         );
         self.out.log(EventKind::Mysqld, text);
-        self.start_op(Op::RefetchRelayLogs);
+        self.server.start_op(&server_context!(self), &mut self.out, Op::RefetchRelayLogs);
     }
 
     /// A relay log with a torn end, if an open leader has everything that this server has.
     fn find_torn_relay_log(&self) -> Option<(Uuid, String)> {
-        let server = self.local.server()?;
+        let server = self.server.observed()?;
         let replication = server.replication.as_ref()?;
         if replication.applier_running || !relay_log_is_torn(&replication.applier_error) {
             return None;

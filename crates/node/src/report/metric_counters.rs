@@ -151,7 +151,7 @@ impl Node {
     pub(crate) fn count_turn(&mut self) {
         let (state, handing_over) = (self.core.state(), self.core.is_handing_over());
         self.metric_counters.on_state(state, handing_over);
-        self.metric_counters.on_promoted(self.local.promoted());
+        self.metric_counters.on_promoted(self.server.promoted());
         match &self.rebuild.job {
             Some(job) => {
                 let kind = if job.journal.backup.is_some() { JobKind::Restore } else { JobKind::Rebuild };

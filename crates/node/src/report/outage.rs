@@ -41,7 +41,7 @@ impl Node {
             return None;
         }
         let heartbeat = Duration::from_millis(self.config.timers().heartbeat_ms);
-        let last = self.trace_context.last_writes(self.agent.began);
+        let last = self.trace_context.last_writes(self.server.served_at(), self.agent.began);
         let (since, at_least) = last.over_since(self.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
         let for_ms = ms_between(since, self.now);
         Some(Outage {
@@ -55,9 +55,9 @@ impl Node {
     /// Clients may write to the server here, as the primary.
     fn serves_clients(&self) -> bool {
         self.core.state() == State::Leader
-            && self.local.promoted().is_some()
-            && self.local.health().cannot_serve().is_none()
-            && self.local.server().is_some_and(|server| self.takes_writes(server))
+            && self.server.promoted().is_some()
+            && self.server.health().cannot_serve().is_none()
+            && self.server.observed().is_some_and(|server| self.server.takes_writes(server))
     }
 }
 

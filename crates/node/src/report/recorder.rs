@@ -29,16 +29,12 @@ pub(crate) struct TraceContext {
     primary: Option<NodeId>,
     /// When that primary was last heard as one that serves.
     heard_open: Option<Instant>,
-    /// When the server here last answered as the primary.
-    served: Option<Instant>,
     /// L1: when this leader has sent its clients away because no majority answered, by both clocks, and why.
     suspended: Option<(Instant, u64, String)>,
     /// L6: why this leader could not serve.
     cannot_serve: Option<(String, Instant)>,
     /// What this node heard of a leader that cannot serve, and when, as it is passed on to one that has more (V7).
     told: Option<(Instant, TraceMetadata)>,
-    /// The position that the last freeze has read.
-    frozen: Option<GtidSet>,
     /// What was heard of an old primary for which there is no report yet.
     pub(super) early: VecDeque<(Instant, NodeId, FollowUp)>,
     /// The old primary of the last promotion here that has a report.
@@ -53,24 +49,14 @@ impl TraceContext {
         self.primary.as_ref()
     }
 
-    /// The server here answers as the primary.
-    pub(crate) fn on_served(&mut self, at: Instant) {
-        self.served = Some(at);
-    }
-
     /// When a primary was last known to take writes. `began`: the start of this agent.
-    pub(super) fn last_writes(&self, began: Instant) -> LastWrites {
-        LastWrites { here: self.served, elsewhere: self.heard_open, began }
+    pub(super) fn last_writes(&self, here: Option<Instant>, began: Instant) -> LastWrites {
+        LastWrites { here, elsewhere: self.heard_open, began }
     }
 
     /// L6: this leader gives leadership away.
     pub(crate) fn on_cannot_serve(&mut self, reason: &str, now: Instant) {
         self.cannot_serve = Some((reason.to_owned(), now));
-    }
-
-    /// A freeze has read the position, or has not.
-    pub(crate) fn on_frozen(&mut self, position: Option<&GtidSet>) {
-        self.frozen = position.cloned();
     }
 }
 
@@ -99,7 +85,7 @@ impl Node {
     pub(crate) fn metadata_for(&self, message: &Message) -> Option<Box<TraceMetadata>> {
         let metadata = match message {
             Message::VoteReply { .. } => {
-                let received = self.core.received().or(self.trace_context.frozen.as_ref());
+                let received = self.core.received().or(self.server.frozen());
                 let short = |set: &&GtidSet| set.to_string().len() <= SET_MAX;
                 TraceMetadata {
                     received: received.filter(short).cloned(),
@@ -116,7 +102,7 @@ impl Node {
                 TraceMetadata {
                     why: asked.map(|asked| asked.what.clone()).or(stops).or_else(own),
                     by: asked.map(|asked| asked.by.clone()),
-                    served_ms_ago: self.local.handing_over_since().map(|at| self.ago_ms(at)),
+                    served_ms_ago: self.server.handing_over_since().map(|at| self.ago_ms(at)),
                     primary: self.trace_context.primary.clone(),
                     ..TraceMetadata::default()
                 }
@@ -145,8 +131,8 @@ impl Node {
                     }),
                     by: asked.map(|asked| asked.by.clone()),
                     served_ms_ago: self
-                        .trace_context
-                        .served
+                        .server
+                        .served_at()
                         .filter(|_| why.is_some())
                         .map(|at| self.ago_ms(at)),
                     primary: self.trace_context.primary.clone().filter(|_| why.is_some()),
@@ -305,8 +291,8 @@ impl Node {
         let heard =
             self.trace_context.heard_open.map(|at| self.ago_ms(at)).zip(self.trace_context.primary.clone());
         let receiver = self
-            .local
-            .server()
+            .server
+            .observed()
             .and_then(|server| server.replication.as_ref())
             .map(|replication| replication.receiver_error.clone())
             .filter(|error| !error.is_empty());
@@ -333,17 +319,20 @@ impl Node {
 
     /// When the primary of before served last, as far as known here, milliseconds since 1970.
     fn last_good(&self, old: Option<&NodeId>) -> Option<u64> {
-        let at = if old == Some(self.core.id()) {
-            self.trace_context.served
-        } else {
-            self.trace_context.heard_open
-        };
+        let at =
+            if old == Some(self.core.id()) { self.server.served_at() } else { self.trace_context.heard_open };
         at.map(|at| self.unix_ms.saturating_sub(self.ago_ms(at)))
     }
 
     /// This node serves as the primary: makes the trace a report. A leader that was suspended goes on without an
     /// election, and clients had to wait all the same.
-    pub(crate) fn report_promotion(&mut self, term: u64, trace: Option<FailoverTrace>) {
+    pub(crate) fn report_promotion(&mut self, term: u64) {
+        let trace = self.out.trace_ends();
+        let took = trace.as_ref().map_or(String::new(), |trace| {
+            let phases: Vec<_> = trace.phases.iter().map(|(name, ms)| format!("{name} {ms:.1}")).collect();
+            format!("; milliseconds since the start: {}", phases.join(", "))
+        });
+        self.out.log(EventKind::Election, format!("open for writes as the primary of term {term}{took}"));
         let suspended = self.trace_context.suspended.take();
         let trace =
             trace.or_else(|| suspended.map(|(at, unix_ms, why)| FailoverTrace::begin(at, unix_ms, &why)));

@@ -1,8 +1,10 @@
 //! L6: connections for replicas that clients keep out. Whatever this node's role is by then, what was raised is put
 //! back.
 
-use crate::Node;
+use super::Server;
 use crate::action::{Action, Question};
+use crate::context::ServerContext;
+use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_plan::{Connections, Room, SqlError, finds_none_free};
@@ -19,36 +21,36 @@ pub(crate) struct ConnectionWatch {
     asked: Option<Instant>,
 }
 
-impl Node {
-    /// Members that replicate from here, and find no free connection.
-    fn kept_out(&self) -> usize {
-        self.core.receiver_errors().into_iter().filter(|errno| finds_none_free(*errno)).count()
-    }
-
-    pub(crate) fn check_connections(&mut self) {
-        let every = match (self.kept_out(), self.history.room()) {
+impl Server {
+    pub(crate) fn check_connections(&mut self, cx: &ServerContext, out: &mut Out) {
+        let every = match (kept_out(cx), self.history.room()) {
             (1.., _) => KEPT_OUT_INTERVAL,
             (0, Some(_)) => RAISED_INTERVAL,
             (0, None) => return,
         };
-        let is_due = self.connections.asked.is_none_or(|at| self.now.duration_since(at) >= every);
+        let is_due = self.connections.asked.is_none_or(|at| cx.now.duration_since(at) >= every);
         if self.connections.asking || !is_due || self.local.server.is_none() {
             return;
         }
-        self.connections = ConnectionWatch { asking: true, asked: Some(self.now) };
-        self.out.act(Action::Ask(Question::Connections));
+        self.connections = ConnectionWatch { asking: true, asked: Some(cx.now) };
+        out.act(Action::Ask(Question::Connections));
     }
 
-    pub(crate) fn on_connections(&mut self, result: Result<Connections, SqlError>) {
+    pub(crate) fn on_connections(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        result: Result<Connections, SqlError>,
+    ) {
         self.connections.asking = false;
         // It is asked again in a moment.
         let Ok(now) = result else { return };
         let others =
-            self.core.record().config.as_ref().map_or(0, |config| config.members.len().saturating_sub(1));
-        let room = Room::of(self.history.room(), now, self.kept_out(), others);
+            cx.core.record().config.as_ref().map_or(0, |config| config.members.len().saturating_sub(1));
+        let room = Room::of(self.history.room(), now, kept_out(cx), others);
         // Noted first: the next agent must know what was usual.
         self.history.set_room(Some(room).filter(Room::is_raised));
-        self.save_history();
+        self.save_history(cx, out);
         if room.limit == now.limit {
             return;
         }
@@ -59,7 +61,12 @@ impl Node {
             ),
             None => format!("connections are free again: max_connections is back at {}", room.limit),
         };
-        self.out.log(EventKind::Mysqld, text);
-        self.out.act(Action::SetMaxConnections(room.limit));
+        out.log(EventKind::Mysqld, text);
+        out.act(Action::SetMaxConnections(room.limit));
     }
+}
+
+/// Members that replicate from here, and find no free connection.
+fn kept_out(cx: &ServerContext) -> usize {
+    cx.core.receiver_errors().into_iter().filter(|errno| finds_none_free(*errno)).count()
 }

@@ -1,10 +1,11 @@
 //! L6: what is wrong with a server that answers its probes, gathered for the plan.
 
+use super::Server;
 use super::disk::{DiskAttempt, Target, WatchedDisk};
 use super::space_waiters::SpaceWaiters;
-use crate::Node;
 use crate::action::{Action, Question};
-use crate::context::context;
+use crate::context::ServerContext;
+use crate::out::Out;
 use crate::report::warnings::{LastingWarnings, WarningChange};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -47,9 +48,9 @@ pub(crate) struct FaultWatch {
     /// An answer about paths or sessions is on its way.
     asking: bool,
     /// Replication threads that slept because the disk was full.
-    pub(crate) space_waiters: SpaceWaiters,
+    pub(super) space_waiters: SpaceWaiters,
     /// The faults, as they were gathered last.
-    pub(crate) faults: Faults,
+    pub(super) faults: Faults,
     warnings: LastingWarnings,
     /// F3: whether a server that is to be read-only was found open.
     pub(super) closed: ClosedWatch,
@@ -68,13 +69,6 @@ impl FaultWatch {
     pub(crate) fn on_no_data(&mut self, folder: PathBuf) {
         self.data = folder;
         self.folder = Folder::Missing;
-    }
-
-    /// W4: another folder has its name now.
-    pub(crate) fn data_is_back(&mut self) {
-        self.folder = Folder::Unknown;
-        self.folder_lost = 0;
-        self.faults.folder = Folder::Unknown;
     }
 
     /// The warning about a server that answers probes and cannot be observed: nothing can be decided about it
@@ -99,24 +93,26 @@ impl FaultWatch {
     }
 }
 
-impl Node {
+impl Server {
     /// F3: the plan closes the server again; this logs that it was found open.
-    pub(crate) fn on_found_open(&mut self) {
-        self.watch.found_open = Some(self.now);
-        self.out.log(
+    pub(crate) fn on_found_open(&mut self, cx: &ServerContext, out: &mut Out) {
+        self.watch.found_open = Some(cx.now);
+        out.log(
             EventKind::Warning,
             "this server was found open for writes, though it must be read-only: it is closed again",
         );
     }
 
-    /// A server answers: asks it where its files are.
-    pub(crate) fn ask_paths(&mut self) {
-        self.out.act(Action::Ask(Question::ServerPaths));
-    }
-
     /// `disks`: one folder of each disk that its files are on, as far as this agent can see them. `as_root`: the
     /// server runs as that.
-    pub(crate) fn on_paths(&mut self, places: ServerPaths, disks: Vec<PathBuf>, as_root: bool) {
+    pub(crate) fn on_paths(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        places: ServerPaths,
+        disks: Vec<PathBuf>,
+        as_root: bool,
+    ) {
         let pid = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid);
         let watch = &mut self.watch;
         watch.paths_known = true;
@@ -125,21 +121,21 @@ impl Node {
         let left: Vec<PathBuf> = watch.disks.iter().map(|disk| disk.target.folder.clone()).collect();
         watch.disks.retain(|disk| disks.contains(&disk.target.folder));
         for folder in left.into_iter().filter(|folder| !disks.contains(folder)) {
-            self.out.act(Action::LeaveDisk(folder));
+            out.act(Action::LeaveDisk(folder));
         }
         for folder in disks {
             let worker = pid.filter(|_| folder == places.data);
-            self.watch_disk(Target { folder, worker, as_root, binlog: None });
+            self.watch_disk(cx, out, Target { folder, worker, as_root, binlog: None });
         }
     }
 
-    fn watch_disk(&mut self, target: Target) {
+    fn watch_disk(&mut self, cx: &ServerContext, out: &mut Out, target: Target) {
         match self.watch.disks.iter_mut().find(|disk| disk.target.folder == target.folder) {
             Some(disk) if disk.target == target => return,
             Some(disk) => disk.target = target.clone(),
-            None => self.watch.disks.push(WatchedDisk::new(target.clone(), self.now)),
+            None => self.watch.disks.push(WatchedDisk::new(target.clone(), cx.now)),
         }
-        self.out.act(Action::WatchDisk(target));
+        out.act(Action::WatchDisk(target));
     }
 
     pub(crate) fn on_disk_waits(&mut self, folder: &Path, stands_still: bool) {
@@ -148,12 +144,12 @@ impl Node {
         }
     }
 
-    pub(crate) fn on_disk(&mut self, news: DiskAttempt) {
+    pub(crate) fn on_disk(&mut self, cx: &ServerContext, news: DiskAttempt) {
         let DiskAttempt { folder, report, place, binlog_bytes } = news;
         let watch = &mut self.watch;
         if let Some(disk) = watch.disks.iter_mut().find(|disk| disk.target.folder == folder) {
             watch.space_waiters.on_report(&report);
-            disk.on_news(self.now, report);
+            disk.on_news(cx.now, report);
         }
         if folder == watch.data {
             // Until it has said where its data is, it may work elsewhere with good reason.
@@ -172,16 +168,16 @@ impl Node {
     }
 
     /// Takes an observation of the server.
-    pub(crate) fn watch_state(&mut self, state: &ServerState) {
+    pub(crate) fn watch_state(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
         let held = match state.semi_sync_source {
-            Some(source) if source.waiting_sessions > 0 => self.core.held_by_enough(),
+            Some(source) if source.waiting_sessions > 0 => cx.core.held_by_enough(),
             _ => GtidSet::new(),
         };
-        let markers = self.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
-        let now_ms = self.now_ms();
+        let markers = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
+        let now_ms = cx.now_ms();
         if !self.watch.paths_known {
             // It could not be asked when it started to answer.
-            self.ask_paths();
+            ask_paths(out);
         }
         let watch = &mut self.watch;
         (watch.turned_away, watch.blind) = (None, None);
@@ -191,19 +187,19 @@ impl Node {
             let file = folder.join(&state.binlog_file);
             let disk = watch.disks.iter().find(|disk| disk.target.folder == *folder);
             if let Some(target) = disk.map(|disk| Target { binlog: Some(file), ..disk.target.clone() }) {
-                self.watch_disk(target);
+                self.watch_disk(cx, out, target);
             }
         }
-        self.ask_sessions();
+        self.ask_sessions(out);
     }
 
     /// Takes the failure of an observation.
-    pub(crate) fn watch_error(&mut self, error: &SqlError) {
+    pub(crate) fn watch_error(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
         match error {
             SqlError::Timeout { .. } => {
-                self.watch.blind.get_or_insert(self.now);
+                self.watch.blind.get_or_insert(cx.now);
                 self.watch.commits.on_missed_observation();
-                self.ask_sessions();
+                self.ask_sessions(out);
             }
             // It says nothing of the account; nor anything at all of a server that is starting.
             SqlError::Unreachable { .. } | SqlError::Lost { .. } if !self.is_cut_off() => {}
@@ -215,7 +211,7 @@ impl Node {
                     SqlError::TooManyConnections { .. } => LockedOut::Full,
                     _ => LockedOut::Refused(answer.to_string()),
                 };
-                let since = self.watch.turned_away.take().map_or(self.now, |(since, _)| since);
+                let since = self.watch.turned_away.take().map_or(cx.now, |(since, _)| since);
                 self.watch.turned_away = Some((since, why));
             }
         }
@@ -227,24 +223,30 @@ impl Node {
         is_starting && self.local.mysqld.is_some() && self.history.has_answered()
     }
 
-    fn ask_sessions(&mut self) {
+    fn ask_sessions(&mut self, out: &mut Out) {
         if self.watch.asking || !self.watch.commits.wants_sessions() {
             return;
         }
         self.watch.asking = true;
-        self.out.act(Action::Ask(Question::Committing));
+        out.act(Action::Ask(Question::Committing));
     }
 
-    pub(crate) fn on_committing(&mut self, began: Instant, found: &Committing) {
+    pub(crate) fn on_committing(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        began: Instant,
+        found: &Committing,
+    ) {
         self.watch.asking = false;
         if began >= self.local.started {
             self.watch.commits.on_sessions(&found.sessions);
-            self.locks.on_locked_out(&context!(self), &mut self.out, found.locked_out);
+            self.locks.on_locked_out(cx.now, &self.local, out, found.locked_out);
         }
     }
 
     /// Another process, or none: what its predecessor's commits did says nothing of it.
-    pub(crate) fn reset_watch(&mut self) {
+    pub(crate) fn reset_watch(&mut self, cx: &ServerContext, out: &mut Out) {
         let watch = &mut self.watch;
         watch.commits = Commits::default();
         (watch.turned_away, watch.blind) = (None, None);
@@ -256,14 +258,16 @@ impl Node {
         for target in targets {
             // From its start on: a server whose folder is deleted while it recovers neither answers nor ends.
             let worker = pid.filter(|_| target.folder == self.watch.data);
-            self.watch_disk(Target { worker, binlog: None, ..target });
+            self.watch_disk(cx, out, Target { worker, binlog: None, ..target });
         }
     }
 
     /// Gathers the faults as time goes by. Called in every turn.
-    pub(crate) fn gather_faults(&mut self) {
-        let now = self.now;
-        let now_ms = self.now_ms();
+    /// Says whether the core is to be shown a change.
+    #[must_use]
+    pub(crate) fn gather_faults(&mut self, cx: &ServerContext, out: &mut Out) -> bool {
+        let now = cx.now;
+        let now_ms = cx.now_ms();
         let watch = &mut self.watch;
         for disk in &mut watch.disks {
             disk.on_tick(now, now_ms);
@@ -292,50 +296,61 @@ impl Node {
             disk,
         };
         if before.disk.cannot_serve().is_some() && watch.faults.disk.is_quick() {
-            self.start_now();
+            self.start_now(cx);
         }
         if wakes {
-            self.out.act(Action::Ask(Question::SpaceWaiters));
+            out.act(Action::Ask(Question::SpaceWaiters));
         }
-        if before.cannot_serve().is_some() != self.watch.faults.cannot_serve().is_some() {
-            // Fitness follows from it; the others must hear of it before they name this node.
-            self.show_change();
-        }
+        // Fitness follows from it; the others must hear of it before they name this node.
+        before.cannot_serve().is_some() != self.watch.faults.cannot_serve().is_some()
     }
 
     /// L6. With nobody to take over, the lease is kept: giving it away would end reading, too.
-    pub(crate) fn hand_over_for_faults(&mut self) {
+    #[must_use]
+    pub(crate) fn hand_over_for_faults(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
         self.watch.stays = None;
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
         // One that has yet to be started again may have stopped for what is mended by now.
-        let was_tried = self.local.threads_retry.is_some_and(|at| at > self.now);
+        let was_tried = self.local.threads_retry.is_some_and(|at| at > cx.now);
         let replication = self.local.server().and_then(|server| server.replication.as_ref());
         let stands = was_tried && replication.is_some_and(|replication| !replication.applier_running);
         let broken = self.watch.faults.applier.as_ref().filter(|_| promoting && stands);
         let hopeless = broken.map(|error| format!("it cannot apply its relay log: {error}"));
-        let Some(reason) = self.watch.faults.cannot_serve().or(hopeless) else { return };
-        if !self.core.has_successor() {
+        let reason = self.watch.faults.cannot_serve().or(hopeless)?;
+        if !cx.core.has_successor() {
             self.watch.stays =
                 Some(format!("{reason}; this node still leads, for no other member is fit to take over"));
-            return;
+            return None;
         }
-        let term = self.core.record().term;
-        self.local.note_failure(self.now);
-        self.out.trace_begins(&reason);
-        self.step(Event::CannotServe { term, reason });
+        let term = cx.core.record().term;
+        self.local.note_failure(cx.now);
+        out.trace_begins(&reason);
+        Some(Event::CannotServe { term, reason })
     }
 
     /// Logs warnings that begin and end, so that they are known at once and not only when somebody asks.
-    pub(crate) fn tell_warnings(&mut self) {
-        if self.maintenance.is_on() && !self.leads() {
+    pub(crate) fn tell_warnings(&mut self, cx: &ServerContext, out: &mut Out) {
+        if cx.in_maintenance && !cx.leads() {
             // Those that outlast it begin with its end.
             return;
         }
-        for news in self.watch.warnings.update(self.now, &self.local.warnings) {
+        for news in self.watch.warnings.update(cx.now, &self.local.warnings) {
             match news {
-                WarningChange::Begins(text) => self.out.log(EventKind::Warning, text),
-                WarningChange::Over(text) => self.out.log(EventKind::Mysqld, format!("over: {text}")),
+                WarningChange::Begins(text) => out.log(EventKind::Warning, text),
+                WarningChange::Over(text) => out.log(EventKind::Mysqld, format!("over: {text}")),
             }
         }
     }
+
+    /// W4: another folder has its name now.
+    pub(crate) fn data_is_back(&mut self) {
+        self.watch.folder = Folder::Unknown;
+        self.watch.folder_lost = 0;
+        self.watch.faults.folder = Folder::Unknown;
+    }
+}
+
+/// A server answers: asks it where its files are.
+pub(crate) fn ask_paths(out: &mut Out) {
+    out.act(Action::Ask(Question::ServerPaths));
 }

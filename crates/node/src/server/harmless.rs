@@ -2,8 +2,10 @@
 //! whatever else maintenance runs on all hosts in the same minute. They are found in its binary log, soon enough for
 //! the core to hear of them no later than of the transactions themselves.
 
-use crate::Node;
+use super::Server;
 use crate::action::Action;
+use crate::context::ServerContext;
+use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
@@ -95,10 +97,6 @@ impl Harmless {
         self.reads_soon > 0
     }
 
-    pub(crate) fn note_candidate(&mut self, id: &NodeId, position: &Position, server_uuid: Option<Uuid>) {
-        self.candidate = Some(Candidate { id: id.clone(), position: position.clone(), server_uuid });
-    }
-
     fn unknown(&self, gtids: &GtidSet) -> GtidSet {
         gtids.subtract(&self.found).subtract(&self.others)
     }
@@ -125,11 +123,11 @@ impl Harmless {
     }
 }
 
-impl Node {
+impl Server {
     /// F2: what this server has written itself, changes no rows, and is nobody else's.
-    pub(crate) fn harmless_here(&self) -> GtidSet {
+    pub(crate) fn harmless_here(&self, cx: &ServerContext) -> GtidSet {
         let known = self.known_to_the_last();
-        if let Some((_, leader)) = self.core.followed() {
+        if let Some((_, leader)) = cx.core.followed() {
             let lacked = known.subtract(&leader.received);
             // What the leader has written, its marker say, it may not report yet.
             return leader.server_uuid.map(|uuid| lacked.without_uuid(&uuid)).unwrap_or_default();
@@ -163,38 +161,44 @@ impl Node {
     }
 
     /// Notes from whom the server replicates before its cluster has a leader.
-    pub(crate) fn note_source(&mut self, state: &ServerState) {
-        if self.core.record().config.as_ref().is_none_or(|config| config.id.term == 0) {
+    pub(crate) fn note_source(&mut self, cx: &ServerContext, state: &ServerState) {
+        if cx.core.record().config.as_ref().is_none_or(|config| config.id.term == 0) {
             self.harmless.taken_over.source = source(state).or(self.harmless.taken_over.source);
             self.harmless.taken_over.own = state.executed.only_uuid(&state.server_uuid);
         }
     }
 
     /// Called with every observation, as it came from the server.
-    pub(crate) fn find_harmless(&mut self, state: &ServerState) {
-        self.note_source(state);
+    pub(crate) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
+        self.note_source(cx, state);
         let grown = self.harmless.grown(&state.executed).filter(|_| state.super_read_only);
         self.harmless.note(state);
         if let Some((new, from)) = grown {
-            self.read_binlog(new, Search::Since(from), Reading::Soon);
+            self.read_binlog(out, new, Search::Since(from), Reading::Soon);
         }
     }
 
     /// V2, V3: the position is read, and can grow no more. What it has gained since the last observation may veto
     /// candidates.
-    pub(crate) fn on_position(&mut self, ticket: Ticket, result: Result<GtidSet, String>) {
+    #[must_use]
+    pub(crate) fn on_position(
+        &mut self,
+        out: &mut Out,
+        ticket: Ticket,
+        result: Result<GtidSet, String>,
+    ) -> Option<Event> {
         if let Ok(received) = &result {
             // A dead server is not observed.
             let grown = self.harmless.grown(received).filter(|_| self.local.server.is_none());
             if let Some((new, from)) = grown {
-                self.read_binlog(new, Search::Since(from), Reading::Soon);
+                self.read_binlog(out, new, Search::Since(from), Reading::Soon);
             }
             if self.harmless.is_reading_soon() {
                 self.harmless.frozen = Some((ticket, received.clone()));
-                return;
+                return None;
             }
         }
-        self.step(Event::Frozen { ticket, result });
+        Some(Event::Frozen { ticket, result })
     }
 
     /// V3: a candidate is refused because it lacks something. If that changes no rows, it gets this vote the next
@@ -212,18 +216,18 @@ impl Node {
     }
 
     /// V8: why this node does not campaign yet when its group elects its first leader.
-    pub(crate) fn lets_its_source_lead(&self) -> Option<String> {
-        let is_early = self.now.duration_since(self.agent.began) < PRIMARY_FIRST_WINDOW
-            && self.core.has_never_had_a_leader();
+    pub(crate) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
+        let is_early =
+            cx.now.duration_since(cx.agent.began) < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
         self.local.server.as_deref().filter(|_| is_early).and_then(lets_its_source_lead)
     }
 
     /// F2: what was here when the group was taken over, and its primary has never had. Whoever leads by now: this
     /// agent may be the last one that was started.
-    fn accept_own_history(&mut self) {
+    fn accept_own_history(&mut self, cx: &ServerContext, out: &mut Out) {
         let taken_over = &mut self.harmless.taken_over;
-        if taken_over.source.is_some() && self.core.followed().is_some() {
-            taken_over.lacked.union_with(&self.core.unexplained().intersect(&taken_over.own));
+        if taken_over.source.is_some() && cx.core.followed().is_some() {
+            taken_over.lacked.union_with(&cx.core.unexplained().intersect(&taken_over.own));
         }
         let (Some(server), TakenOver { lacked, set_up, .. }) =
             (&self.local.server, &self.harmless.taken_over)
@@ -237,7 +241,7 @@ impl Node {
         }
         self.harmless.found.union_with(&stays);
         self.local.observe_soon = true;
-        self.out.log(
+        out.log(
             EventKind::Config,
             format!(
                 "{} transaction(s) from before the cluster stay on this server only: the primary never had them, and \
@@ -249,17 +253,17 @@ impl Node {
     }
 
     /// Reads what counts against this node and may be harmless. Called at the end of every turn.
-    pub(crate) fn check_harmless(&mut self) {
-        self.accept_own_history();
+    pub(crate) fn check_harmless(&mut self, cx: &ServerContext, out: &mut Out) {
+        self.accept_own_history(cx, out);
         // What stands in the way of what was received may be unknown since the agent was started again.
         let in_the_way =
-            if self.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
-        if self.harmless.reads_all || self.leads() && in_the_way.is_empty() {
+            if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
+        if self.harmless.reads_all || cx.leads() && in_the_way.is_empty() {
             return;
         }
-        let unexplained = self.core.unexplained().union(&in_the_way);
+        let unexplained = cx.core.unexplained().union(&in_the_way);
         if unexplained.is_empty() && self.harmless.asked.is_empty()
-            || self.harmless.retry_at.is_some_and(|at| at > self.now)
+            || self.harmless.retry_at.is_some_and(|at| at > cx.now)
         {
             return;
         }
@@ -269,20 +273,28 @@ impl Node {
             wanted = wanted.intersect(&server.executed);
         }
         if !wanted.is_empty() {
-            self.read_binlog(wanted, Search::Everywhere, Reading::Thorough);
+            self.read_binlog(out, wanted, Search::Everywhere, Reading::Thorough);
         }
     }
 
-    fn read_binlog(&mut self, wanted: GtidSet, search: Search, reading: Reading) {
+    fn read_binlog(&mut self, out: &mut Out, wanted: GtidSet, search: Search, reading: Reading) {
         let Some(places) = self.logs.places().cloned() else { return };
         match reading {
             Reading::Soon => self.harmless.reads_soon += 1,
             Reading::Thorough => self.harmless.reads_all = true,
         }
-        self.out.act(Action::Judge { reading, places: Box::new(places), wanted, search });
+        out.act(Action::Judge { reading, places: Box::new(places), wanted, search });
     }
 
-    pub(crate) fn on_judged(&mut self, reading: Reading, judged: Result<Judged, String>) {
+    /// Says whether all that the core waits for is known now.
+    #[must_use]
+    pub(crate) fn on_judged(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        reading: Reading,
+        judged: Result<Judged, String>,
+    ) -> bool {
         let harmless = &mut self.harmless;
         match reading {
             Reading::Soon => harmless.reads_soon = harmless.reads_soon.saturating_sub(1),
@@ -293,26 +305,28 @@ impl Node {
                 harmless.found.union_with(&found);
                 harmless.others.union_with(&others);
                 harmless.taken_over.set_up.union_with(&set_up);
-                self.accept_own_history();
+                self.accept_own_history(cx, out);
             }
             // The transactions count as errant then, and the status names them.
             Err(why) => {
-                self.out
-                    .warn(format!("the binary log does not show whether transactions change rows: {why}"));
+                out.warn(format!("the binary log does not show whether transactions change rows: {why}"));
             }
         }
         let harmless = &mut self.harmless;
         if reading == Reading::Thorough {
             harmless.asked = GtidSet::new();
-            harmless.retry_at = Some(self.now + RETRY_INTERVAL);
+            harmless.retry_at = Some(cx.now + RETRY_INTERVAL);
         }
-        if harmless.is_reading_soon() {
-            return;
-        }
-        let frozen = harmless.frozen.take();
-        self.show_change();
-        if let Some((ticket, received)) = frozen {
-            self.step(Event::Frozen { ticket, result: Ok(received) });
-        }
+        !harmless.is_reading_soon()
+    }
+
+    /// The position that has waited for that.
+    pub(crate) fn take_position(&mut self) -> Option<Event> {
+        let (ticket, received) = self.harmless.frozen.take()?;
+        Some(Event::Frozen { ticket, result: Ok(received) })
+    }
+
+    pub(crate) fn note_candidate(&mut self, id: &NodeId, position: &Position, server_uuid: Option<Uuid>) {
+        self.harmless.candidate = Some(Candidate { id: id.clone(), position: position.clone(), server_uuid });
     }
 }

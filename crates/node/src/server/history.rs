@@ -4,9 +4,11 @@
 //! Noted on disk, for an agent that dies with it. What speaks against a rewind is on disk before it can become true;
 //! what speaks for one may come late.
 
+use super::Server;
 use super::local::CLIENTS_FIRST_WINDOW;
-use crate::Node;
 use crate::action::{self, Action, NoteFile, Question};
+use crate::context::ServerContext;
+use crate::out::Out;
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
@@ -176,7 +178,7 @@ impl HistoryNote {
     }
 }
 
-impl Node {
+impl Server {
     /// Why this node does not campaign yet: it may have everything by its GTID set, and lack rows.
     pub(crate) fn unknown_end(&self) -> Option<String> {
         let is_unknown = self.history.wants_to_know_the_end().is_some();
@@ -184,18 +186,18 @@ impl Node {
     }
 
     /// A server runs: asks what the end of its last run took.
-    pub(crate) fn ask_how_it_ended(&mut self) {
+    pub(crate) fn ask_how_it_ended(&mut self, out: &mut Out) {
         let Some(history) = self.history.wants_to_know_the_end() else { return };
         let (binlog, places) = (history.binlog_file.clone(), self.logs.places().cloned().map(Box::new));
         let start = self.history.note.start.clone();
-        self.out.act(Action::Ask(Question::HowItEnded { start, binlog, places }));
+        out.act(Action::Ask(Question::HowItEnded { start, binlog, places }));
     }
 
-    pub(crate) fn on_how_it_ended(&mut self, start: &str, has_shut_down: bool) {
-        if let Some(before) = self.history.note.before.as_mut().filter(|_| self.history.note.start == start) {
-            before.has_shut_down = Some(has_shut_down);
-            self.show_change();
-        }
+    /// Says whether the core is to be shown a change.
+    #[must_use]
+    pub(crate) fn on_how_it_ended(&mut self, start: &str, has_shut_down: bool) -> bool {
+        let before = self.history.note.before.as_mut().filter(|_| self.history.note.start == start);
+        before.map(|before| before.has_shut_down = Some(has_shut_down)).is_some()
     }
 
     /// The role has changed: called before anything is done for it.
@@ -265,30 +267,30 @@ impl Node {
 
     /// Clients wait for a handover, and for the disk on which its marker is written. What may come a little late comes
     /// after the marker, while the server is opened: not later, for it says that this server is the primary.
-    fn waits_for_marker(&self) -> bool {
+    fn waits_for_marker(&self, cx: &ServerContext) -> bool {
         let DesiredRole::Primary { handed_over: true, term, markers, .. } = &self.local.role else {
             return false;
         };
         let has_marker =
             |server: &ServerState| server.executed.last_number(markers).is_some_and(|marker| marker >= *term);
         !self.local.server.as_deref().is_some_and(has_marker)
-            && self.now.duration_since(self.local.stuck_since) < CLIENTS_FIRST_WINDOW
+            && cx.now.duration_since(self.local.stuck_since) < CLIENTS_FIRST_WINDOW
     }
 
     /// Called in every turn, before new work is begun.
-    pub(crate) fn save_history(&mut self) {
+    pub(crate) fn save_history(&mut self, cx: &ServerContext, out: &mut Out) {
         if self.history.note == self.history.sent {
             return;
         }
         let urgent = self.history.is_urgent();
-        if !urgent && self.waits_for_marker() {
+        if !urgent && self.waits_for_marker(cx) {
             return;
         }
         let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
         self.history.sent = self.history.note.clone();
         let note = action::Note::new(NoteFile::RunHistory, text);
         // What follows in this turn is done when it is on disk.
-        self.out.act(Action::Note(if urgent { note.awaited() } else { note }));
+        out.act(Action::Note(if urgent { note.awaited() } else { note }));
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_election::{LocalView, Ticket};
-use xenon_gtid::Uuid;
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::account::AccountWatch;
 use xenon_plan::health::{Health, Probe};
 use xenon_plan::observation::ServerState;
@@ -112,6 +112,10 @@ pub(crate) struct Local {
     pub(super) warnings: Vec<String>,
     /// Another member's server has the `server_uuid` of this one.
     pub(super) twin: Twin,
+    /// When the server last answered as the primary.
+    pub(super) served: Option<Instant>,
+    /// The position that the last freeze has read.
+    pub(super) frozen: Option<GtidSet>,
 }
 
 /// The process of the local server.
@@ -246,6 +250,8 @@ impl Local {
             doing: Vec::new(),
             warnings: Vec::new(),
             twin: Twin::default(),
+            served: None,
+            frozen: None,
         }
     }
 
@@ -292,7 +298,7 @@ impl Local {
     }
 
     /// Something is under way, or about to be.
-    fn is_busy(&self) -> bool {
+    pub(super) fn is_busy(&self) -> bool {
         self.op.is_some() || !self.doing.is_empty() || self.in_transit
     }
 
@@ -303,28 +309,6 @@ impl Local {
 
     pub(crate) fn is_running(&self) -> bool {
         self.mysqld.is_some() || self.server.is_some()
-    }
-
-    /// Time has gone by.
-    pub(crate) fn on_time(&mut self, now: Instant) {
-        self.observe_soon |= self.observe_again.take_if(|at| *at <= now).is_some();
-    }
-
-    /// Whether the server is to be observed now; a yes counts as done.
-    pub(crate) fn take_wanted_observation(&mut self) -> bool {
-        self.op.is_none() && std::mem::take(&mut self.observe_soon)
-    }
-
-    /// Something was done to the server that no observation shows yet.
-    pub(crate) fn on_change(&mut self, now: Instant) {
-        self.changed = now;
-        self.stale = true;
-        self.observe_soon = true;
-    }
-
-    /// What is being done with a dead server, for the status.
-    pub(crate) fn show_work(&mut self, what: impl Into<String>) {
-        self.doing = vec![what.into()];
     }
 
     /// What is to be done with the server, for the status: the step under way comes first.
@@ -339,54 +323,8 @@ impl Local {
         }
     }
 
-    /// W2: mysqld is not started before, unless a leader is there.
-    pub(crate) fn hold_start(&mut self, until: Instant) {
-        self.start_held = Some(until);
-    }
-
-    /// W2: somebody is about to ask for the end of the dead server's log.
-    pub(crate) fn hold_start_for(&mut self, asks: Instant) {
-        let Some(until) = self.hold_until.map(|until| until.min(asks)) else { return };
-        self.start_held = Some(self.start_held.map_or(until, |held| held.max(until)));
-    }
-
-    pub(crate) fn free_start(&mut self) {
-        (self.start_held, self.hold_until) = (None, None);
-    }
-
-    /// Earlier crashes do not delay the next start.
-    pub(crate) fn reset_restarts(&mut self) {
-        self.restarts.reset();
-    }
-
-    /// Nothing is left to be done on a server that was the primary. `holds_mysqld`: a rebuild keeps it down.
-    pub(crate) fn is_settled(&self, now: Instant, has_leader: bool, holds_mysqld: bool) -> bool {
-        if self.is_busy() {
-            return false;
-        }
-        if !self.was_primary {
-            return true;
-        }
-        if !has_leader {
-            return false;
-        }
-        if !self.is_running() {
-            let is_started_again = self.monitor && self.start_at.is_some() && self.crash_loop.is_none();
-            return !is_started_again || holds_mysqld;
-        }
-        let waits = self.clients_first.is_some_and(|until| until > now);
-        let undecided = matches!(
-            self.role,
-            DesiredRole::Hold | DesiredRole::Fenced { .. } | DesiredRole::Suspended { .. }
-        );
-        self.sessions_killed && !self.stale && !waits && !undecided
-    }
-}
-
-/// What other parts may know.
-impl Local {
     /// The server as it was observed last, if it answers.
-    pub(crate) fn server(&self) -> Option<&ServerState> {
+    pub(super) fn server(&self) -> Option<&ServerState> {
         self.server.as_deref()
     }
 
@@ -395,83 +333,8 @@ impl Local {
         self.server.as_mut().map(Arc::make_mut)
     }
 
-    pub(crate) fn role(&self) -> &DesiredRole {
-        &self.role
-    }
-
-    /// An operation is under way at the server.
-    pub(crate) fn has_operation(&self) -> bool {
-        self.op.is_some()
-    }
-
-    pub(crate) fn mysqld(&self) -> Option<&Mysqld> {
-        self.mysqld.as_ref()
-    }
-
-    pub(crate) fn health(&self) -> &Health {
-        &self.health
-    }
-
-    /// The term for which this server was found promoted.
-    pub(crate) fn promoted(&self) -> Option<u64> {
-        self.promoted
-    }
-
-    /// mysqld is being started, found, or on its way out.
-    pub(crate) fn is_in_transit(&self) -> bool {
-        self.in_transit
-    }
-
-    /// Something is done to the server, or was done that no observation shows yet.
-    pub(crate) fn is_changing(&self) -> bool {
-        self.op.is_some() || self.stale
-    }
-
-    /// mysqld is started again when it ends.
-    pub(crate) fn is_monitored(&self) -> bool {
-        self.monitor
-    }
-
-    pub(crate) fn set_monitored(&mut self, is_on: bool) {
-        self.monitor = is_on;
-    }
-
-    /// mysqld has ended: whether it did so for a restart.
-    pub(crate) fn take_restart(&mut self) -> bool {
-        self.restart.take().is_some()
-    }
-
-    /// How often mysqld was started.
-    pub(crate) fn starts(&self) -> u64 {
-        self.starts
-    }
-
-    /// Why the last observation failed.
-    pub(crate) fn observe_error(&self) -> &str {
-        &self.observe_error
-    }
-
-    /// How mysqld ended last.
-    pub(crate) fn mysqld_error(&self) -> &str {
-        &self.mysqld_error
-    }
-
-    /// When the server was observed last.
-    pub(crate) fn observed_at(&self) -> Option<Instant> {
-        self.observed_at
-    }
-
-    /// Since when writes are closed for a handover.
-    pub(crate) fn handing_over_since(&self) -> Option<Instant> {
-        self.handing_over
-    }
-
-    pub(crate) fn doing(&self) -> &[String] {
-        &self.doing
-    }
-
-    pub(crate) fn warnings(&self) -> &[String] {
-        &self.warnings
+    pub(crate) fn role_is_primary(&self) -> bool {
+        matches!(self.role, DesiredRole::Primary { .. })
     }
 }
 

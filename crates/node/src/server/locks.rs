@@ -2,7 +2,7 @@
 //! named.
 
 use crate::action::{Action, Question};
-use crate::context::Context;
+
 use crate::out::Out;
 use crate::server::local::Local;
 use std::time::{Duration, Instant};
@@ -32,20 +32,20 @@ impl LockWatch {
 
     /// Ends whoever holds up a promotion, for somebody must serve. On a replica that nobody has elected, clients may
     /// lock what they like.
-    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
-        if !cx.local.is_promoting() {
+    pub(crate) fn check(&mut self, now: Instant, local: &Local, out: &mut Out) {
+        if !local.is_promoting() {
             self.held_up = HeldUp::default();
-        } else if self.wake_at(cx.local).is_some_and(|at| at <= cx.now) {
-            self.ask(cx.now, out);
+        } else if self.wake_at(local).is_some_and(|at| at <= now) {
+            self.ask(now, out);
         }
     }
 
     /// The sessions that write on the primary wait for a lock, or do not.
-    pub(crate) fn on_locked_out(&mut self, cx: &Context, out: &mut Out, locked_out: bool) {
+    pub(crate) fn on_locked_out(&mut self, now: Instant, local: &Local, out: &mut Out, locked_out: bool) {
         if !locked_out {
             self.all_writes = None;
-        } else if cx.local.promoted.is_some() && !self.asking {
-            self.ask(cx.now, out);
+        } else if local.promoted.is_some() && !self.asking {
+            self.ask(now, out);
         }
     }
 

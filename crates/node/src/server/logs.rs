@@ -1,8 +1,11 @@
 //! V4: the position of a dead mysqld, from its files. Where they are is kept on disk while it lives.
 
-use crate::Node;
+use super::Server;
 use crate::action::{Action, Note, NoteFile, Question};
+use crate::context::ServerContext;
+use crate::out::Out;
 use std::time::{Duration, Instant};
+use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;
 
 /// Pause between two questions: `gtid_purged` moves with binlogs that are purged.
@@ -38,32 +41,39 @@ impl Logs {
     }
 }
 
-impl Node {
+impl Server {
     /// Called after a successful observation.
-    pub(crate) fn ask_for_logs(&mut self) {
-        if self.logs.asked.is_some_and(|at| self.now.duration_since(at) < ASK_INTERVAL) {
+    pub(crate) fn ask_for_logs(&mut self, cx: &ServerContext, out: &mut Out) {
+        if self.logs.asked.is_some_and(|at| cx.now.duration_since(at) < ASK_INTERVAL) {
             return;
         }
-        self.logs.asked = Some(self.now);
-        self.out.act(Action::Ask(Question::Logs));
+        self.logs.asked = Some(cx.now);
+        out.act(Action::Ask(Question::Logs));
     }
 
     /// W4: other data takes the folder's place, of which nothing is known yet. A note that stays is refused by its
     /// server_uuid, should the agent be killed before it asks again.
-    pub(crate) fn forget_logs(&mut self) {
+    pub(crate) fn forget_logs(&mut self, out: &mut Out) {
         self.logs.forget();
-        self.out.act(Action::Note(Note::removed(NoteFile::Logs)));
+        out.act(Action::Note(Note::removed(NoteFile::Logs)));
     }
 
-    pub(crate) fn on_logs(&mut self, places: LogPaths) {
+    pub(crate) fn on_logs(&mut self, out: &mut Out, places: LogPaths) {
         if self.logs.places.as_ref() == Some(&places) {
             return;
         }
         if let Ok(text) = serde_json::to_vec(&places) {
             // Lost when the disk is full: a dead server's position is then not known, and this node does not vote for
             // it.
-            self.out.act(Action::Note(Note::new(NoteFile::Logs, text)));
+            out.act(Action::Note(Note::new(NoteFile::Logs, text)));
         }
         self.logs.places = Some(places);
+    }
+
+    /// I4: the dead server was given another `server_uuid`.
+    pub(crate) fn on_renamed(&mut self, out: &mut Out, server_uuid: Uuid) {
+        if let Some(places) = self.logs.places() {
+            self.on_logs(out, LogPaths { server_uuid: Some(server_uuid), ..places.clone() });
+        }
     }
 }

@@ -17,4 +17,235 @@ pub(crate) mod requests;
 pub(crate) mod space_waiters;
 pub(crate) mod startup;
 pub(crate) mod steps;
-pub(crate) mod work;
+pub(crate) mod tail;
+mod work;
+
+use crate::context::ServerContext;
+use crate::out::Out;
+use crate::start::Notes;
+use connections::ConnectionWatch;
+use faults::FaultWatch;
+use harmless::Harmless;
+use history::HistoryNote;
+use local::{Local, Mysqld};
+use locks::LockWatch;
+use logs::Logs;
+use non_members::NonMemberWatch;
+use startup::Startup;
+use std::path::PathBuf;
+use std::time::Instant;
+use xenon_config::Config;
+use xenon_gtid::GtidSet;
+use xenon_plan::AcknowledgingList;
+use xenon_plan::Faults;
+use xenon_plan::LockWait;
+use xenon_plan::LogPaths;
+use xenon_plan::SqlError;
+use xenon_plan::ToPersist;
+use xenon_plan::health::Health;
+use xenon_plan::observation::ServerState;
+use xenon_plan::{Danger, DesiredRole};
+
+/// The local server.
+pub(crate) struct Server {
+    local: Local,
+    logs: Logs,
+    history: HistoryNote,
+    harmless: Harmless,
+    watch: FaultWatch,
+    startup: Startup,
+    non_members: NonMemberWatch,
+    connections: ConnectionWatch,
+    locks: LockWatch,
+}
+
+impl Server {
+    /// `primary`: the server was found as the primary of the last term. Takes its own notes from `notes`.
+    pub(crate) fn new(
+        now: Instant,
+        config: &Config,
+        state: Option<ServerState>,
+        primary: bool,
+        notes: &mut Notes,
+    ) -> Server {
+        let monitor = !config.mysql.monitor_disabled && !config.raft.witness;
+        Server {
+            local: Local::new(now, config.timers().probe_misses, monitor, state, primary),
+            logs: Logs::new(notes.logs.take()),
+            history: HistoryNote::new(notes.history.take()),
+            harmless: Harmless::default(),
+            watch: FaultWatch::default(),
+            startup: Startup::new(now),
+            non_members: NonMemberWatch::default(),
+            connections: ConnectionWatch::default(),
+            locks: LockWatch::default(),
+        }
+    }
+
+    /// When the next turn is due though nothing has come in.
+    pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
+        let (locks, space_waiters) = (self.locks.wake_at(&self.local), self.watch.space_waiters.wake_at());
+        [self.local.wake_at(now), self.startup.wake_at(), locks, space_waiters].into_iter().flatten().min()
+    }
+
+    /// Asks the server what is due beside observations. Called in every turn, after the plan.
+    pub(crate) fn ask_what_is_due(&mut self, cx: &ServerContext, out: &mut Out) {
+        self.check_connections(cx, out);
+        self.locks.check(cx.now, &self.local, out);
+        self.startup.check(cx.now, &self.local, &self.watch.faults.disk, out);
+    }
+
+    pub(crate) fn on_locks(&mut self, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
+        self.locks.on_locks(&self.local, out, result);
+    }
+
+    pub(crate) fn on_woken(&mut self, out: &mut Out, result: Result<usize, SqlError>) {
+        self.watch.space_waiters.on_woken(out, result);
+    }
+
+    pub(crate) fn on_closed_start(&mut self, out: &mut Out, result: Result<Vec<ToPersist>, SqlError>) {
+        self.startup.on_answer(out, result);
+    }
+
+    /// Says whether commits are to wait in another way from now on.
+    #[must_use]
+    pub(crate) fn on_acknowledging(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        began: Instant,
+        result: Result<AcknowledgingList, SqlError>,
+    ) -> bool {
+        self.non_members.on_list(cx, &self.local, out, began, result)
+    }
+}
+
+/// What other rooms may know.
+impl Server {
+    /// The server as it was observed last, if it answers.
+    pub(crate) fn observed(&self) -> Option<&ServerState> {
+        self.local.server.as_deref()
+    }
+
+    pub(crate) fn role(&self) -> &DesiredRole {
+        &self.local.role
+    }
+
+    /// An operation is under way at the server.
+    pub(crate) fn has_operation(&self) -> bool {
+        self.local.op.is_some()
+    }
+
+    pub(crate) fn mysqld(&self) -> Option<&Mysqld> {
+        self.local.mysqld.as_ref()
+    }
+
+    pub(crate) fn health(&self) -> &Health {
+        &self.local.health
+    }
+
+    /// The term for which this server was found promoted.
+    pub(crate) fn promoted(&self) -> Option<u64> {
+        self.local.promoted
+    }
+
+    /// mysqld is being started, found, or on its way out.
+    pub(crate) fn is_in_transit(&self) -> bool {
+        self.local.in_transit
+    }
+
+    /// Something is done to the server, or was done that no observation shows yet.
+    pub(crate) fn is_changing(&self) -> bool {
+        self.local.op.is_some() || self.local.stale
+    }
+
+    /// mysqld is started again when it ends.
+    pub(crate) fn is_monitored(&self) -> bool {
+        self.local.monitor
+    }
+
+    /// How often mysqld was started.
+    pub(crate) fn starts(&self) -> u64 {
+        self.local.starts
+    }
+
+    /// Why the last observation failed.
+    pub(crate) fn observe_error(&self) -> &str {
+        &self.local.observe_error
+    }
+
+    /// How mysqld ended last.
+    pub(crate) fn mysqld_error(&self) -> &str {
+        &self.local.mysqld_error
+    }
+
+    /// When the server was observed last.
+    pub(crate) fn observed_at(&self) -> Option<Instant> {
+        self.local.observed_at
+    }
+
+    /// Since when writes are closed for a handover.
+    pub(crate) fn handing_over_since(&self) -> Option<Instant> {
+        self.local.handing_over
+    }
+
+    pub(crate) fn doing(&self) -> &[String] {
+        &self.local.doing
+    }
+
+    pub(crate) fn warnings(&self) -> &[String] {
+        &self.local.warnings
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.local.is_running()
+    }
+
+    /// When the server last answered as the primary.
+    pub(crate) fn served_at(&self) -> Option<Instant> {
+        self.local.served
+    }
+
+    /// The position that the last freeze has read.
+    pub(crate) fn frozen(&self) -> Option<&GtidSet> {
+        self.local.frozen.as_ref()
+    }
+
+    /// The faults, as they were gathered last.
+    pub(crate) fn faults(&self) -> &Faults {
+        &self.watch.faults
+    }
+
+    /// The data folder, once the server has said it.
+    pub(crate) fn data_dir(&self) -> Option<PathBuf> {
+        self.watch.data_dir()
+    }
+
+    /// Where mysqld keeps its logs, as far as that is known.
+    pub(crate) fn log_paths(&self) -> Option<&LogPaths> {
+        self.logs.places()
+    }
+
+    pub(crate) fn history(&self) -> &HistoryNote {
+        &self.history
+    }
+
+    /// F2: its own transactions that change no rows.
+    pub(crate) fn harmless(&self) -> GtidSet {
+        self.harmless.known()
+    }
+
+    /// L4: a replica that is no member stands in for a voter.
+    pub(crate) fn non_member_danger(&self) -> Option<Danger> {
+        self.non_members.danger()
+    }
+
+    /// Clients may write to this server now. Status, metrics, alerts and pages all read it from here.
+    pub(crate) fn takes_writes(&self, server: &ServerState) -> bool {
+        // Without a majority clients are sent away, while a commit that waits may keep `super_read_only` from being
+        // set.
+        server.is_writable()
+            && !server.offline_mode
+            && !matches!(self.local.role, DesiredRole::Suspended { .. })
+    }
+}

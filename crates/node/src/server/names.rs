@@ -1,26 +1,27 @@
 //! Names of hosts where name servers may be silent: neither a replica nor a new primary is to wait for them.
 
+use super::Server;
 use super::op::Surroundings;
-use crate::Node;
+use crate::context::ServerContext;
 use crate::report::warnings::without_numbers;
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;
 
-impl Node {
+impl Server {
     /// What steps need to know beside what they say.
-    pub(crate) fn surroundings(&mut self) -> Surroundings {
+    pub(crate) fn surroundings(&mut self, cx: &ServerContext) -> Surroundings {
         Surroundings {
-            drain: self.local.drain_left(self.now),
-            members: self.peers.account_members(&self.core),
-            source: self.peers.source_addresses(&self.core, &self.local.role),
+            drain: self.local.drain_left(cx.now),
+            members: cx.peers.account_members(cx.core),
+            source: cx.peers.source_addresses(cx.core, &self.local.role),
         }
     }
 
     /// The source of the server here by the name that the others know, whatever mysqld was given.
-    pub(crate) fn name_of_source(&self, source: &SourceAddress) -> String {
+    pub(crate) fn name_of_source(&self, cx: &ServerContext, source: &SourceAddress) -> String {
         match &self.local.role {
             DesiredRole::Replica { source: wanted, .. }
-                if wanted.is_also(source, &self.peers.source_addresses(&self.core, &self.local.role)) =>
+                if wanted.is_also(source, &cx.peers.source_addresses(cx.core, &self.local.role)) =>
             {
                 wanted.to_string()
             }

@@ -1,7 +1,8 @@
 //! L4: who acknowledges commits here, and is no voter.
 
+use super::local::Local;
 use crate::action::{Action, Question};
-use crate::context::Context;
+use crate::context::ServerContext;
 use crate::out::Out;
 use std::time::Instant;
 use xenon_api::EventKind;
@@ -33,9 +34,15 @@ impl NonMemberWatch {
     }
 
     /// Takes an observation: asks who acknowledges, when that is due.
-    pub(crate) fn on_observation(&mut self, cx: &Context, out: &mut Out, state: &ServerState) {
-        let leads = matches!(cx.local.role, DesiredRole::Primary { acknowledgements: 1.., .. });
-        if !leads || cx.local.promoted.is_none() {
+    pub(crate) fn on_observation(
+        &mut self,
+        cx: &ServerContext,
+        local: &Local,
+        out: &mut Out,
+        state: &ServerState,
+    ) {
+        let leads = matches!(local.role, DesiredRole::Primary { acknowledgements: 1.., .. });
+        if !leads || local.promoted.is_none() {
             if !leads {
                 self.watch = NonMembers::default();
             }
@@ -52,19 +59,20 @@ impl NonMemberWatch {
     /// Gives whether commits are to wait in another way from now on.
     pub(crate) fn on_list(
         &mut self,
-        cx: &Context,
+        cx: &ServerContext,
+        local: &Local,
         out: &mut Out,
         began: Instant,
         result: Result<AcknowledgingList, SqlError>,
     ) -> bool {
         self.asking = false;
         let Ok(mut list) = result else { return false };
-        if began < cx.local.started || !cx.local.role_is_primary() {
+        if began < local.started || !local.role_is_primary() {
             return false;
         }
         list.now_ms = cx.now_ms();
         let (known, unknown) = cx.core.acknowledgers();
-        let clients = cx.local.server.as_deref().and_then(|server| server.semi_sync_source);
+        let clients = local.server.as_deref().and_then(|server| server.semi_sync_source);
         let clients = clients.map_or(0, |source| source.clients);
         if self.waits_for_one {
             // Such a server lists all its replicas, and says how many acknowledge: members do.

@@ -1,7 +1,9 @@
 //! Observations of the local server, and what the core is told of them.
 
-use crate::Node;
-use crate::context::context;
+use super::Server;
+use crate::action::Action;
+use crate::context::ServerContext;
+use crate::out::Out;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_config::Config;
@@ -77,30 +79,28 @@ pub fn configured_unfit(config: &Config) -> Option<String> {
     None
 }
 
-impl Node {
-    pub(crate) fn on_observed(&mut self, began: Instant, result: Result<ServerState, SqlError>) {
-        if began < self.local.changed || self.local.op.is_some() {
-            // Half of what it shows may be changed by now; the operation brings an observation of its own.
-            return;
+impl Server {
+    /// Whether an observation that began then counts. Else half of what it shows may be changed by now; the operation
+    /// brings an observation of its own.
+    pub(crate) fn is_current(&self, began: Instant) -> bool {
+        began >= self.local.changed && self.local.op.is_none()
+    }
+
+    /// An observation has succeeded.
+    pub(crate) fn on_answering(&mut self, cx: &ServerContext, out: &mut Out) {
+        self.local.observe_error.clear();
+        let due = self.local.find_again.is_none_or(|at| at <= cx.now);
+        if self.local.mysqld.is_none() && !self.local.in_transit && due {
+            self.find_mysqld(out);
         }
-        match result {
-            Ok(state) => {
-                self.local.observe_error.clear();
-                let due = self.local.find_again.is_none_or(|at| at <= self.now);
-                if self.local.mysqld.is_none() && !self.local.in_transit && due {
-                    self.find_mysqld();
-                }
-                self.take_state(state);
-                self.ask_for_logs();
-            }
-            Err(error) => {
-                self.local.observe_error = error.to_string();
-                self.watch_error(&error);
-                if !self.is_still_as_seen(&error) {
-                    self.local.server = None;
-                }
-                self.show_change();
-            }
+    }
+
+    /// An observation has failed.
+    pub(crate) fn on_not_observed(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
+        self.local.observe_error = error.to_string();
+        self.watch_error(cx, out, error);
+        if !self.is_still_as_seen(error) {
+            self.local.server = None;
         }
     }
 
@@ -117,8 +117,9 @@ impl Node {
         serves && (answers || self.local.mysqld.is_some())
     }
 
-    pub(crate) fn take_state(&mut self, mut state: ServerState) {
-        self.find_harmless(&state);
+    /// Completes an observation, and shows it to all that is watched, while the one before is still known.
+    pub(crate) fn examine(&mut self, cx: &ServerContext, out: &mut Out, state: &mut ServerState) {
+        self.find_harmless(cx, out, state);
         if let Some(before) = self.local.server.as_deref().filter(|_| state.binlog_file.is_empty()) {
             // A short observation has no position.
             state.binlog_file.clone_from(&before.binlog_file);
@@ -131,19 +132,27 @@ impl Node {
             self.local.account.forget();
             self.local.variables = None;
         }
-        self.samples.take(self.now, &state);
-        self.watch_state(&state);
-        self.non_members.on_observation(&context!(self), &mut self.out, &state);
-        self.note_run(&state);
-        self.verify_rewind(&state);
+        self.watch_state(cx, out, state);
+        self.non_members.on_observation(cx, &self.local, out, state);
+        self.note_run(state);
+    }
+
+    /// Keeps an observation that was examined. Gives the term for which it shows the server promoted.
+    #[must_use]
+    pub(crate) fn take_state(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        state: ServerState,
+    ) -> Option<u64> {
         if self.watch.closed.on_observation(&self.local.role, &state) {
-            self.on_found_open();
+            self.on_found_open(cx, out);
         }
         let promoted = match &self.local.role {
             DesiredRole::Primary { term, markers, .. } if is_promoted(&state, *term, markers) => Some(*term),
             _ => None,
         };
-        let leader = self.core.followed();
+        let leader = cx.core.followed();
         let leader = leader.and_then(|(id, info)| Some((id.as_str(), info.server_uuid?)));
         self.local.twin.note(state.server_uuid, leader);
         if state.super_read_only {
@@ -152,7 +161,7 @@ impl Node {
         }
         let before = self.local.server.as_deref().map(|server| server.unapplied().count());
         if before != Some(state.unapplied().count()) {
-            self.local.stuck_since = self.now;
+            self.local.stuck_since = cx.now;
         }
         if !state.offline_mode {
             self.local.offline_is_ours = false;
@@ -160,58 +169,52 @@ impl Node {
         let connecting = state.replication.as_ref().is_some_and(|replication| {
             replication.receiver == ReceiverState::Connecting && replication.receiver_error.is_empty()
         });
-        let soon = connecting && self.now.duration_since(self.local.changed) < OBSERVE_OFTEN_WINDOW;
-        self.local.observe_again = soon.then(|| self.now + OBSERVE_AGAIN_INTERVAL);
-        self.await_lagging_leader(&state);
+        let soon = connecting && cx.now.duration_since(self.local.changed) < OBSERVE_OFTEN_WINDOW;
+        self.local.observe_again = soon.then(|| cx.now + OBSERVE_AGAIN_INTERVAL);
+        self.await_lagging_leader(cx, &state);
         self.local.stale = false;
         self.local.server = Some(Arc::new(state));
-        self.local.observed_at = Some(self.now);
+        self.local.observed_at = Some(cx.now);
         if self.local.untold {
             // This observation began after the role was taken; does it show that the role's first duty is done?
             let duty = |step: &Step| {
                 matches!(step, Step::CloseWrites | Step::KillMysqld | Step::SemiSyncSourceOn { .. })
             };
-            let steps = plan(&self.local.role, &self.seen()).steps;
+            let steps = plan(&self.local.role, &self.seen(cx)).steps;
             self.local.untold = steps.iter().any(|planned| duty(&planned.step));
         }
-        self.show_core();
-        if let Some(term) = promoted {
-            self.on_promoted(term);
-        }
+        promoted
     }
 
     /// MariaDB: a leader that is still applying turns away a replica that is further on, and then needs it for its marker.
     /// With the usual pause after a receiver's error clients would wait up to five seconds longer.
-    fn await_lagging_leader(&mut self, state: &ServerState) {
-        if !state.takes_in_order || self.core.followed().is_none_or(|(_, leader)| leader.open) {
+    fn await_lagging_leader(&mut self, cx: &ServerContext, state: &ServerState) {
+        if !state.takes_in_order || cx.core.followed().is_none_or(|(_, leader)| leader.open) {
             return;
         }
         let again = self.local.changed + LAGGING_LEADER_INTERVAL;
         if state.replication.as_ref().is_some_and(|it| is_ahead_of_source(&it.receiver_error)) {
             self.local.threads_retry = Some(again);
         }
-        self.local.observe_again = self.local.observe_again.or(Some(again).filter(|at| *at > self.now));
+        self.local.observe_again = self.local.observe_again.or(Some(again).filter(|at| *at > cx.now));
     }
 
-    /// Tells the core what an observation has shown, once that may be told.
-    fn show_core(&mut self) {
+    /// Gives the event that tells the core of a view, once that may be told.
+    #[must_use]
+    pub(crate) fn show(&mut self, view: LocalView) -> Option<Event> {
         if self.local.untold && self.local.server.is_some() || self.harmless.is_reading_soon() {
-            return;
+            return None;
         }
-        let view = self.local_view();
         self.local.shown = Some(view.clone());
-        self.step(Event::Observed(Box::new(view)));
+        Some(Event::Observed(Box::new(view)))
     }
 
-    /// Tells the core what has become known otherwise, if anything has. To the core it is an observation like any
-    /// other, by which other members are measured (F2, S3): one that has failed must not count as one.
-    pub(crate) fn show_change(&mut self) {
-        if self.local.shown.as_ref() != Some(&self.local_view()) {
-            self.show_core();
-        }
+    pub(crate) fn has_shown(&self, view: &LocalView) -> bool {
+        self.local.shown.as_ref() == Some(view)
     }
 
-    pub(crate) fn local_view(&self) -> LocalView {
+    /// What of the server matters to elections.
+    pub(crate) fn view(&self, cx: &ServerContext) -> LocalView {
         let mut server = self.local.server.as_deref().map(server_view);
         if let (Some(server), Some(mysqld)) = (&mut server, &self.local.mysqld) {
             server.start = Some(mysqld.start_id.clone());
@@ -224,19 +227,36 @@ impl Node {
         }
         LocalView {
             server,
-            unfit: configured_unfit(&self.config)
+            unfit: configured_unfit(cx.config)
                 .or_else(|| self.unknown_end())
                 .or_else(|| self.local.twin.unfit())
-                .or_else(|| unfit(&self.seen()))
-                .or_else(|| self.lets_its_source_lead())
-                .or_else(|| self.gaps.need().map(|need| need.to_string()))
-                .or_else(|| self.lets_others_lead()),
-            source_host: self.config.replication_host().to_owned(),
-            source_port: self.config.mysql.port,
-            wish: Some(Box::new(wish(&self.config))),
+                .or_else(|| unfit(&self.seen(cx)))
+                .or_else(|| self.lets_its_source_lead(cx)),
+            source_host: cx.config.replication_host().to_owned(),
+            source_port: cx.config.mysql.port,
+            wish: Some(Box::new(wish(cx.config))),
             stuck: self.local.health.verdict() == Verdict::Hung,
-            failures: self.local.recent_failures(self.now),
+            failures: self.local.recent_failures(cx.now),
             harmless: self.harmless.known(),
+        }
+    }
+
+    /// Time has gone by.
+    pub(crate) fn on_time(&mut self, cx: &ServerContext) {
+        self.local.observe_soon |= self.local.observe_again.take_if(|at| *at <= cx.now).is_some();
+    }
+
+    /// Something was done to the server that no observation shows yet.
+    pub(crate) fn on_change(&mut self, cx: &ServerContext) {
+        self.local.changed = cx.now;
+        self.local.stale = true;
+        self.local.observe_soon = true;
+    }
+
+    /// Asks for the observation that is wanted. Called at the end of every turn.
+    pub(crate) fn observe_if_wanted(&mut self, out: &mut Out) {
+        if self.local.op.is_none() && std::mem::take(&mut self.local.observe_soon) {
+            out.act(Action::Observe);
         }
     }
 }

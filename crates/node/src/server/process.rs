@@ -1,13 +1,17 @@
 //! The local mysqld process: found, started, watched, killed, started again.
 
+use super::Server;
+use super::faults::ask_paths;
 use super::local::Mysqld;
-use crate::Node;
 use crate::action::Action;
-use crate::recovery::tail;
+use crate::context::ServerContext;
+use crate::out::Out;
 use crate::report::follow_up::FollowUp;
+use crate::server::tail;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
+use xenon_election::Election;
 use xenon_election::{LeaderInfo, Reserves};
 use xenon_plan::RestartDecision;
 use xenon_plan::health::{Probe, Verdict};
@@ -27,37 +31,35 @@ const START_AFTER_ELECTION_DELAY: Duration = Duration::from_millis(300);
 /// No server waits longer than this for its next start while nobody takes writes: a majority may need it.
 const NEEDED_START_DELAY: Duration = Duration::from_secs(5);
 
-impl Node {
-    pub(crate) fn start_mysqld(&mut self) {
+impl Server {
+    pub(crate) fn start_mysqld(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.in_transit = true;
         self.local.start_at = None;
-        self.out.log(EventKind::Mysqld, "starting mysqld, read-only");
-        self.out
-            .act(Action::StartMysqld { data_dir: self.watch.data_dir(), agent_purges: self.purge.is_on() });
+        out.log(EventKind::Mysqld, "starting mysqld, read-only");
+        out.act(Action::StartMysqld { data_dir: self.watch.data_dir(), agent_purges: cx.agent_purges });
         self.local.starts += 1;
     }
 
     /// A server answers whose process is not known (started by hand, or by systemd).
-    pub(crate) fn find_mysqld(&mut self) {
+    pub(crate) fn find_mysqld(&mut self, out: &mut Out) {
         self.local.in_transit = true;
-        self.out.act(Action::FindMysqld { data_dir: self.watch.data_dir() });
+        out.act(Action::FindMysqld { data_dir: self.watch.data_dir() });
     }
 
-    pub(crate) fn on_started(&mut self, mysqld: Mysqld) {
+    pub(crate) fn on_started(&mut self, cx: &ServerContext, out: &mut Out, mysqld: Mysqld) {
         let Mysqld { pid, is_child: mysqld_is_ours, .. } = mysqld;
-        let probe_interval_ms = self.config.timers().probe_interval_ms.max(1);
+        let probe_interval_ms = cx.config.timers().probe_interval_ms.max(1);
         let silences = u32::try_from(SILENT_TIMEOUT.as_millis()).unwrap_or(u32::MAX)
             / u32::try_from(probe_interval_ms).unwrap_or(1);
-        self.crash_recovery.reset();
-        self.history.begins(mysqld.start_id.clone(), self.agent.boot.clone(), mysqld_is_ours);
-        self.ask_how_it_ended();
+        self.history.begins(mysqld.start_id.clone(), cx.agent.boot.clone(), mysqld_is_ours);
+        self.ask_how_it_ended(out);
         let local = &mut self.local;
         local.in_transit = false;
         local.mysqld = Some(mysqld);
         self.logs.expire();
-        self.watch_process();
+        self.watch_process(out);
         let local = &mut self.local;
-        local.started = self.now;
+        local.started = cx.now;
         local.has_answered = false;
         local.mysqld_error.clear();
         if mysqld_is_ours {
@@ -73,107 +75,103 @@ impl Node {
         local.sessions_killed =
             self.history.primary_in().is_none() && !local.server.as_deref().is_some_and(waits);
         local.drain_timed_out = false;
-        self.out.log(EventKind::Mysqld, format!("mysqld runs as process {pid}"));
-        self.reset_watch();
-        self.startup.observe_early(self.now);
+        out.log(EventKind::Mysqld, format!("mysqld runs as process {pid}"));
+        self.reset_watch(cx, out);
+        self.startup.observe_early(cx.now);
         if self.local.health.verdict() == Verdict::Serving {
-            self.ask_paths();
+            ask_paths(out);
         }
         self.local.observe_soon = true;
     }
 
     /// Watches a primary closely and a replica cheaply.
-    pub(crate) fn watch_process(&mut self) {
+    pub(crate) fn watch_process(&mut self, out: &mut Out) {
         let every =
             if self.local.role_is_primary() { PRIMARY_WATCH_INTERVAL } else { REPLICA_WATCH_INTERVAL };
         if self.local.mysqld.is_some() {
-            self.out.act(Action::WatchMysqld { every });
+            out.act(Action::WatchMysqld { every });
         }
     }
 
-    pub(crate) fn on_not_killed(&mut self, pid: i32, why: &str) {
-        self.out.log(EventKind::Warning, format!("mysqld (process {pid}) could not be killed: {why}"));
-    }
-
     /// The process was not found. It is looked for again later; until then only probes notice its death.
-    pub(crate) fn on_not_found(&mut self) {
+    pub(crate) fn on_not_found(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.in_transit = false;
-        self.local.find_again = Some(self.now + FIND_INTERVAL);
+        self.local.find_again = Some(cx.now + FIND_INTERVAL);
         // It was seen answering, so probes count from now on.
         self.local.health.on_start();
-        self.ask_paths();
-        self.out.log(
+        ask_paths(out);
+        out.log(
             EventKind::Warning,
             "a server answers at mysql.host:mysql.port, but its process is not to be found: it is on another machine, \
              or hidden from the agent's user",
         );
     }
 
-    pub(crate) fn on_start_failed(&mut self, why: &str) {
+    pub(crate) fn on_start_failed(&mut self, cx: &ServerContext, out: &mut Out, why: &str) {
         self.local.in_transit = false;
-        self.out.log(EventKind::Warning, format!("mysqld was not started: {why}"));
-        self.copy_did_not_start(why);
+        out.log(EventKind::Warning, format!("mysqld was not started: {why}"));
         self.local.mysqld_error = why.to_owned();
-        self.schedule_start(0);
+        self.schedule_start(cx, 0);
     }
 
     /// Shown as a warning for as long as it lasts; the folder is looked for again now and then.
-    pub(crate) fn on_no_data(&mut self, folder: PathBuf) {
+    pub(crate) fn on_no_data(&mut self, cx: &ServerContext, folder: PathBuf) {
         self.local.in_transit = false;
         self.local.mysqld_error =
             format!("the data folder {} holds no data, or its disk is not mounted", folder.display());
-        let why = self.local.mysqld_error.clone();
-        self.copy_did_not_start(&why);
         self.watch.on_no_data(folder);
-        self.schedule_start(0);
+        self.schedule_start(cx, 0);
         // mysqld was never started.
         self.local.crash_loop = None;
     }
 
-    pub(crate) fn on_exiting(&mut self, pid: i32) {
+    pub(crate) fn on_exiting(&mut self, cx: &ServerContext, out: &mut Out, pid: i32) {
         if self.local.mysqld.as_ref().is_none_or(|mysqld| mysqld.pid != pid) {
             return;
         }
         if self.local.role_is_primary() {
-            self.out.trace_begins("mysqld has died");
+            out.trace_begins("mysqld has died");
             self.local.primary_died = true;
-            self.local.note_failure(self.now);
+            self.local.note_failure(cx.now);
         }
-        self.out.log(EventKind::Mysqld, format!("mysqld (process {pid}) has died or is ending"));
-        self.note_end_in_maintenance();
+        out.log(EventKind::Mysqld, format!("mysqld (process {pid}) has died or is ending"));
         let local = &mut self.local;
+        // During maintenance one that was shut down stays down, whoever has done that; after a crash it is started again
+        // as ever.
+        let restarts = local.restart.take().is_some();
+        if cx.in_maintenance && local.health.verdict() == Verdict::Dying && !restarts {
+            local.monitor = false;
+        }
         local.health.on_exit();
         local.mysqld = None;
         local.in_transit = true;
         local.server = None;
-        local.changed = self.now;
+        local.changed = cx.now;
         local.observe_error = "mysqld does not run".to_owned();
-        self.reset_watch();
+        self.reset_watch(cx, out);
         self.local.observe_soon = true;
     }
 
     /// `text`: how it ended, and its last words.
-    pub(crate) fn on_gone(&mut self, pid: i32, text: String) {
+    pub(crate) fn on_gone(&mut self, cx: &ServerContext, out: &mut Out, pid: i32, text: String) {
         self.local.in_transit = false;
-        self.crash_recovery.reset();
-        let uptime = self.now.duration_since(self.local.started);
-        self.out.log(EventKind::Mysqld, format!("mysqld (process {pid}) is gone: {text}"));
-        self.copy_did_not_start(&text);
+        let uptime = cx.now.duration_since(self.local.started);
+        out.log(EventKind::Mysqld, format!("mysqld (process {pid}) is gone: {text}"));
         if std::mem::take(&mut self.local.primary_died) {
-            let what = format!("mysqld of {} had ended: {text}", self.core.id());
-            self.out.tell_leader(FollowUp { what, ..FollowUp::default() });
+            let what = format!("mysqld of {} had ended: {text}", cx.core.id());
+            out.tell_leader(FollowUp { what, ..FollowUp::default() });
         }
         self.local.mysqld_error = text;
-        self.local.hold_until = Some(self.now + tail::HOLD_WINDOW);
-        self.schedule_start(u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX));
+        self.local.hold_until = Some(cx.now + tail::HOLD_WINDOW);
+        self.schedule_start(cx, u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX));
     }
 
     /// The warning about a crash loop, with the time of the next start.
-    pub(crate) fn crash_loop(&self) -> Option<String> {
+    pub(crate) fn crash_loop(&self, now: Instant, core: &Election) -> Option<String> {
         let (exits, within_ms) = self.local.crash_loop?;
-        let next = match self.next_start() {
+        let next = match self.next_start(core) {
             Some(at) if self.local.mysqld.is_none() => {
-                let seconds = at.saturating_duration_since(self.now).as_secs();
+                let seconds = at.saturating_duration_since(now).as_secs();
                 format!(
                     "it is started again in {seconds} s, or at once if you run there: xenoncli mysql start. Last words: {}",
                     self.local.mysqld_error
@@ -185,14 +183,14 @@ impl Node {
     }
 
     /// Starts mysqld at once: what kept it from starting may be gone, for the disk takes writes again.
-    pub(crate) fn start_now(&mut self) {
+    pub(crate) fn start_now(&mut self, cx: &ServerContext) {
         if self.local.mysqld.is_none() && self.local.start_at.is_some() {
             self.local.restarts.reset();
-            self.local.start_at = Some(self.now);
+            self.local.start_at = Some(cx.now);
         }
     }
 
-    fn schedule_start(&mut self, uptime_ms: u64) {
+    fn schedule_start(&mut self, cx: &ServerContext, uptime_ms: u64) {
         let answered = std::mem::take(&mut self.local.has_answered);
         let mut after = match self.local.restarts.next(uptime_ms, answered) {
             RestartDecision::After(ms) => Duration::from_millis(ms),
@@ -204,46 +202,56 @@ impl Node {
         if self.local.was_primary {
             after = after.max(START_AFTER_ELECTION_DELAY);
         }
-        self.local.start_at = Some(self.now + after);
-        self.local.start_if_needed_at = Some(self.now + after.min(NEEDED_START_DELAY));
+        self.local.start_at = Some(cx.now + after);
+        self.local.start_if_needed_at = Some(cx.now + after.min(NEEDED_START_DELAY));
     }
 
     /// When a server that is down is to be started.
-    pub(crate) fn next_start(&self) -> Option<Instant> {
+    pub(crate) fn next_start(&self, core: &Election) -> Option<Instant> {
         // An open primary whose commits wait for want of replicas serves nobody either.
         let serves = |leader: &LeaderInfo| leader.open && leader.reserves != Reserves::All;
-        let is_needed = !self.core.followed().is_some_and(|(_, leader)| serves(leader));
+        let is_needed = !core.followed().is_some_and(|(_, leader)| serves(leader));
         let needed_at = self.local.start_if_needed_at.filter(|_| is_needed);
         self.local.start_at.map(|at| needed_at.map_or(at, |needed_at| at.min(needed_at)))
     }
 
-    pub(crate) fn kill_mysqld(&mut self, why: &str) {
+    pub(crate) fn kill_mysqld(&mut self, cx: &ServerContext, out: &mut Out, why: &str) {
         // Not again before its end is seen, or some time has passed.
-        self.local.retry_at = Some(self.now + Duration::from_secs(1));
+        self.local.retry_at = Some(cx.now + Duration::from_secs(1));
         let Some(mysqld) = &self.local.mysqld else {
             // Closing it is tried again then.
             (self.local.drain_timed_out, self.local.closing_since) = (false, None);
-            return self.out.log(
+            return out.log(
                 EventKind::Warning,
                 format!("mysqld must be killed ({why}), but its process is not known: kill it by hand"),
             );
         };
         let pid = mysqld.pid;
-        self.out.act(Action::KillMysqld { pid });
-        self.out.log(EventKind::Mysqld, format!("mysqld (process {pid}) killed: {why}"));
+        out.act(Action::KillMysqld { pid });
+        out.log(EventKind::Mysqld, format!("mysqld (process {pid}) killed: {why}"));
     }
 
     /// `ending`: the process has ended, and that is not reported yet.
-    pub(crate) fn on_probed(&mut self, began: Instant, probe: Probe, detail: &str, ending: bool) {
+    /// Says whether the core is to be shown a change.
+    #[must_use]
+    pub(crate) fn on_probed(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        began: Instant,
+        probe: Probe,
+        detail: &str,
+        ending: bool,
+    ) -> bool {
         if began < self.local.started {
-            return;
+            return false;
         }
         // A killed process closes its port a moment before its end is heard of here. That is no shutdown: it
         // acknowledges no waiting commit to its client (D2, W1), and the report should say what happened.
         let ended = self.local.mysqld.as_ref().filter(|_| ending).map(|mysqld| mysqld.pid);
         if let (Probe::Refused, Some(pid)) = (probe, ended) {
-            self.on_exiting(pid);
-            return self.show_change();
+            self.on_exiting(cx, out, pid);
+            return true;
         }
         let before = self.local.health.verdict();
         self.local.health.on_probe(probe);
@@ -251,46 +259,49 @@ impl Node {
         // While writes are closed for a handover it serves nobody.
         let is_open = self.local.server.as_deref().is_none_or(|server| self.takes_writes(server));
         if probe == Probe::Answered && self.local.promoted.is_some() && is_open {
-            self.trace_context.on_served(began);
+            self.local.served = Some(began);
         }
         let verdict = self.local.health.verdict();
         if before == verdict {
-            return;
+            return false;
         }
         match (before, verdict) {
             (_, Verdict::Missing(count)) => {
-                self.out.log(EventKind::Mysqld, format!("mysqld missed {count} probe(s): {detail}"));
+                out.log(EventKind::Mysqld, format!("mysqld missed {count} probe(s): {detail}"));
             }
             (_, Verdict::Hung) => {
                 if self.local.role_is_primary() {
-                    self.local.note_failure(self.now);
+                    self.local.note_failure(cx.now);
                 }
-                self.out.log(EventKind::Warning, format!("mysqld hangs: {detail}"));
+                out.log(EventKind::Warning, format!("mysqld hangs: {detail}"));
             }
             (_, Verdict::Dying) => {
                 // The sooner it is down, the sooner it is back as a replica.
-                self.out.act(Action::CloseIdle);
-                self.out.log(EventKind::Mysqld, format!("mysqld accepts no connections any more: {detail}"));
+                out.act(Action::CloseIdle);
+                out.log(EventKind::Mysqld, format!("mysqld accepts no connections any more: {detail}"));
                 // D2, W1: a shutdown acknowledges waiting commits by itself, so what it leaves behind must not be cut
                 // off.
                 self.history.shuts_down();
             }
             (Verdict::Starting, Verdict::Serving) => {
-                self.out.log(EventKind::Mysqld, "mysqld answers");
+                out.log(EventKind::Mysqld, "mysqld answers");
                 self.local.crash_loop = None;
-                self.ask_paths();
+                ask_paths(out);
                 self.local.observe_soon = true;
             }
-            (_, Verdict::Serving) => self.out.log(EventKind::Mysqld, "mysqld answers again"),
+            (_, Verdict::Serving) => out.log(EventKind::Mysqld, "mysqld answers again"),
             _ => {}
         }
         // Fitness follows from the verdict; the others must hear of it before they name this node.
-        self.show_change();
+        true
+    }
+
+    /// Earlier crashes do not delay the next start.
+    pub(crate) fn reset_restarts(&mut self) {
+        self.local.restarts.reset();
     }
 }
 
-impl super::local::Local {
-    pub(crate) fn role_is_primary(&self) -> bool {
-        matches!(self.role, xenon_plan::DesiredRole::Primary { .. })
-    }
+pub(crate) fn on_not_killed(out: &mut Out, pid: i32, why: &str) {
+    out.log(EventKind::Warning, format!("mysqld (process {pid}) could not be killed: {why}"));
 }

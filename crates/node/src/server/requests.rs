@@ -1,15 +1,19 @@
 //! `xenoncli mysql start`, `shutdown`, `kill`, `startmonitor` and `stopmonitor`.
 
+use super::Server;
+use crate::Caller;
 use crate::action::Action;
 use crate::asker::Asker;
+use crate::asker::CoreRequest;
+use crate::context::ServerContext;
+use crate::out::Out;
 use crate::out::done;
 use crate::server::local::Restart;
-use crate::{Caller, Node};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Request as Ask, State};
 
-impl Node {
-    pub(crate) fn mysql_start(&mut self) -> Reply {
+impl Server {
+    pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
         if let Some(mysqld) = &self.local.mysqld {
             let pid = mysqld.pid;
             // A shutdown that was asked for takes its time: this is how it does not stay down after that.
@@ -22,7 +26,7 @@ impl Node {
                 )),
             };
         }
-        if self.rebuild.holds_mysqld() {
+        if cx.rebuild_holds_mysqld {
             return Reply::refused(
                 "a rebuild is replacing the data folder",
                 "wait: the rebuild starts mysqld when it is done",
@@ -32,43 +36,50 @@ impl Node {
         self.local.monitor = true;
         if !self.local.in_transit && !self.local.is_running() {
             // Not left to the plan: a node that takes no part (raft disable) plans nothing.
-            self.start_mysqld();
+            self.start_mysqld(cx, out);
         }
         done("mysqld is being started; the monitor is on")
     }
 
     /// Hands leadership over before a primary's shutdown, which acknowledges waiting commits to their clients though
     /// no voter has them (D2).
-    pub(crate) fn mysql_shutdown(&mut self, caller: Caller) {
+    #[must_use]
+    pub(crate) fn mysql_shutdown(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        caller: Caller,
+    ) -> Option<CoreRequest> {
         let answer = if self.local.mysqld.is_none() {
             self.local.monitor = false;
             done("mysqld does not run; the monitor is off, so it stays down")
-        } else if self.core.state() == State::Leader {
-            return self.ask_core(Ask::HandOver { target: None }, Asker::Shutdown(caller));
+        } else if cx.core.state() == State::Leader {
+            return Some((Ask::HandOver { target: None }, Asker::Shutdown(caller)));
         } else {
-            self.terminate_mysqld()
+            self.terminate_mysqld(out)
         };
-        self.out.answer(caller, answer);
+        out.answer(caller, answer);
+        None
     }
 
     /// Stops mysqld and starts it again, whatever becomes of whoever has asked.
-    pub(crate) fn mysql_restart(&mut self) -> Reply {
-        if self.leads() {
+    pub(crate) fn mysql_restart(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
+        if cx.leads() {
             return Reply::refused(
                 "this node leads",
                 "switch over first: xenoncli switchover; or all servers in turn: xenoncli rolling restart",
             );
         }
-        if self.config.mysql.monitor_disabled {
+        if cx.config.mysql.monitor_disabled {
             return Reply::refused(
                 "this agent does not start its mysqld (mysql.monitor-disabled)",
                 "restart mysqld with what starts it",
             );
         }
         let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid) else {
-            return self.mysql_start();
+            return self.mysql_start(cx, out);
         };
-        if self.rebuild.holds_role() {
+        if cx.rebuild_holds_role {
             return Reply::refused("this node's data is being replaced", "wait until that is done");
         }
         self.local.monitor = true;
@@ -78,24 +89,22 @@ impl Node {
     }
 
     /// Shuts mysqld down for a restart, once clients that it had as the primary are gone.
-    fn shut_down_for_restart(&mut self) {
+    fn shut_down_for_restart(&mut self, cx: &ServerContext, out: &mut Out) {
         if self.local.restart != Some(Restart::Asked) {
             return;
         }
-        let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid).filter(|_| !self.leads()) else {
+        let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid).filter(|_| !cx.leads()) else {
             self.local.restart = None;
-            return self
-                .out
-                .log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
+            return out.log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
         };
         if self.local.sessions_killed && self.local.op.is_none() {
             self.local.restart = Some(Restart::ShutsDown);
-            self.out.act(Action::TerminateMysqld { pid });
+            out.act(Action::TerminateMysqld { pid });
         }
     }
 
     /// The core's answer to the handover before a shutdown.
-    pub(crate) fn on_handover_to_shut_down(&mut self, reply: Reply, caller: Caller) {
+    pub(crate) fn on_handover_to_shut_down(&mut self, out: &mut Out, reply: Reply, caller: Caller) {
         let answer = match reply {
             Reply::Refused(mut no) => {
                 no.what = format!("this node leads, and leadership cannot be handed over: {}", no.what);
@@ -112,14 +121,14 @@ impl Node {
                 )
             }
         };
-        self.out.answer(caller, answer);
+        out.answer(caller, answer);
     }
 
-    fn terminate_mysqld(&mut self) -> Reply {
+    fn terminate_mysqld(&mut self, out: &mut Out) -> Reply {
         let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid) else {
             return done("mysqld does not run");
         };
-        self.out.act(Action::TerminateMysqld { pid });
+        out.act(Action::TerminateMysqld { pid });
         // Otherwise it would be started again at once.
         self.local.monitor = false;
         done(format!(
@@ -128,38 +137,38 @@ impl Node {
     }
 
     /// Shuts mysqld down once the handover before that has ended, one way or the other.
-    pub(crate) fn shut_down_after_handover(&mut self) {
-        self.shut_down_for_restart();
-        if !self.local.shutdown_after_handover || self.core.is_handing_over() {
+    pub(crate) fn shut_down_after_handover(&mut self, cx: &ServerContext, out: &mut Out) {
+        self.shut_down_for_restart(cx, out);
+        if !self.local.shutdown_after_handover || cx.core.is_handing_over() {
             return;
         }
-        if self.core.state() == State::Leader {
+        if cx.core.state() == State::Leader {
             self.local.shutdown_after_handover = false;
             let why = "mysqld not shut down: the handover before it was given up";
-            return self.out.log(EventKind::Warning, why);
+            return out.log(EventKind::Warning, why);
         }
         // Its sessions are ended as part of the fence: only then is it a replica like any other.
         if self.local.sessions_killed && self.local.op.is_none() {
             self.local.shutdown_after_handover = false;
-            self.terminate_mysqld();
+            self.terminate_mysqld(out);
         }
     }
 
-    pub(crate) fn mysql_kill(&mut self) -> Reply {
+    pub(crate) fn mysql_kill(&mut self, out: &mut Out) -> Reply {
         let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid) else {
             return Reply::refused("mysqld does not run", "nothing to kill");
         };
-        self.out.act(Action::KillMysqld { pid });
+        out.act(Action::KillMysqld { pid });
         let then = if self.local.monitor { "the monitor starts it again" } else { "the monitor is off" };
         done(format!("mysqld (process {pid}) killed; {then}"))
     }
 
-    pub(crate) fn set_monitor(&mut self, on: bool) -> Reply {
+    pub(crate) fn set_monitor(&mut self, cx: &ServerContext, on: bool) -> Reply {
         self.local.monitor = on;
         if on {
             self.local.restarts.reset();
             if self.local.mysqld.is_none() && !self.local.in_transit {
-                self.local.start_at = Some(self.now);
+                self.local.start_at = Some(cx.now);
             }
         }
         done(if on { "mysqld is started again whenever it ends" } else { "mysqld is left as it is" })

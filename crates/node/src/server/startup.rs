@@ -1,12 +1,13 @@
 //! L5: systemd, a kubelet or a person may start this server, too. So the server itself keeps that it starts read-only,
 //! without replication, and with its relay logs.
 
+use super::local::Local;
 use crate::action::{Action, Question};
-use crate::context::Context;
 use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_config::Config;
+use xenon_plan::disk::Disk;
 use xenon_plan::health::Verdict;
 use xenon_plan::{DesiredRole, SqlError, ToPersist};
 
@@ -38,20 +39,20 @@ impl Startup {
     }
 
     /// Checks how the server would start. Only for a member, and on a disk that writes: the server keeps it in a file.
-    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
-        if self.running || self.next > cx.now {
+    pub(crate) fn check(&mut self, now: Instant, local: &Local, disk: &Disk, out: &mut Out) {
+        if self.running || self.next > now {
             return;
         }
-        self.next = cx.now + FIRST_CHECK_DELAY;
+        self.next = now + FIRST_CHECK_DELAY;
         let is_member = !matches!(
-            cx.local.role,
+            local.role,
             DesiredRole::Unmanaged | DesiredRole::Hold | DesiredRole::Removed | DesiredRole::Stopped
         );
-        let serves = cx.local.server.is_some() && cx.local.health.verdict() == Verdict::Serving;
-        if !is_member || !serves || cx.disk.cannot_serve().is_some() {
+        let serves = local.server.is_some() && local.health.verdict() == Verdict::Serving;
+        if !is_member || !serves || disk.cannot_serve().is_some() {
             return;
         }
-        self.next = cx.now + CHECK_INTERVAL;
+        self.next = now + CHECK_INTERVAL;
         self.running = true;
         out.act(Action::Ask(Question::ClosedStart));
     }

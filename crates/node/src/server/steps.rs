@@ -1,8 +1,10 @@
 //! Results of operations at the server: step by step, and at the end.
 
+use super::Server;
 use super::local::{CLIENTS_FIRST_WINDOW, MarkerPatience};
 use super::op::{Done, OperationOutcome, StepOutcome, StepReport};
-use crate::Node;
+use crate::context::ServerContext;
+use crate::out::Out;
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::Event;
@@ -17,32 +19,47 @@ const PROMOTION_ATTEMPTS_MAX: u32 = 4;
 /// Pause before a thread that stopped with an error is tried again.
 const THREAD_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-impl Node {
-    pub(crate) fn on_promoted(&mut self, term: u64) {
+/// What follows from a step, beyond the server.
+pub(crate) enum AfterStep {
+    MoveAddress {
+        up: bool,
+        why: String,
+    },
+    /// The server is open for writes as the primary.
+    Opened {
+        term: u64,
+    },
+    /// The promotion is given up: the core is to hear this.
+    CannotServe(Box<Event>),
+}
+
+impl Server {
+    /// The server is open as the primary of `term`. Says whether that is news.
+    #[must_use]
+    pub(crate) fn on_promoted(&mut self, cx: &ServerContext, term: u64) -> bool {
         if self.local.promoted == Some(term) {
-            return;
+            return false;
         }
         self.local.promoted = Some(term);
         self.local.not_promoted = None;
         self.local.marker = MarkerPatience::default();
-        self.local.clients_first = Some(self.now + CLIENTS_FIRST_WINDOW);
+        self.local.clients_first = Some(cx.now + CLIENTS_FIRST_WINDOW);
         self.local.was_primary = true;
         self.local.failures = 0;
         self.note_promoted(term);
-        self.startup.observe_early(self.now);
-        let trace = self.out.trace_ends();
-        let took = trace.as_ref().map_or(String::new(), |trace| {
-            let phases: Vec<_> = trace.phases.iter().map(|(name, ms)| format!("{name} {ms:.1}")).collect();
-            format!("; milliseconds since the start: {}", phases.join(", "))
-        });
-        self.out.log(EventKind::Election, format!("open for writes as the primary of term {term}{took}"));
-        self.report_promotion(term, trace);
-        self.step(Event::Promoted { term });
+        self.startup.observe_early(cx.now);
+        true
     }
 
-    pub(crate) fn on_step_report(&mut self, report: StepReport) {
+    #[must_use]
+    pub(crate) fn on_step_report(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        report: StepReport,
+    ) -> Option<AfterStep> {
         if self.local.op.as_ref().is_none_or(|running| running.id != report.op) {
-            return;
+            return None;
         }
         let StepReport { planned, took, result, .. } = report;
         let ms = took.as_secs_f64() * 1e3;
@@ -51,26 +68,41 @@ impl Node {
                 if !matches!(outcome, StepOutcome::NotYet) {
                     self.local.show_done(&planned);
                 }
-                self.note_step(&planned.step, &planned.why, ms, outcome);
+                self.note_step(cx, out, &planned.step, &planned.why, ms, outcome)
             }
-            Err(why) => self.on_step_failed(&planned.step, &why),
+            Err(why) => {
+                self.on_step_failed(cx, out, &planned.step, &why).map(Box::new).map(AfterStep::CannotServe)
+            }
         }
     }
 
-    fn note_step(&mut self, step: &Step, why: &str, ms: f64, outcome: StepOutcome) {
+    fn note_step(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        step: &Step,
+        why: &str,
+        ms: f64,
+        outcome: StepOutcome,
+    ) -> Option<AfterStep> {
         let is_done = matches!(outcome, StepOutcome::Done(_));
         let what = match outcome {
             StepOutcome::ForTheLoop => {
                 match step {
-                    Step::AddressUp => self.move_address(true, why),
-                    Step::AddressDown => self.move_address(false, why),
-                    Step::KillMysqld => self.kill_mysqld(why),
+                    Step::AddressUp | Step::AddressDown => {
+                        return Some(AfterStep::MoveAddress {
+                            up: *step == Step::AddressUp,
+                            why: why.to_owned(),
+                        });
+                    }
+                    Step::KillMysqld => self.kill_mysqld(cx, out, why),
                     _ => {}
                 }
-                return;
+                return None;
             }
             StepOutcome::NotYet => {
-                return self.out.log(EventKind::Step, format!("{step}: not yet after {ms:.0} ms"));
+                out.log(EventKind::Step, format!("{step}: not yet after {ms:.0} ms"));
+                return None;
             }
             StepOutcome::DrainTimedOut => {
                 self.local.drain_timed_out = true;
@@ -82,7 +114,7 @@ impl Node {
             }
             StepOutcome::Account(ensured) => {
                 if let Step::EnsureAccount { members } = step {
-                    self.local.account.on_checked(self.now_ms(), members.clone(), ensured.warnings);
+                    self.local.account.on_checked(cx.now_ms(), members.clone(), ensured.warnings);
                 }
                 let repaired: Vec<String> = ensured.repaired.iter().map(ToString::to_string).collect();
                 // Checked again and again, it is mostly right.
@@ -93,17 +125,17 @@ impl Node {
             }
             StepOutcome::SomeFailed(failed) => {
                 let text = format!("{step}: not set: {}", failed.join("; "));
-                self.out.log(EventKind::Warning, text.clone());
+                out.log(EventKind::Warning, text.clone());
                 text
             }
         };
         if !matches!(step, Step::StartApplier) {
             // One that stops again each time is no progress.
-            self.local.stuck_since = self.now;
+            self.local.stuck_since = cx.now;
         }
-        self.out.phase(step.name());
+        out.phase(step.name());
         if !what.is_empty() {
-            self.out.log(EventKind::Step, what);
+            out.log(EventKind::Step, what);
         }
         match step {
             // Both known without an observation, which may take long to come: a fence is not begun again until then.
@@ -126,7 +158,7 @@ impl Node {
                 // Not taken back when the next observation shows it running: it has yet to meet the error on which it
                 // stopped before, and would be started many times a second (seen with a source that had purged what is
                 // wanted).
-                self.local.threads_retry = Some(self.now + THREAD_RETRY_INTERVAL);
+                self.local.threads_retry = Some(cx.now + THREAD_RETRY_INTERVAL);
                 if matches!(step, Step::StartApplier)
                     && let Some(server) = self.local.server_mut()
                     && let Some(replication) = &mut server.replication
@@ -155,53 +187,54 @@ impl Node {
                 }
                 // Its plan wrote the marker before, or saw it executed.
                 if let DesiredRole::Primary { term, .. } = self.local.role {
-                    self.address_first();
-                    self.on_promoted(term);
+                    return Some(AfterStep::Opened { term });
                 }
             }
             _ => {}
         }
+        None
     }
 
-    fn on_step_failed(&mut self, step: &Step, why: &str) {
+    fn on_step_failed(&mut self, cx: &ServerContext, out: &mut Out, step: &Step, why: &str) -> Option<Event> {
         self.local.failures += 1;
         let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failures.min(10)).min(RETRY_DELAY_MAX);
-        self.local.retry_at = Some(self.now + pause);
-        self.out.log(
+        self.local.retry_at = Some(cx.now + pause);
+        out.log(
             EventKind::Warning,
             format!("{step} failed: {why}; trying again in {} ms", pause.as_millis()),
         );
         let promoting =
             matches!(self.local.role, DesiredRole::Primary { .. }) && self.local.promoted.is_none();
         if promoting {
-            self.local.not_promoted = Some((self.core.record().term, format!("{step}: {why}")));
+            self.local.not_promoted = Some((cx.core.record().term, format!("{step}: {why}")));
         }
-        let members = self.peers.account_members(&self.core);
-        if promoting && members.refused && !self.local.account.is_checked(self.now_ms(), &members) {
+        let members = cx.peers.account_members(cx.core);
+        if promoting && members.refused && !self.local.account.is_checked(cx.now_ms(), &members) {
             // The account is the same everywhere, so it is repaired here, and replicas get in.
-            return;
+            return None;
         }
-        if promoting && matches!(step, Step::WriteMarker { .. }) && !self.core.has_successor() {
+        if promoting && matches!(step, Step::WriteMarker { .. }) && !cx.core.has_successor() {
             // Nobody else can do better. It goes on waiting, and whoever acknowledges first completes it; a leader
             // that stepped down could not even vote, since its commit can be neither ended nor drained.
-            return;
+            return None;
         }
         if promoting && matches!(step, Step::WriteMarker { .. }) && self.local.marker.waits_on() {
-            return;
+            return None;
         }
         if promoting
             && (self.local.failures >= PROMOTION_ATTEMPTS_MAX || matches!(step, Step::WriteMarker { .. }))
         {
             // L2: a failed step is never skipped; somebody else may do better.
-            let term = self.core.record().term;
+            let term = cx.core.record().term;
             let reason = format!("it could not be promoted: {step}: {why}");
-            self.step(Event::CannotServe { term, reason });
+            return Some(Event::CannotServe { term, reason });
         }
+        None
     }
 
     /// What keeps this node from opening, or has kept it, until somebody is open.
-    pub(crate) fn not_promoted(&mut self) -> Option<String> {
-        if self.core.followed().is_some_and(|(_, leader)| leader.open) {
+    pub(crate) fn not_promoted(&mut self, cx: &ServerContext) -> Option<String> {
+        if cx.core.followed().is_some_and(|(_, leader)| leader.open) {
             self.local.not_promoted = None;
             self.local.marker = MarkerPatience::default();
         }
@@ -209,82 +242,81 @@ impl Node {
         Some(format!("elected in term {term}, this node could not be promoted: {why}"))
     }
 
-    pub(crate) fn on_done(&mut self, done: Done) {
-        if self.local.op.as_ref().is_none_or(|running| running.id != done.op) {
-            return;
+    /// Says whether it is the operation under way that has ended.
+    #[must_use]
+    pub(crate) fn end_op(&mut self, cx: &ServerContext, done: &Done) -> bool {
+        if self.local.op.take_if(|running| running.id == done.op).is_none() {
+            return false;
         }
-        self.local.op = None;
-        self.local.changed = self.now;
-        let Done { what, state, cleared, .. } = done;
-        if cleared {
+        self.local.changed = cx.now;
+        if done.cleared {
             self.local.rescue_left = false;
         }
-        // Waiting for the applier changes nothing, and what closing for a handover changes is known.
-        let known = matches!(
-            what,
-            OperationOutcome::CaughtUp { .. } | OperationOutcome::Quiesced { result: Ok(_), .. }
-        );
-        let no_state = state.is_none() && !known;
-        if let Some(state) = state {
-            self.take_state(*state);
-        }
+        true
+    }
+
+    /// Takes the outcome of an operation, and gives what the core is to hear of it.
+    #[must_use]
+    pub(crate) fn on_outcome(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        what: OperationOutcome,
+    ) -> Option<Event> {
         match what {
             OperationOutcome::Steps => {}
-            OperationOutcome::Panicked => self.out.log(
+            OperationOutcome::Panicked => out.log(
                 EventKind::Warning,
                 "an operation at the server ended in a panic: this is a bug, please report it with the log",
             ),
             OperationOutcome::Frozen { result, drain_timed_out } => {
                 let ticket = self.local.freeze_ticket;
                 self.local.drain_timed_out |= drain_timed_out;
-                self.out.phase("frozen");
-                self.trace_context.on_frozen(result.as_ref().ok());
-                if self.local.server.is_none() {
-                    // W2, V7: a vote that is refused for what a dead server has must say so, and no observation may
-                    // have told the core of its death yet.
-                    self.show_change();
-                }
-                self.on_position(ticket, result);
+                out.phase("frozen");
+                self.local.frozen = result.as_ref().ok().cloned();
+                return Some(Event::Frozen { ticket, result });
             }
             OperationOutcome::Quiesced { ticket, result } => {
-                self.out.phase("closed");
+                out.phase("closed");
                 if let Ok(executed) = &result {
-                    self.local.handing_over = Some(self.now);
-                    if self.core.target_is_served() {
-                        self.local.clients_first = Some(self.now + CLIENTS_FIRST_WINDOW);
+                    self.local.handing_over = Some(cx.now);
+                    if cx.core.target_is_served() {
+                        self.local.clients_first = Some(cx.now + CLIENTS_FIRST_WINDOW);
                     }
                     if let Some(server) = self.local.server_mut() {
                         (server.read_only, server.super_read_only) = (true, true);
                         server.executed.clone_from(executed);
                     }
                 }
-                self.step(Event::Quiesced { ticket, result });
+                return Some(Event::Quiesced { ticket, result });
             }
             OperationOutcome::NotCleared(why) => {
-                self.local.retry_at = Some(self.now + RETRY_DELAY_MAX);
+                self.local.retry_at = Some(cx.now + RETRY_DELAY_MAX);
                 let text = format!("the replication channel of an earlier rescue cannot be removed: {why}");
-                self.out.log(EventKind::Warning, text);
+                out.log(EventKind::Warning, text);
             }
             OperationOutcome::Rescued { ticket, result } => {
                 let result = result.map(|(transactions, bytes)| {
-                    self.metric_counters.rescued_transactions += transactions;
                     let what = format!("rescued {transactions} transactions, {bytes} bytes");
-                    self.out.phase(&what);
-                    self.out.log(EventKind::Election, format!("{what}: all of them are executed here"));
+                    out.phase(&what);
+                    out.log(EventKind::Election, format!("{what}: all of them are executed here"));
                 });
-                self.step(Event::Rescued { ticket, result });
+                return Some(Event::Rescued { ticket, result });
             }
             OperationOutcome::CaughtUp { ticket, result } => {
-                self.out.phase("caught-up");
-                self.step(Event::CaughtUp { ticket, result });
+                out.phase("caught-up");
+                return Some(Event::CaughtUp { ticket, result });
             }
         }
-        if no_state {
-            self.local.stale = true;
-            match self.local.clients_first {
-                Some(until) if until > self.now => self.local.observe_again = Some(until),
-                _ => self.local.observe_soon = true,
-            }
+        None
+    }
+
+    /// An operation has changed the server, and brought no observation.
+    pub(crate) fn await_observation(&mut self, cx: &ServerContext) {
+        self.local.stale = true;
+        match self.local.clients_first {
+            Some(until) if until > cx.now => self.local.observe_again = Some(until),
+            _ => self.local.observe_soon = true,
         }
     }
 }

@@ -1,12 +1,22 @@
 //! What is to be done to the local server: its role, the next plan, and the one operation that may be under way.
 
+use super::Server;
 use super::local::{Kind, Running, SESSIONS_GRACE};
 use super::op::Op;
-use crate::Node;
 use crate::action::Action;
+use crate::context::ServerContext;
+use crate::out::Out;
 use std::time::{Duration, Instant};
-use xenon_election::{Event, State};
+use xenon_election::Directive;
+use xenon_election::Election;
+use xenon_election::Event;
+use xenon_election::Ticket;
+use xenon_gtid::Uuid;
+use xenon_plan::Planned;
+use xenon_plan::freezable;
 use xenon_plan::health::Verdict;
+use xenon_plan::looks_like_primary;
+use xenon_plan::observation::SourceAddress;
 use xenon_plan::{DesiredRole, Plan, Process, Seen, Step, plan};
 
 /// How long a promotion may stand still (one huge transaction being applied looks like that) before this node gives
@@ -17,61 +27,64 @@ const OBSERVE_AFTER_ROLE_DELAY: Duration = Duration::from_millis(50);
 /// There is a warning when a start of mysqld takes longer.
 const LONG_START_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Node {
-    pub(crate) fn seen(&self) -> Seen {
+impl Server {
+    pub(crate) fn seen(&self, cx: &ServerContext) -> Seen {
         let local = &self.local;
-        let now = self.now;
+        let now = cx.now;
         let process = if local.is_running() {
             Process::Running
-        } else if self.rebuild.holds_mysqld() {
+        } else if cx.rebuild_holds_mysqld {
             Process::Down
         } else if local.monitor
             && !local.in_transit
-            && self.next_start().is_some_and(|at| at <= now)
-            && self.crash_recovery.is_cleared()
-            && !self.start_is_held(now)
+            && self.next_start(cx.core).is_some_and(|at| at <= now)
+            && cx.is_recovered
+            && !self.start_is_held(now, cx.core)
         {
             Process::StartDue
         } else {
             Process::Down
         };
-        let members = self.peers.account_members(&self.core);
+        let members = cx.peers.account_members(cx.core);
         Seen {
             process,
             server: local.server.clone(),
             health: local.health.verdict(),
-            address: self.seen_address(),
-            replication_user: self.config.replication.user.clone(),
-            replication_ssl: self.config.replication.ssl,
-            account_checked: local.account.is_checked(self.now_ms(), &members),
+            address: cx.address,
+            replication_user: cx.config.replication.user.clone(),
+            replication_ssl: cx.config.replication.ssl,
+            account_checked: local.account.is_checked(cx.now_ms(), &members),
             members,
             variables: local.variables,
             sessions_killed: local.sessions_killed,
             kept_closed: self.history.was_kept_closed(),
-            term_stands: self.history.primary_in() == Some(self.core.record().term)
-                || self.core.leader().is_none()
-                    && self.core.record().config.as_ref().is_some_and(|config| config.id.term == 0),
-            led_by_another: self.core.followed().is_some(),
+            term_stands: self.history.primary_in() == Some(cx.core.record().term)
+                || cx.core.leader().is_none()
+                    && cx.core.record().config.as_ref().is_some_and(|config| config.id.term == 0),
+            led_by_another: cx.core.followed().is_some(),
             sessions_may_wait: local.handing_over.is_some_and(|at| now.duration_since(at) < SESSIONS_GRACE),
             clients_first: local.clients_first.is_some_and(|until| until > now),
             drain_timed_out: local.cannot_be_closed(now),
             offline_is_ours: local.offline_is_ours,
-            harmless_elsewhere: self.core.harmless_elsewhere(),
-            harmless_here: self.harmless_here(),
+            harmless_elsewhere: cx.core.harmless_elsewhere(),
+            harmless_here: self.harmless_here(cx),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
-            alone: self.core.has_the_only_data(),
-            source_addresses: self.peers.source_addresses(&self.core, &self.local.role),
+            alone: cx.core.has_the_only_data(),
+            source_addresses: cx.peers.source_addresses(cx.core, &self.local.role),
             non_members: self.non_members.extra(),
             faults: self.watch.faults.clone(),
         }
     }
 
     /// W2: not while a candidate reads its log, or may be about to ask for the vote that follows from it.
-    pub(crate) fn start_is_held(&self, now: Instant) -> bool {
-        self.core.leader().is_none() && self.local.start_held.is_some_and(|until| until > now)
+    pub(crate) fn start_is_held(&self, now: Instant, core: &Election) -> bool {
+        core.leader().is_none() && self.local.start_held.is_some_and(|until| until > now)
     }
 
-    pub(crate) fn take_role(&mut self, role: DesiredRole) {
+    /// Takes the core's directive as the role that plans work towards.
+    pub(crate) fn take_role(&mut self, cx: &ServerContext, out: &mut Out, directive: Directive) {
+        let markers = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
+        let role = role_of(directive, markers);
         let local = &mut self.local;
         // Another number of acknowledgements, or closing for a handover, does not make steps under way wrong; anything
         // else does.
@@ -108,7 +121,7 @@ impl Node {
                 Kind::Freeze | Kind::CatchUp => false,
             };
             if local.op.as_ref().is_some_and(|running| overtaken(running.kind)) {
-                self.abort_op();
+                self.abort_op(cx, out);
             }
             let local = &mut self.local;
             local.failures = 0;
@@ -120,11 +133,11 @@ impl Node {
         let local = &mut self.local;
         if matches!(role, DesiredRole::Primary { .. } | DesiredRole::Fenced { .. }) {
             local.untold = true;
-            local.changed = self.now;
+            local.changed = cx.now;
         }
         if matches!(role, DesiredRole::Primary { .. }) {
             if !same_work {
-                local.stuck_since = self.now;
+                local.stuck_since = cx.now;
                 local.marker.begin();
                 if !matches!(role, DesiredRole::Primary { handed_over: true, .. }) {
                     // Replicas that have been connected for months may not get in again.
@@ -141,25 +154,9 @@ impl Node {
             local.promoted = None;
         }
         local.role = role;
-        self.watch_process();
+        self.watch_process(out);
         self.note_role();
-        let deposed = matches!(
-            self.local.role,
-            DesiredRole::Fenced { .. }
-                | DesiredRole::Suspended { .. }
-                | DesiredRole::Replica { .. }
-                | DesiredRole::Invalid { .. }
-                | DesiredRole::Removed
-        );
-        if deposed {
-            self.leave_address();
-        }
-        if matches!(self.local.role, DesiredRole::Primary { closed: false, .. })
-            && self.local.promoted.is_none()
-        {
-            self.prepare_address();
-        }
-        let now = self.now;
+        let now = cx.now;
         let clients_first = self.local.clients_first.filter(|until| *until > now);
         if matches!(self.local.role, DesiredRole::Primary { .. } | DesiredRole::Fenced { .. })
             && clients_first.is_none()
@@ -171,16 +168,16 @@ impl Node {
         }
     }
 
-    fn abort_op(&mut self) {
+    fn abort_op(&mut self, cx: &ServerContext, out: &mut Out) {
         if self.local.op.take().is_some() {
-            self.out.act(Action::Abandon);
+            out.act(Action::Abandon);
             // What the operation did until now is not in any observation that began before.
-            self.local.on_change(self.now);
+            self.on_change(cx);
         }
     }
 
     /// Starts an operation; one that is under way is abandoned (the agent ends its statement first).
-    pub(crate) fn start_op(&mut self, op: Op) {
+    pub(crate) fn start_op(&mut self, cx: &ServerContext, out: &mut Out, op: Op) {
         let kind = match &op {
             Op::Steps(steps, _) => {
                 // An aborted one may take effect all the same: then it is known for ours, too.
@@ -209,7 +206,7 @@ impl Node {
             // its bound (D3).
             return;
         }
-        self.abort_op();
+        self.abort_op(cx, out);
         // The operation brings an observation, or changes nothing that is not known after it.
         self.local.observe_soon &= self.local.stale && matches!(kind, Kind::Quiesce | Kind::CatchUp);
         self.local.last_op += 1;
@@ -217,18 +214,59 @@ impl Node {
         let clear = std::mem::take(&mut self.local.rescue_left) || kind == Kind::Rescue;
         // Until it is known that nothing is left.
         self.local.rescue_left = clear;
-        self.out.act(Action::Operate { id, op: Box::new(op), clear });
+        out.act(Action::Operate { id, op: Box::new(op), clear });
         self.local.op = Some(Running { id, kind, spare });
     }
 
-    /// Level-triggered: what is, what is wanted, what is next.
-    pub(crate) fn replan(&mut self) {
-        // W4: the server is about to be ended, or what it has is not verified yet.
-        if self.local.op.is_some() || self.config.raft.witness || self.rebuild.holds_role() {
-            return;
+    /// V2, V3: begins to read the position, of a server that runs or from the files of a dead one; or says why not.
+    pub(crate) fn freeze(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        ticket: Ticket,
+        spare: Option<Uuid>,
+    ) -> Result<(), String> {
+        if cx.is_cutting {
+            return Err("the tail of its binlog is being cut off".to_owned());
         }
-        let now = self.now;
-        let seen = self.seen();
+        let op = match freezable(&self.seen(cx)) {
+            Ok(()) => {
+                let is_primary = self.local.server().is_some_and(looks_like_primary);
+                Op::Freeze(ticket, self.local.drain_left(cx.now), is_primary, spare)
+            }
+            // V4: no process runs, and where its files are is known.
+            Err(reason) => match self.logs.places().filter(|_| !self.local.is_running()) {
+                Some(places) => Op::FreezeDead(ticket, Box::new(places.clone())),
+                None => return Err(reason),
+            },
+        };
+        self.start_op(cx, out, op);
+        Ok(())
+    }
+
+    /// Runs steps that no plan has.
+    pub(crate) fn start_steps(&mut self, cx: &ServerContext, out: &mut Out, steps: Vec<Planned>) {
+        let around = self.surroundings(cx);
+        self.start_op(cx, out, Op::Steps(steps, around));
+    }
+
+    /// Whether a plan may be made now.
+    pub(crate) fn may_plan_now(&self, cx: &ServerContext) -> bool {
+        // W4: the server is about to be ended, or what it has is not verified yet.
+        self.local.op.is_none() && !cx.config.raft.witness && !cx.rebuild_holds_role
+    }
+
+    /// Level-triggered: what is, what is wanted, what is next. `not_rewound` and `others` are warnings of other rooms,
+    /// which are shown and logged with those of the server.
+    pub(crate) fn replan(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        not_rewound: Option<String>,
+        others: [Option<String>; 2],
+    ) {
+        let now = cx.now;
+        let seen = self.seen(cx);
         let mut plan = plan(&self.local.role, &seen);
         if self.local.stale {
             plan = plan.without_observation();
@@ -236,8 +274,8 @@ impl Node {
         let Plan { steps, mut warnings } = plan;
         let is_starting =
             self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();
-        if is_starting && self.now.duration_since(self.local.started) > LONG_START_TIMEOUT {
-            let seconds = self.now.duration_since(self.local.started).as_secs();
+        if is_starting && cx.now.duration_since(self.local.started) > LONG_START_TIMEOUT {
+            let seconds = cx.now.duration_since(self.local.started).as_secs();
             warnings.push(format!(
                 "mysqld has not answered for {seconds} s: crash recovery may take long, see its error log; {}",
                 self.local.observe_error
@@ -246,23 +284,20 @@ impl Node {
         if self.local.health.verdict() == Verdict::Serving {
             warnings.extend(self.watch.blind(now, &self.local.observe_error));
         }
-        warnings.extend(self.not_promoted());
+        warnings.extend(self.not_promoted(cx));
         warnings.extend(self.local.account.warnings().iter().cloned());
         warnings.extend(self.watch.stays.clone());
-        warnings.extend(self.crash_loop());
-        warnings.extend(self.not_rewound());
+        warnings.extend(self.crash_loop(cx.now, cx.core));
+        warnings.extend(not_rewound);
         warnings.extend(self.watch.found_open(now));
-        warnings.extend(self.startup.warning(&self.config));
+        warnings.extend(self.startup.warning(cx.config));
         warnings.extend(self.non_members.warning());
         warnings.extend(self.history.room().and_then(|room| room.warning()));
         warnings.extend(self.locks.warning(&self.local));
-        warnings.extend(self.outside.not_kept.clone());
-        warnings.extend(self.gaps.warning());
+        warnings.extend(others.into_iter().flatten());
         self.local.warnings = warnings;
-        let waits_for_recovery = !self.local.is_running()
-            && !self.local.in_transit
-            && self.local.monitor
-            && !self.crash_recovery.is_cleared();
+        let waits_for_recovery =
+            !self.local.is_running() && !self.local.in_transit && self.local.monitor && !cx.is_recovered;
         if !waits_for_recovery || !steps.is_empty() {
             self.local.show_steps(&steps);
         }
@@ -275,42 +310,92 @@ impl Node {
             Some(Step::StartMysqld) => {
                 // Noted before it can do anything: what was known of its last run says nothing of the next.
                 self.history.is_over();
-                self.save_history();
-                self.start_mysqld();
+                self.save_history(cx, out);
+                self.start_mysqld(cx, out);
             }
             Some(Step::KillMysqld) => {
                 let why = steps.first().map(|planned| planned.why.clone()).unwrap_or_default();
-                self.kill_mysqld(&why);
+                self.kill_mysqld(cx, out, &why);
             }
-            _ => {
-                let around = self.surroundings();
-                self.start_op(Op::Steps(steps, around));
-            }
+            _ => self.start_steps(cx, out, steps),
         }
     }
 
-    /// L6: a leader that cannot serve gives leadership away instead of sitting on the lease.
-    pub(crate) fn check_serving(&mut self) {
-        if self.core.state() != State::Leader {
-            return;
-        }
-        if let Some(reason) = self.local.health.cannot_serve() {
-            let term = self.core.record().term;
-            self.out.trace_begins(reason);
-            self.step(Event::CannotServe { term, reason: reason.to_owned() });
-        }
-        self.hand_over_for_faults();
+    /// L6: a leader whose server is dead or hangs gives leadership away instead of sitting on the lease.
+    #[must_use]
+    pub(crate) fn hand_over_for_health(&self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
+        let reason = self.local.health.cannot_serve()?;
+        out.trace_begins(reason);
+        Some(Event::CannotServe { term: cx.core.record().term, reason: reason.to_owned() })
+    }
+
+    /// L6: so does one whose promotion stands still.
+    #[must_use]
+    pub(crate) fn hand_over_if_stuck(&mut self, cx: &ServerContext) -> Option<Event> {
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
-        if promoting
-            && self.now.duration_since(self.local.stuck_since) > PROMOTION_STUCK_TIMEOUT
-            && self.core.has_successor()
-        {
-            self.local.stuck_since = self.now;
-            let term = self.core.record().term;
-            let reason =
-                format!("its promotion made no progress for {} s", PROMOTION_STUCK_TIMEOUT.as_secs());
-            self.local.not_promoted = Some((term, reason.clone()));
-            self.step(Event::CannotServe { term, reason });
+        let is_stuck = promoting && cx.now.duration_since(self.local.stuck_since) > PROMOTION_STUCK_TIMEOUT;
+        if !is_stuck || !cx.core.has_successor() {
+            return None;
         }
+        self.local.stuck_since = cx.now;
+        let term = cx.core.record().term;
+        let reason = format!("its promotion made no progress for {} s", PROMOTION_STUCK_TIMEOUT.as_secs());
+        self.local.not_promoted = Some((term, reason.clone()));
+        Some(Event::CannotServe { term, reason })
+    }
+
+    /// What is being done with a dead server, for the status.
+    pub(crate) fn show_work(&mut self, what: impl Into<String>) {
+        self.local.doing = vec![what.into()];
+    }
+
+    /// Nothing is left to be done on a server that was the primary.
+    pub(crate) fn is_settled(&self, cx: &ServerContext) -> bool {
+        if self.local.is_busy() {
+            return false;
+        }
+        if !self.local.was_primary {
+            return true;
+        }
+        if cx.core.leader().is_none() {
+            return false;
+        }
+        if !self.local.is_running() {
+            let is_started_again =
+                self.local.monitor && self.local.start_at.is_some() && self.local.crash_loop.is_none();
+            return !is_started_again || cx.rebuild_holds_mysqld;
+        }
+        let waits = self.local.clients_first.is_some_and(|until| until > cx.now);
+        let undecided = matches!(
+            self.local.role,
+            DesiredRole::Hold | DesiredRole::Fenced { .. } | DesiredRole::Suspended { .. }
+        );
+        self.local.sessions_killed && !self.local.stale && !waits && !undecided
+    }
+}
+
+/// `markers`: the UUID of the markers, which is that of the cluster.
+fn role_of(directive: Directive, markers: Uuid) -> DesiredRole {
+    match directive {
+        Directive::Unmanaged => DesiredRole::Unmanaged,
+        Directive::Hold => DesiredRole::Hold,
+        Directive::Stopped => DesiredRole::Stopped,
+        Directive::Removed => DesiredRole::Removed,
+        Directive::Lead { term, acknowledgements, only_while_connected, closed, handed_over } => {
+            DesiredRole::Primary {
+                term,
+                markers,
+                acknowledgements,
+                only_while_connected,
+                closed,
+                handed_over,
+            }
+        }
+        Directive::Fence { reason } => DesiredRole::Fenced { reason },
+        Directive::Suspend { reason } => DesiredRole::Suspended { reason },
+        Directive::Follow { source_host: host, source_port: port, acknowledge, .. } => {
+            DesiredRole::Replica { source: SourceAddress { host, port }, acknowledge }
+        }
+        Directive::Invalid { errant } => DesiredRole::Invalid { errant },
     }
 }

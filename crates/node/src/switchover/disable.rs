@@ -45,7 +45,7 @@ impl Node {
         let Some(disabling) = &mut self.disabling else { return };
         let leads = self.core.state() == State::Leader;
         let is_late = self.now >= disabling.until;
-        let server = self.local.server();
+        let server = self.server.observed();
         // Left alone before that, it would be a replica of nobody.
         let replication = server.and_then(|server| server.replication.as_ref());
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);

@@ -121,7 +121,7 @@ impl Node {
                 let mut found: Vec<Refusal> = known.cloned().map(told).collect();
                 found.extend(login.map(|error| self.could_not_follow(&plan.target, &error)));
                 found.extend(self.in_the_way(work));
-                let own = self.local.server().map(|server| &server.purged);
+                let own = self.server.observed().map(|server| &server.purged);
                 let lacks = own.map_or_else(GtidSet::new, |own| purged.subtract(own));
                 let mut notes = self.duties.answer().left_behind(plan.target.as_str(), &lacks);
                 notes.extend(self.is_upgraded_last(&plan));
@@ -213,7 +213,7 @@ impl Node {
 
     /// What is left to be done when the other members run a newer series already.
     fn is_upgraded_last(&self, plan: &HandoverPlan) -> Option<String> {
-        let own = self.local.server().and_then(|server| Series::of(&server.version))?;
+        let own = self.server.observed().and_then(|server| Series::of(&server.version))?;
         let next = plan.series.filter(|next| own.is_too_old_for(*next))?;
         let me = self.core.id();
         Some(format!(

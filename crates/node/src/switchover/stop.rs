@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::asker::Asker;
-use crate::server::op::Op;
+use crate::context::server_context;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Event, Request as Ask, State};
@@ -74,14 +74,14 @@ impl Node {
             }
             return if may_be_cleared { self.clear_the_way(now) } else { self.give_up_leading() };
         }
-        if now < stopping.next || self.local.has_operation() {
+        if now < stopping.next || self.server.has_operation() {
             return;
         }
         stopping.next = now + RETRY_INTERVAL;
         if !stopping.begun {
             return self.hand_over_to_stop();
         }
-        if let Some(LockedOut::Refused(_)) = &self.watch.faults.locked_out {
+        if let Some(LockedOut::Refused(_)) = &self.server.faults().locked_out {
             // Perhaps it is restarted with the right password: then it leads on, and no client notices (T3).
             return self.leave_open("mysqld does not let this agent in");
         }
@@ -140,8 +140,7 @@ impl Node {
         (stopping.begun, stopping.cleared) = (false, true);
         let why = "the agent is asked to stop, and their statements block the handover".to_owned();
         let steps = vec![Planned { step: Step::KillSessions, why }];
-        let around = self.surroundings();
-        self.start_op(Op::Steps(steps, around));
+        self.server.start_steps(&server_context!(self), &mut self.out, steps);
     }
 
     /// A leader that just ended would leave its server open, with clients whose commits nobody acknowledges. So the
@@ -170,7 +169,6 @@ impl Node {
     /// A former primary is left following the new one, and not fenced and alone, nor with clients that take it for the
     /// primary: in the first moments after a handover nothing is done on it, which looks as if all were done.
     fn is_settled(&self) -> bool {
-        let has_leader = self.core.leader().is_some();
-        !self.address.is_moving() && self.local.is_settled(self.now, has_leader, self.rebuild.holds_mysqld())
+        !self.address.is_moving() && self.server.is_settled(&server_context!(self))
     }
 }

@@ -1,0 +1,166 @@
+//! Between the server and the others: what it observes goes to the core, and what becomes of it to the rooms that wait
+//! for that.
+
+use super::Node;
+use crate::context::server_context;
+use crate::server::harmless::Reading;
+use crate::server::local::Mysqld;
+use crate::server::op::{Done, OperationOutcome, StepReport};
+use crate::server::steps::AfterStep;
+use std::path::PathBuf;
+use std::time::Instant;
+use xenon_election::{Event, LocalView, State};
+use xenon_plan::Judged;
+use xenon_plan::SqlError;
+use xenon_plan::observation::ServerState;
+
+impl Node {
+    pub(super) fn on_observed(&mut self, began: Instant, result: Result<ServerState, SqlError>) {
+        if !self.server.is_current(began) {
+            return;
+        }
+        match result {
+            Ok(state) => {
+                self.server.on_answering(&server_context!(self), &mut self.out);
+                self.take_state(state);
+                self.server.ask_for_logs(&server_context!(self), &mut self.out);
+            }
+            Err(error) => {
+                self.server.on_not_observed(&server_context!(self), &mut self.out, &error);
+                self.show_change();
+            }
+        }
+    }
+
+    fn take_state(&mut self, mut state: ServerState) {
+        self.server.examine(&server_context!(self), &mut self.out, &mut state);
+        self.samples.take(self.now, &state);
+        self.verify_rewind(&state);
+        let promoted = self.server.take_state(&server_context!(self), &mut self.out, state);
+        let event = self.server.show(self.local_view());
+        self.step_if(event);
+        if let Some(term) = promoted {
+            self.on_promoted(term);
+        }
+    }
+
+    /// Tells the core what has become known otherwise, if anything has. To the core it is an observation like any
+    /// other, by which other members are measured (F2, S3): one that has failed must not count as one.
+    pub(crate) fn show_change(&mut self) {
+        let view = self.local_view();
+        if !self.server.has_shown(&view) {
+            let event = self.server.show(view);
+            self.step_if(event);
+        }
+    }
+
+    fn local_view(&self) -> LocalView {
+        let view = self.server.view(&server_context!(self));
+        let unfit = view.unfit.or_else(|| self.gaps.need().map(|need| need.to_string()));
+        LocalView { unfit: unfit.or_else(|| self.lets_others_lead()), ..view }
+    }
+
+    pub(super) fn on_judged(&mut self, reading: Reading, judged: Result<Judged, String>) {
+        if self.server.on_judged(&server_context!(self), &mut self.out, reading, judged) {
+            let position = self.server.take_position();
+            self.show_change();
+            self.step_if(position);
+        }
+    }
+
+    pub(super) fn replan(&mut self) {
+        if self.server.may_plan_now(&server_context!(self)) {
+            let not_rewound = self.not_rewound();
+            let others = [self.outside.not_kept.clone(), self.gaps.warning()];
+            self.server.replan(&server_context!(self), &mut self.out, not_rewound, others);
+        }
+    }
+
+    /// L6: a leader that cannot serve gives leadership away instead of sitting on the lease.
+    pub(super) fn check_serving(&mut self) {
+        if self.core.state() != State::Leader {
+            return;
+        }
+        let event = self.server.hand_over_for_health(&server_context!(self), &mut self.out);
+        self.step_if(event);
+        let event = self.server.hand_over_for_faults(&server_context!(self), &mut self.out);
+        self.step_if(event);
+        let event = self.server.hand_over_if_stuck(&server_context!(self));
+        self.step_if(event);
+    }
+
+    pub(super) fn on_step_report(&mut self, report: StepReport) {
+        match self.server.on_step_report(&server_context!(self), &mut self.out, report) {
+            Some(AfterStep::MoveAddress { up, why }) => self.move_address(up, &why),
+            Some(AfterStep::Opened { term }) => {
+                self.address_first();
+                self.on_promoted(term);
+            }
+            Some(AfterStep::CannotServe(event)) => self.step(*event),
+            None => {}
+        }
+    }
+
+    fn on_promoted(&mut self, term: u64) {
+        if self.server.on_promoted(&server_context!(self), term) {
+            self.report_promotion(term);
+            self.step(Event::Promoted { term });
+        }
+    }
+
+    pub(super) fn on_done(&mut self, done: Done) {
+        if !self.server.end_op(&server_context!(self), &done) {
+            return;
+        }
+        let Done { what, state, .. } = done;
+        // Waiting for the applier changes nothing, and what closing for a handover changes is known.
+        let known = state.is_some()
+            || matches!(
+                what,
+                OperationOutcome::CaughtUp { .. } | OperationOutcome::Quiesced { result: Ok(_), .. }
+            );
+        if let Some(state) = state {
+            self.take_state(*state);
+        }
+        if let OperationOutcome::Rescued { result: Ok((transactions, _)), .. } = &what {
+            self.metric_counters.rescued_transactions += transactions;
+        }
+        let event = match self.server.on_outcome(&server_context!(self), &mut self.out, what) {
+            Some(Event::Frozen { ticket, result }) => {
+                if self.server.observed().is_none() {
+                    // W2, V7: a vote that is refused for what a dead server has must say so, and no observation may
+                    // have told the core of its death yet.
+                    self.show_change();
+                }
+                self.server.on_position(&mut self.out, ticket, result)
+            }
+            event => event,
+        };
+        self.step_if(event);
+        if !known {
+            self.server.await_observation(&server_context!(self));
+        }
+    }
+
+    pub(super) fn on_started(&mut self, mysqld: Mysqld) {
+        self.crash_recovery.reset();
+        self.server.on_started(&server_context!(self), &mut self.out, mysqld);
+    }
+
+    pub(super) fn on_start_failed(&mut self, why: &str) {
+        self.server.on_start_failed(&server_context!(self), &mut self.out, why);
+        self.copy_did_not_start(why);
+    }
+
+    pub(super) fn on_no_data(&mut self, folder: PathBuf) {
+        self.server.on_no_data(&server_context!(self), folder);
+        let why = self.server.mysqld_error().to_owned();
+        self.copy_did_not_start(&why);
+    }
+
+    pub(super) fn on_gone(&mut self, pid: i32, words: String) {
+        self.crash_recovery.reset();
+        self.copy_did_not_start(&words);
+        self.server.on_gone(&server_context!(self), &mut self.out, pid, words);
+    }
+}
