@@ -128,13 +128,13 @@ macro_rules! server_context {
             config: &$node.config,
             core: &$node.core,
             peers: &$node.peers,
-            address: $node.seen_address(),
+            address: $node.address.seen(&$crate::context::context!($node)),
             agent_purges: $node.purge.is_on(),
             in_maintenance: $node.maintenance.is_on(),
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
             rebuild_holds_role: $node.rebuild.holds_role(),
-            is_recovered: $node.crash_recovery.is_cleared(),
-            is_cutting: $node.crash_recovery.is_cutting(),
+            is_recovered: $node.recovery.is_cleared(),
+            is_cutting: $node.recovery.is_cutting(),
         }
     };
 }

@@ -5,7 +5,6 @@
 //! The leader observes its own server every few seconds. The others ask it, and keep the answer on disk, for a dead
 //! leader cannot be asked. What is taken up is decided in `xenon_plan::duties`.
 
-use crate::Node;
 use crate::action::{Action, Note, NoteFile};
 use crate::context::Context;
 use crate::out::Out;
@@ -137,57 +136,68 @@ impl DutiesWatch {
         }
     }
 
-    /// The known duties.
-    pub(crate) fn answer(&self) -> Duties {
-        self.known.as_ref().map(|known| known.duties.clone()).unwrap_or_default()
+    /// The duties of the primary that is known of last.
+    pub(crate) fn known(&self) -> Option<&Duties> {
+        self.known.as_ref().map(|known| &known.duties)
+    }
+
+    fn answer(&self) -> Duties {
+        self.known().cloned().unwrap_or_default()
     }
 }
 
-impl Node {
-    pub(crate) fn on_duties(&mut self, mut news: DutiesOutcome) {
-        self.duties.running = false;
-        self.duties.last_observation.take_if(|last| *last == LastObservation::UnderWay);
-        let now_ms = self.now_ms();
+impl DutiesWatch {
+    /// `away`: the old primary that the last report waits for.
+    pub(crate) fn on_outcome(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        away: Option<&NodeId>,
+        mut news: DutiesOutcome,
+    ) {
+        self.running = false;
+        self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
+        let now_ms = cx.now_ms();
         for text in news.done {
-            self.out.log(EventKind::Mysqld, text);
+            out.log(EventKind::Mysqld, text);
         }
         if let Some(former) = news.taken_up {
-            self.duties.readers.take_over(&former.duties.readers, now_ms);
-            let told: Vec<String> = self.duties.by_hand.iter().chain(&self.duties.failed).cloned().collect();
+            self.readers.take_over(&former.duties.readers, now_ms);
+            let told: Vec<String> = self.by_hand.iter().chain(&self.failed).cloned().collect();
             let left = news.by_hand.iter().chain(&news.failed).filter(|text| !told.contains(text));
             for text in left.clone() {
-                self.out.log(EventKind::Warning, text.clone());
+                out.log(EventKind::Warning, text.clone());
             }
             for what in left.cloned().chain(told_after(&former.duties.readers)) {
-                self.amend(&former.of, &FollowUp { what, ..FollowUp::default() });
+                out.act(FollowUp { what, ..FollowUp::default() }.amend(&former.of, away));
             }
-            (self.duties.by_hand, self.duties.failed) = (news.by_hand, news.failed);
-            self.duties.former = Some(former.duties);
-        } else if let (Some(former), Some(here)) = (&self.duties.former, &news.here) {
+            (self.by_hand, self.failed) = (news.by_hand, news.failed);
+            self.former = Some(former.duties);
+        } else if let (Some(former), Some(here)) = (&self.former, &news.here) {
             // An operator may have done it since.
             let left = take_over(former, here);
-            self.duties.by_hand.retain(|text| left.by_hand.contains(text));
-            self.duties.failed.retain(|_| !left.enable.is_empty() || left.scheduler.is_some());
+            self.by_hand.retain(|text| left.by_hand.contains(text));
+            self.failed.retain(|_| !left.enable.is_empty() || left.scheduler.is_some());
         }
-        if let Some(known) = news.known.as_mut().filter(|_| !self.duties.led && news.here.is_some()) {
+        if let Some(known) = news.known.as_mut().filter(|_| !self.led && news.here.is_some()) {
             // Who is a member only a leader knows.
-            known.duties.readers = self.duties.answer().readers;
+            known.duties.readers = self.answer().readers;
         } else if let (Some(known), Some(here)) = (news.known.as_mut(), &news.here) {
-            let (known_servers, unknown) = self.core.member_servers();
+            let (known_servers, unknown) = cx.core.member_servers();
             let members = MemberServers {
                 known: known_servers,
                 unknown,
-                replication_user: self.config.replication.user.clone(),
+                replication_user: cx.config.replication.user.clone(),
             };
-            known.duties.readers = self.duties.readers.on_observation(&here.log_sessions, &members);
+            known.duties.readers = self.readers.on_observation(&here.log_sessions, &members);
         }
-        let Some(known) = news.known.filter(|known| self.duties.known.as_ref() != Some(known)) else {
+        let Some(known) = news.known.filter(|known| self.known.as_ref() != Some(known)) else {
             return;
         };
         // Without the note a successor whose agent was restarted enables no events, and does not mention channels.
         if let Ok(text) = serde_json::to_vec(&known) {
-            self.out.act(Action::Note(Note::new(NoteFile::Duties, text)));
+            out.act(Action::Note(Note::new(NoteFile::Duties, text)));
         }
-        self.duties.known = Some(known);
+        self.known = Some(known);
     }
 }

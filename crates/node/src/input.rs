@@ -3,11 +3,11 @@
 use crate::action::TailFound;
 use crate::address::{AddressEvent, HookFailure};
 use crate::duties::DutiesOutcome;
-use crate::formation::gaps::Lacked;
 use crate::formation::{Entry, Newcomers};
 use crate::members::majority::{SurvivorAnswer, SurvivorQuestion};
 use crate::out::Caller;
 use crate::rebuild::backup::BackupEvent;
+use crate::rebuild::gaps::Lacked;
 use crate::rebuild::work::PhaseEvent;
 use crate::recovery::compared::Comparison;
 use crate::recovery::numbers::NumbersOutcome;

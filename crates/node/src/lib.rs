@@ -31,7 +31,6 @@ mod switchover;
 pub use action::{Action, AddressRequest, Note, NoteFile, Question, ServedStream, TailFound};
 pub use address::{AddressEvent, AddressFound, HookFailure};
 pub use duties::{DutiesOutcome, Known};
-pub use formation::gaps::Lacked;
 pub use formation::{Entry, KnownCluster, Newcomers};
 pub use input::Input;
 pub use members::majority::{SurvivorAnswer, SurvivorQuestion};
@@ -43,6 +42,7 @@ pub use node::{Node, Outside, is_primary_of};
 pub use out::Caller;
 pub use purge::purge_answer;
 pub use rebuild::backup::{BackupEvent, BackupOutcome, BackupRequest};
+pub use rebuild::gaps::Lacked;
 pub use rebuild::others::{Polled, candidates, cluster_seen, leader_of, rebuilds};
 pub use rebuild::work::{
     CheckRequest, Checked, Dropped, PhaseEvent, PhaseOutcome, PhaseRequest, Refused, Told, Work,

@@ -5,16 +5,19 @@
 //! successor. Once that leader is gone it is as fit as ever, and comes last of all: what only this node has is not lost,
 //! and no cluster is without a primary because the others are down.
 
+use crate::Caller;
 use crate::action::{self, Action, NoteFile};
 use crate::asker::Asker;
-use crate::context::server_context;
+use crate::asker::CoreRequest;
+use crate::context::Context;
+use crate::out::Out;
 use crate::out::done;
-use crate::{Caller, Node};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Reply, Request};
 use xenon_election::{NodeId, Request as Ask};
+use xenon_plan::rebuild::Phase;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Between two notifications of the other members: one whose agent was restarted has forgotten.
@@ -71,190 +74,189 @@ pub(crate) fn until(now: Instant, unix_ms: u64, at_unix_ms: u64) -> Option<Insta
     now.checked_add(Duration::from_millis(left_ms))
 }
 
-impl Node {
+/// What the node has to do when maintenance has changed.
+pub(crate) enum Change {
+    /// The core is to hear whether this node lets others lead.
+    GivesWay,
+    /// Maintenance is over: the core is to hear of it, and a mysqld that was left down is started.
+    Over { starts_mysqld: bool },
+}
+
+impl MaintenanceWatch {
     /// The maintenance of this node, if it is in one.
-    pub(crate) fn own_maintenance(&self) -> Option<Maintenance> {
-        let note = self.maintenance.note.as_ref()?;
+    pub(crate) fn own(&self, cx: &Context) -> Option<Maintenance> {
+        let note = self.note.as_ref()?;
         Some(Maintenance {
-            node: self.core.id().clone(),
+            node: cx.core.id().clone(),
             until_unix_ms: note.until_unix_ms,
-            until: (self.agent.calendar)(note.until_unix_ms),
+            until: (cx.agent.calendar)(note.until_unix_ms),
             by: note.by.clone(),
         })
     }
 
     /// All members in maintenance, as far as this node has heard.
-    pub(crate) fn all_maintenance(&self) -> Vec<Maintenance> {
-        self.own_maintenance().into_iter().chain(self.maintenance.others.values().cloned()).collect()
+    pub(crate) fn all(&self, cx: &Context) -> Vec<Maintenance> {
+        self.own(cx).into_iter().chain(self.others.values().cloned()).collect()
     }
 
     /// Why this node does not lead by choice. Only for as long as it hears another leader.
-    pub(crate) fn lets_others_lead(&self) -> Option<String> {
-        self.core.followed()?;
-        let maintenance = self.own_maintenance()?;
-        let id = self.core.id();
+    pub(crate) fn lets_others_lead(&self, cx: &Context) -> Option<String> {
+        cx.core.followed()?;
+        let maintenance = self.own(cx)?;
+        let id = cx.core.id();
         Some(format!("it is {maintenance} (end it: xenoncli maintenance {id} --end)"))
     }
 
-    /// Called at the start: what is down during maintenance was shut down, by whomever.
-    pub(crate) fn take_up_maintenance(&mut self) {
-        let lasts = |note: &Note| note.until_unix_ms > self.unix_ms;
-        if self.maintenance.note.as_ref().is_some_and(lasts) && !self.server.is_running() {
-            self.server.set_monitor(&server_context!(self), false);
-        }
+    /// Asked at the start: what is down during maintenance was shut down, by whomever.
+    pub(crate) fn keeps_mysqld_down(&self, cx: &Context) -> bool {
+        self.note.as_ref().is_some_and(|note| note.until_unix_ms > cx.unix_ms) && !cx.server.is_running()
     }
 
-    pub(crate) fn maintain(&mut self, until_unix_ms: Option<u64>, by: String, caller: Caller) {
-        let Some(until_unix_ms) = until_unix_ms else {
-            let answer = match self.maintenance.is_on() {
-                true => {
-                    self.end_maintenance("an operator has ended it");
-                    done("maintenance is over: this node is as any other again")
-                }
-                false => Reply::refused("this node is not in maintenance", "nothing to end"),
-            };
-            return self.out.answer(caller, answer);
-        };
-        if let Some(refused) = self.cannot_be_maintained(until_unix_ms) {
-            return self.out.answer(caller, refused);
+    /// `rebuild`: the phase of a rebuild that is under way.
+    pub(crate) fn begin(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        until_unix_ms: u64,
+        rebuild: Option<Phase>,
+        by: String,
+        caller: Caller,
+    ) {
+        if let Some(refused) = cannot_be_maintained(cx, until_unix_ms, rebuild) {
+            return out.answer(caller, refused);
         }
-        let note = Note { until_unix_ms, by, stays_down: self.is_left_down() };
-        self.maintenance.next_notification = None;
+        let note = Note { until_unix_ms, by, stays_down: is_left_down(cx) };
+        self.next_notification = None;
         let mut message = format!(
             "in maintenance until {}: others lead, and its warnings are kept back; to end it before: xenoncli \
              maintenance {} --end",
-            (self.agent.calendar)(until_unix_ms),
-            self.core.id()
+            (cx.agent.calendar)(until_unix_ms),
+            cx.core.id()
         );
         if note.stays_down {
             message = format!("{message}. mysqld stays down until then, or until: xenoncli mysql start");
         }
-        let note = self.set_maintenance(note);
+        let note = self.set_note(note);
         let if_not = "it ends with this agent";
-        self.out.act(Action::Note(note.answering(caller, message, if_not)));
-    }
-
-    fn cannot_be_maintained(&self, until_unix_ms: u64) -> Option<Reply> {
-        let (at, now) = ((self.agent.calendar)(until_unix_ms), self.unix_ms);
-        if self.core.record().config.is_none() {
-            return Some(Reply::refused(
-                "this node belongs to no cluster",
-                "nobody counts on it: do what you want",
-            ));
-        }
-        if until_unix_ms <= now {
-            let what = format!("{at} has passed: it is {} here", (self.agent.calendar)(now));
-            return Some(Reply::refused(what, "give a later time"));
-        }
-        if until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS {
-            let what = format!("{at} is more than {} days away", Maintenance::DAYS_MAX);
-            return Some(Reply::refused(
-                what,
-                "remove a node that is gone for so long: xenoncli cluster remove",
-            ));
-        }
-        if self.leads() {
-            return Some(Reply::refused("this node leads", "switch over first: xenoncli switchover"));
-        }
-        let phase = self.rebuild.phase()?;
-        Some(Reply::refused(
-            format!("this node's data is being replaced (phase {phase})"),
-            "wait until that is done, or cancel it: xenoncli mysql cancelrebuild",
-        ))
+        out.act(Action::Note(note.answering(caller, message, if_not)));
     }
 
     /// Gives the note, to be sent to the disk.
-    fn set_maintenance(&mut self, note: Note) -> action::Note {
+    fn set_note(&mut self, note: Note) -> action::Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
-        self.maintenance.note = Some(note);
+        self.note = Some(note);
         action::Note::new(NoteFile::Maintenance, text)
     }
 
-    fn end_maintenance(&mut self, why: &str) {
-        let Some(note) = self.maintenance.note.take() else { return };
-        self.out.set_in_maintenance(false);
-        self.out.act(Action::Note(action::Note::removed(NoteFile::Maintenance)));
-        self.out.log(EventKind::Operator, format!("maintenance is over: {why}"));
-        self.notify_of_maintenance(0);
-        self.maintenance.next_handover = None;
-        if note.stays_down && !self.config.mysql.monitor_disabled {
-            self.server.set_monitor(&server_context!(self), true);
-        }
-        self.show_change();
+    /// `None`: there was none.
+    #[must_use]
+    pub(crate) fn end(&mut self, cx: &Context, out: &mut Out, why: &str) -> Option<Change> {
+        let note = self.note.take()?;
+        out.set_in_maintenance(false);
+        out.act(Action::Note(action::Note::removed(NoteFile::Maintenance)));
+        out.log(EventKind::Operator, format!("maintenance is over: {why}"));
+        self.notify(cx, out, 0);
+        self.next_handover = None;
+        Some(Change::Over { starts_mysqld: note.stays_down && !cx.config.mysql.monitor_disabled })
     }
 
     /// Called in every turn.
-    pub(crate) fn keep_maintenance(&mut self) {
-        let unix_ms = self.unix_ms;
-        self.maintenance.others.retain(|_, it| it.until_unix_ms > unix_ms);
-        let Some(note) = self.maintenance.note.clone() else { return };
+    #[must_use]
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) -> Option<Change> {
+        let unix_ms = cx.unix_ms;
+        self.others.retain(|_, it| it.until_unix_ms > unix_ms);
+        let note = self.note.clone()?;
         if note.until_unix_ms <= unix_ms {
-            return self.end_maintenance("its time has come");
+            return self.end(cx, out, "its time has come");
         }
-        let stays_down = self.is_left_down();
+        let stays_down = is_left_down(cx);
         if note.stays_down != stays_down {
-            let note = self.set_maintenance(Note { stays_down, ..note.clone() });
-            self.out.act(Action::Note(note));
+            let note = self.set_note(Note { stays_down, ..note.clone() });
+            out.act(Action::Note(note));
         }
-        if self.maintenance.next_notification.is_none_or(|at| at <= self.now) {
-            self.notify_of_maintenance(note.until_unix_ms);
+        if self.next_notification.is_none_or(|at| at <= cx.now) {
+            self.notify(cx, out, note.until_unix_ms);
         }
         // What it warns of as the primary concerns everybody.
-        self.out.set_in_maintenance(!self.leads());
-        let gives_way = self.core.followed().is_some();
-        if std::mem::replace(&mut self.maintenance.gives_way, gives_way) != gives_way {
-            self.show_change();
-        }
-        self.give_leadership_away();
+        out.set_in_maintenance(!cx.leads());
+        let gives_way = cx.core.followed().is_some();
+        (std::mem::replace(&mut self.gives_way, gives_way) != gives_way).then_some(Change::GivesWay)
     }
 
     /// It had to lead, for the others were down or behind: not for longer than that.
-    fn give_leadership_away(&mut self) {
-        let is_due = self.maintenance.next_handover.is_none_or(|at| at <= self.now);
-        if !is_due || !self.core.is_open_leader() || self.server.has_operation() {
-            return;
+    #[must_use]
+    pub(crate) fn give_leadership_away(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
+        let is_due = self.next_handover.is_none_or(|at| at <= cx.now);
+        if !self.is_on() || !is_due || !cx.core.is_open_leader() || cx.server.has_operation() {
+            return None;
         }
-        let Ok(plan) = self.core.plan_handover(None) else { return };
+        let Ok(plan) = cx.core.plan_handover(None) else { return None };
         if plan.behind.is_some() || plan.too_old.is_some() || !plan.left_behind.is_empty() {
-            return;
+            return None;
         }
-        self.maintenance.next_handover = Some(self.now + GIVE_WAY_INTERVAL);
-        self.out.log(EventKind::Handover, "this node is in maintenance, and others can lead again");
+        self.next_handover = Some(cx.now + GIVE_WAY_INTERVAL);
+        out.log(EventKind::Handover, "this node is in maintenance, and others can lead again");
         // Whether it comes to that is in the core's own events.
-        self.ask_core(Ask::HandOver { target: None }, Asker::Maintenance);
-    }
-
-    /// mysqld is down, and is not started again by itself.
-    fn is_left_down(&self) -> bool {
-        !self.config.raft.witness && !self.server.is_running() && !self.server.is_monitored()
+        Some((Ask::HandOver { target: None }, Asker::Maintenance))
     }
 
     /// `until_unix_ms`: 0 when it is over.
-    fn notify_of_maintenance(&mut self, until_unix_ms: u64) {
-        self.maintenance.next_notification = Some(self.now + TELL_INTERVAL);
-        let me = self.core.id();
+    fn notify(&mut self, cx: &Context, out: &mut Out, until_unix_ms: u64) {
+        self.next_notification = Some(cx.now + TELL_INTERVAL);
+        let me = cx.core.id();
         let maintenance = Maintenance {
             node: me.clone(),
             until_unix_ms,
-            until: (self.agent.calendar)(until_unix_ms),
-            by: self.maintenance.note.as_ref().map(|note| note.by.clone()).unwrap_or_default(),
+            until: (cx.agent.calendar)(until_unix_ms),
+            by: self.note.as_ref().map(|note| note.by.clone()).unwrap_or_default(),
         };
-        let members = self.core.record().config.iter().flat_map(|config| config.members.keys());
+        let members = cx.core.record().config.iter().flat_map(|config| config.members.keys());
         let others: Vec<NodeId> = members.filter(|id| *id != me).cloned().collect();
         for node in others {
-            self.out.act(Action::Tell { node, request: Request::InMaintenance(maintenance.clone()) });
+            out.act(Action::Tell { node, request: Request::InMaintenance(maintenance.clone()) });
         }
     }
 
     /// Another member says that it is in maintenance, or no more.
-    pub(crate) fn hear_of_maintenance(&mut self, maintenance: Maintenance) -> Reply {
-        let members = self.core.record().config.as_ref().map(|config| &config.members);
+    pub(crate) fn on_notification(&mut self, cx: &Context, maintenance: Maintenance) -> Reply {
+        let members = cx.core.record().config.as_ref().map(|config| &config.members);
         let is_member = members.is_some_and(|members| members.contains_key(&maintenance.node));
-        if maintenance.until_unix_ms > self.unix_ms && is_member && maintenance.node != *self.core.id() {
-            self.maintenance.others.insert(maintenance.node.clone(), maintenance);
+        if maintenance.until_unix_ms > cx.unix_ms && is_member && maintenance.node != *cx.core.id() {
+            self.others.insert(maintenance.node.clone(), maintenance);
         } else {
-            self.maintenance.others.remove(&maintenance.node);
+            self.others.remove(&maintenance.node);
         }
         done("noted")
     }
+}
+
+fn cannot_be_maintained(cx: &Context, until_unix_ms: u64, rebuild: Option<Phase>) -> Option<Reply> {
+    let (at, now) = ((cx.agent.calendar)(until_unix_ms), cx.unix_ms);
+    if cx.core.record().config.is_none() {
+        return Some(Reply::refused(
+            "this node belongs to no cluster",
+            "nobody counts on it: do what you want",
+        ));
+    }
+    if until_unix_ms <= now {
+        let what = format!("{at} has passed: it is {} here", (cx.agent.calendar)(now));
+        return Some(Reply::refused(what, "give a later time"));
+    }
+    if until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS {
+        let what = format!("{at} is more than {} days away", Maintenance::DAYS_MAX);
+        return Some(Reply::refused(what, "remove a node that is gone for so long: xenoncli cluster remove"));
+    }
+    if cx.leads() {
+        return Some(Reply::refused("this node leads", "switch over first: xenoncli switchover"));
+    }
+    let phase = rebuild?;
+    Some(Reply::refused(
+        format!("this node's data is being replaced (phase {phase})"),
+        "wait until that is done, or cancel it: xenoncli mysql cancelrebuild",
+    ))
+}
+
+/// mysqld is down, and is not started again by itself.
+fn is_left_down(cx: &Context) -> bool {
+    !cx.config.raft.witness && !cx.server.is_running() && !cx.server.is_monitored()
 }

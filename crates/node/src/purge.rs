@@ -4,7 +4,6 @@
 //! Each node asks for itself, and decides for its own server (`xenon_plan::purge`). Asking and purging only report
 //! back; the server is reached by a connection of their own, so neither a failover nor an observation waits for them.
 
-use crate::Node;
 use crate::action::Action;
 use crate::context::Context;
 use crate::out::Out;
@@ -119,7 +118,7 @@ impl Purge {
     }
 
     /// The members have answered.
-    /// `own_hold`: see [`Node::holds_binlogs`].
+    /// `own_hold`: why this node wants nobody's binlogs purged.
     pub(crate) fn on_answers(
         &mut self,
         cx: &Context,
@@ -255,15 +254,6 @@ impl Purge {
             "no binlogs are purged on this node by the agent, as its config says"
         };
         Reply::Ok(Response::Done { message: message.to_owned() })
-    }
-}
-
-impl Node {
-    /// Why this node wants nobody's binlogs purged for the time being; the others read it in its status.
-    pub(crate) fn holds_binlogs(&self) -> Option<String> {
-        // A copy is as old as its beginning, and what came since then must come by replication.
-        let rebuild = self.rebuild.phase().map(|phase| format!("it is being rebuilt, phase {phase}"));
-        rebuild.or_else(|| self.backups.is_active().then(|| "a backup of it is being made".to_owned()))
     }
 }
 

@@ -5,11 +5,13 @@ mod event;
 
 pub use event::{AddressEvent, AddressFound, HookFailure};
 
-use crate::Node;
 use crate::action::{Action, AddressRequest, Note, NoteFile};
+use crate::context::Context;
+use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, EventKind, ServiceAddressStatus};
 use xenon_config::{Config, Hook};
+use xenon_election::NodeId;
 use xenon_plan::{Address, AfterFailure, DesiredRole, StartCommand};
 
 /// Pause before a stop command that was not run to its end runs again.
@@ -47,6 +49,8 @@ pub(crate) struct ServiceAddress {
     last_error: String,
     moved_ms: Option<f64>,
     warnings: Vec<String>,
+    /// The last leader other than this node.
+    other_leader: Option<NodeId>,
 }
 
 impl ServiceAddress {
@@ -71,6 +75,7 @@ impl ServiceAddress {
             last_error: String::new(),
             moved_ms: None,
             warnings: Vec::new(),
+            other_leader: None,
         }
     }
 
@@ -148,75 +153,64 @@ fn has_stop_command(config: &Config) -> bool {
     config.raft.leader_stop_command.command().is_some()
 }
 
-impl Node {
+impl ServiceAddress {
     /// The address may be wanted here soon: the worker finds out meanwhile who has it.
-    pub(crate) fn prepare_address(&mut self) {
-        if self.address.is_native() && !self.address.wanted {
-            self.out.act(Action::Address(AddressRequest::Prepare));
+    pub(crate) fn prepare(&mut self, out: &mut Out) {
+        if self.is_native() && !self.wanted {
+            out.act(Action::Address(AddressRequest::Prepare));
         }
     }
 
     /// Moves the address as soon as the server is open. Clients look for it there, and need not wait for what is saved
     /// before the plan's next step.
-    pub(crate) fn address_first(&mut self) {
-        if matches!(self.seen_address(), Address::Away | Address::Unknown) {
-            self.move_address(true, "this node leads and its server is open");
+    pub(crate) fn take_first(&mut self, cx: &Context, out: &mut Out) {
+        if matches!(self.seen(cx), Address::Away | Address::Unknown) {
+            self.move_address(cx, out, true, "this node leads and its server is open");
         }
     }
 
-    pub(crate) fn move_address(&mut self, up: bool, why: &str) {
-        if up && matches!(self.address.place, Address::Here | Address::Moving) {
-            // The plan's own step, after `address_first`.
+    pub(crate) fn move_address(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {
+        if up && matches!(self.place, Address::Here | Address::Moving) {
+            // The plan's own step, after `take_first`.
             return;
         }
-        if !self.address.is_native() {
-            return self.run_hook(up, why);
+        if !self.is_native() {
+            return self.run_hook(cx, out, up, why);
         }
-        let order = match (up, self.address_until()) {
+        let order = match (up, until(cx)) {
             (true, Some(until)) => AddressRequest::Take { until },
-            (true, None) => return self.on_not_moved("this node does not know yet whether it still leads"),
+            (true, None) => {
+                return self.on_not_moved(cx, out, "this node does not know yet whether it still leads");
+            }
             (false, _) => AddressRequest::Drop,
         };
-        self.address.place = Address::Moving;
-        self.address.leaving = !up;
-        self.address.wanted |= up;
-        self.address.asked = Some(self.now);
-        self.address.state = AddressState::Moving;
-        self.out.act(Action::Address(order));
+        self.place = Address::Moving;
+        self.leaving = !up;
+        self.wanted |= up;
+        self.asked = Some(cx.now);
+        self.state = AddressState::Moving;
+        out.act(Action::Address(order));
     }
 
     /// D1: this node does not lead any more. Waits for nothing that is done at the server.
-    pub(crate) fn leave_address(&mut self) {
+    pub(crate) fn leave(&mut self, cx: &Context, out: &mut Out) {
         // One that is on its way here counts as here, and so does one whose start command failed: it may have been
         // half done.
-        let half_done = self.address.place == Address::Unknown && self.address.retry.is_some();
-        let hook_is_at_it = self.address.hook == Some(true);
-        if self.address.wanted || self.address.place == Address::Here || hook_is_at_it || half_done {
-            self.move_address(false, "this node does not lead any more");
+        let half_done = self.place == Address::Unknown && self.retry.is_some();
+        let hook_is_at_it = self.hook == Some(true);
+        if self.wanted || self.place == Address::Here || hook_is_at_it || half_done {
+            self.move_address(cx, out, false, "this node does not lead any more");
         }
-    }
-
-    /// I5: until when nobody else can take the address: to the end of the lease (L1), and for an agent that is late a
-    /// quarter of the time from there to an election. `None` while this node does not lead, or does not know yet that
-    /// it still does (T3).
-    fn address_until(&self) -> Option<Instant> {
-        if !self.core.leads_for_sure() {
-            return None;
-        }
-        if self.core.outlives_its_lease() {
-            return Some(self.now + AWAY_MAX);
-        }
-        Some(self.clock.lease_until()? + self.clock.beyond_lease() / 4)
     }
 
     /// The address as plans see it: a primary does not ask for what may not be taken yet.
-    pub(crate) fn seen_address(&self) -> Address {
-        match (self.address.place, self.address.retry) {
-            (Address::Unknown, Some(at)) if at > self.now => Address::Moving,
+    pub(crate) fn seen(&self, cx: &Context) -> Address {
+        match (self.place, self.retry) {
+            (Address::Unknown, Some(at)) if at > cx.now => Address::Moving,
             (Address::Unknown | Address::Away, _)
-                if self.address.is_native()
-                    && matches!(self.server.role(), DesiredRole::Primary { .. })
-                    && self.address_until().is_none_or(|until| until <= self.now) =>
+                if self.is_native()
+                    && matches!(cx.server.role(), DesiredRole::Primary { .. })
+                    && until(cx).is_none_or(|until| until <= cx.now) =>
             {
                 Address::Moving
             }
@@ -225,124 +219,127 @@ impl Node {
     }
 
     /// Extends the address at the end of every turn, so that an agent that hangs holds nothing.
-    pub(crate) fn hold_address(&mut self) {
-        if let Some(leader) = self.core.leader().filter(|leader| *leader != self.core.id())
+    pub(crate) fn hold(&mut self, cx: &Context, out: &mut Out) {
+        if let Some(leader) = cx.core.leader().filter(|leader| *leader != cx.core.id())
             && self.other_leader.as_ref() != Some(leader)
         {
             self.other_leader = Some(leader.clone());
         }
-        if self.address.wanted
-            && let Some(until) = self.address_until()
+        if self.wanted
+            && let Some(until) = until(cx)
         {
-            self.out.act(Action::Address(AddressRequest::Hold { until }));
+            out.act(Action::Address(AddressRequest::Hold { until }));
         }
-        let now = self.now;
-        if self.address.asked.take_if(|asked| now.duration_since(*asked) > ANSWER_TIMEOUT).is_some() {
-            self.on_not_moved("the address worker has not answered for 5 s");
+        let now = cx.now;
+        if self.asked.take_if(|asked| now.duration_since(*asked) > ANSWER_TIMEOUT).is_some() {
+            self.on_not_moved(cx, out, "the address worker has not answered for 5 s");
         }
     }
 
-    pub(crate) fn on_address(&mut self, news: AddressEvent) {
+    pub(crate) fn on_event(&mut self, cx: &Context, out: &mut Out, news: AddressEvent) {
         match news {
-            AddressEvent::Taken { places, missing, others, ms } => self.on_taken(places, missing, others, ms),
-            AddressEvent::NotMoved(why) => self.on_not_moved(&why),
+            AddressEvent::Taken { places, missing, others, ms } => {
+                self.on_taken(cx, out, places, missing, others, ms)
+            }
+            AddressEvent::NotMoved(why) => self.on_not_moved(cx, out, &why),
             AddressEvent::Dropped { removed, reset, ms } => {
-                self.address.note_gone((removed > 0).then_some(ms));
+                self.note_gone((removed > 0).then_some(ms));
                 if removed > 0 {
                     let text =
                         format!("service address removed, {reset} connection(s) to it reset [{ms:.1} ms]");
-                    self.out.log(EventKind::Hook, text);
+                    out.log(EventKind::Hook, text);
                 }
-                self.run_hook(false, "the service address is not here any more");
+                self.run_hook(cx, out, false, "the service address is not here any more");
             }
             AddressEvent::Lapsed => {
-                if self.address.wanted {
-                    self.address.note_gone(None);
+                if self.wanted {
+                    self.note_gone(None);
                     let text = "service address dropped: this agent had not extended it in time";
-                    self.out.log(EventKind::Warning, text);
-                    self.on_lost();
+                    out.log(EventKind::Warning, text);
+                    self.on_lost(cx, out);
                 }
             }
             AddressEvent::PutBack { address, link } => {
                 let text = format!(
                     "service address {address} put back on {link} and announced: somebody had removed it"
                 );
-                self.address.note_place(&address, &link);
-                self.out.log(EventKind::Warning, text);
+                self.note_place(&address, &link);
+                out.log(EventKind::Warning, text);
             }
             AddressEvent::Late { address, link } => {
                 let text = format!("missing service address {address} taken on {link} and announced");
-                self.address.note_place(&address, &link);
-                self.out.log(EventKind::Hook, text);
+                self.note_place(&address, &link);
+                out.log(EventKind::Hook, text);
             }
-            AddressEvent::Uninvited(ip) => self.out.log(
+            AddressEvent::Uninvited(ip) => out.log(
                 EventKind::Warning,
                 format!("service address {ip} removed: somebody had added it, and this node does not lead"),
             ),
             // The rest follows when the address has been dropped.
-            AddressEvent::TakenAway if self.address.leaving => self.out.log(
+            AddressEvent::TakenAway if self.leaving => out.log(
                 EventKind::Warning,
                 "the guard took the service address away: this agent had not done so in time",
             ),
             AddressEvent::TakenAway => {
-                let wanted = self.address.wanted;
-                self.address.note_gone(None);
+                let wanted = self.wanted;
+                self.note_gone(None);
                 if wanted {
-                    self.on_lost();
+                    self.on_lost(cx, out);
                 }
             }
-            AddressEvent::Warning(text) => self.out.log(EventKind::Warning, text),
-            AddressEvent::Warnings(warnings) => self.address.warnings = warnings,
+            AddressEvent::Warning(text) => out.log(EventKind::Warning, text),
+            AddressEvent::Warnings(warnings) => self.warnings = warnings,
         }
     }
 
     fn on_taken(
         &mut self,
+        cx: &Context,
+        out: &mut Out,
         places: Vec<(String, String)>,
         missing: Vec<(String, String)>,
         others: Vec<(String, Option<String>)>,
         ms: f64,
     ) {
-        if !self.address.wanted {
+        if !self.wanted {
             // This node was deposed meanwhile, and the address is being dropped.
             return;
         }
-        self.address.retry = None;
+        self.retry = None;
         let words: Vec<String> =
             places.iter().map(|(service, link)| format!("{service} on {link}")).collect();
-        self.out.phase("address-here");
-        self.out.log(
+        out.phase("address-here");
+        out.log(
             EventKind::Hook,
             format!("service address taken and announced: {} [{ms:.1} ms]", words.join(", ")),
         );
         for (ip, mac) in others {
             let whose =
                 mac.map_or("unknown hardware address".to_owned(), |mac| format!("hardware address {mac}"));
-            self.out.log(
+            out.log(
                 EventKind::Warning,
                 format!("{ip} taken though another host answers for it ({whose}): this leadership is newer"),
             );
         }
-        let address = &mut self.address;
-        (address.asked, address.state, address.moved_ms) = (None, AddressState::Here, Some(ms));
-        (address.places, address.missing) = (places, missing);
-        address.last_error.clear();
-        if address.hooked {
-            self.address.place = Address::Here;
+        (self.asked, self.state, self.moved_ms) = (None, AddressState::Here, Some(ms));
+        (self.places, self.missing) = (places, missing);
+        self.last_error.clear();
+        if self.hooked {
+            self.place = Address::Here;
             return;
         }
-        self.run_hook(true, "the service address is here");
+        self.run_hook(cx, out, true, "the service address is here");
     }
 
     /// The address may be here, or not.
-    fn on_not_moved(&mut self, why: &str) {
-        self.address.place = Address::Unknown;
-        self.address.retry = Some(self.now + MOVE_RETRY_INTERVAL);
-        self.address.asked = None;
-        self.address.state = AddressState::Unknown;
-        if self.address.last_error != why {
-            why.clone_into(&mut self.address.last_error);
-            self.out.log(
+    fn on_not_moved(&mut self, cx: &Context, out: &mut Out, why: &str) {
+        self.place = Address::Unknown;
+        self.retry = Some(cx.now + MOVE_RETRY_INTERVAL);
+        self.asked = None;
+        self.state = AddressState::Unknown;
+        if self.last_error != why {
+            why.clone_into(&mut self.last_error);
+            out.log(
                 EventKind::Warning,
                 format!(
                     "the service address cannot be moved: {why}; tried again every {} ms",
@@ -354,113 +351,119 @@ impl Node {
 
     /// The address went without the node's doing. What the start hook did is still done, if there is a stop hook that
     /// could undo it.
-    fn on_lost(&mut self) {
-        let has_hook = has_stop_command(&self.config);
-        self.address.hooked &= has_hook;
-        self.address.place = if has_hook { Address::Unknown } else { Address::Away };
-        self.note_address();
+    fn on_lost(&mut self, cx: &Context, out: &mut Out) {
+        let has_hook = has_stop_command(cx.config);
+        self.hooked &= has_hook;
+        self.place = if has_hook { Address::Unknown } else { Address::Away };
+        self.note_on_disk(out);
     }
 
-    fn run_hook(&mut self, up: bool, why: &str) {
+    fn run_hook(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {
         // Over as soon as the address goes, whether or not a command undoes it: else a node without a stop command
         // would run its start command for its first leadership only.
-        let was_hooked = !up && std::mem::take(&mut self.address.hooked);
+        let was_hooked = !up && std::mem::take(&mut self.hooked);
         if !up {
-            self.address.start_command = StartCommand::default();
+            self.start_command = StartCommand::default();
         }
-        let raft = &self.config.raft;
+        let raft = &cx.config.raft;
         let (word, hook) = match up {
             true => ("leader-start-command", raft.leader_start_command.clone()),
             false => ("leader-stop-command", raft.leader_stop_command.clone()),
         };
-        if self.address.hook == Some(up) {
+        if self.hook == Some(up) {
             // The hook runs already.
-            self.address.place = Address::Moving;
+            self.place = Address::Moving;
             return;
         }
-        let before = self.address.hook.take();
+        let before = self.hook.take();
         if !up && before.is_some() {
-            self.out.log(EventKind::Hook, format!("leader-start-command killed while it ran: {why}"));
+            out.log(EventKind::Hook, format!("leader-start-command killed while it ran: {why}"));
         }
         let Hook::Command(command) = hook else {
-            self.address.place = if up { Address::Here } else { Address::Away };
+            self.place = if up { Address::Here } else { Address::Away };
             if was_hooked {
-                self.note_address();
+                self.note_on_disk(out);
             }
             if before.is_some() {
-                self.out.act(Action::EndHook);
+                out.act(Action::EndHook);
             }
             return;
         };
-        self.address.place = Address::Moving;
-        self.out.log(EventKind::Hook, format!("running {word}: {why}"));
-        let bound = Duration::from_millis(self.config.raft.hook_timeout_ms);
-        let environment = self.hook_environment(up, why);
-        self.address.hook = Some(up);
-        self.out.act(Action::RunHook { command, environment, up, bound });
+        self.place = Address::Moving;
+        out.log(EventKind::Hook, format!("running {word}: {why}"));
+        let bound = Duration::from_millis(cx.config.raft.hook_timeout_ms);
+        let environment = self.hook_environment(cx, up, why);
+        self.hook = Some(up);
+        out.act(Action::RunHook { command, environment, up, bound });
     }
 
     /// The environment of a hook (docs/clients.md, Hooks).
-    fn hook_environment(&self, up: bool, why: &str) -> Vec<(&'static str, String)> {
-        let id = self.core.id().to_string();
+    fn hook_environment(&self, cx: &Context, up: bool, why: &str) -> Vec<(&'static str, String)> {
+        let id = cx.core.id().to_string();
         let other = self.other_leader.as_ref().map(ToString::to_string).unwrap_or_default();
         let (role, event) = if up { ("primary", "start") } else { ("replica", "stop") };
         let (old, new) = if up {
             (other, id.clone())
         } else {
-            let new = self.core.leader().filter(|leader| *leader != self.core.id());
+            let new = cx.core.leader().filter(|leader| *leader != cx.core.id());
             (id.clone(), new.map(ToString::to_string).unwrap_or_default())
         };
-        let interface = self.config.address.service_interface.clone().unwrap_or_default();
+        let interface = cx.config.address.service_interface.clone().unwrap_or_default();
         vec![
             ("XENON_EVENT", event.to_owned()),
             ("XENON_ROLE", role.to_owned()),
             ("XENON_NODE", id),
-            ("XENON_TERM", self.core.record().term.to_string()),
-            ("XENON_ADDRESS", self.address.services.join(" ")),
+            ("XENON_TERM", cx.core.record().term.to_string()),
+            ("XENON_ADDRESS", self.services.join(" ")),
             ("XENON_INTERFACE", interface),
             ("XENON_OLD_PRIMARY", old),
             ("XENON_NEW_PRIMARY", new),
-            ("XENON_MYSQL", format!("{}:{}", self.config.replication_host(), self.config.mysql.port)),
+            ("XENON_MYSQL", format!("{}:{}", cx.config.replication_host(), cx.config.mysql.port)),
             ("XENON_WHY", why.to_owned()),
         ]
     }
 
-    pub(crate) fn on_hook(&mut self, up: bool, result: Result<String, HookFailure>) {
-        if self.address.hook != Some(up) {
+    pub(crate) fn on_hook(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        up: bool,
+        result: Result<String, HookFailure>,
+    ) {
+        if self.hook != Some(up) {
             // The other hook runs since: this one had ended a moment before it was to be ended.
             return;
         }
-        self.address.hook = None;
-        self.address.retry = None;
+        self.hook = None;
+        self.retry = None;
         match up {
-            true => self.on_start_command(result),
-            false => self.on_stop_command(result),
+            true => self.on_start_command(cx, out, result),
+            false => self.on_stop_command(cx, out, result),
         }
-        if up && self.address.is_native() && !self.address.wanted {
+        if up && self.is_native() && !self.wanted {
             // It went while the hook ran, and the hook's doing is to be undone.
-            self.address.place = Address::Unknown;
+            self.place = Address::Unknown;
         }
-        self.note_address();
+        self.note_on_disk(out);
     }
 
-    fn on_start_command(&mut self, result: Result<String, HookFailure>) {
+    fn on_start_command(&mut self, cx: &Context, out: &mut Out, result: Result<String, HookFailure>) {
         let (kind, text) = match result {
             Ok(output) => {
-                self.address.start_command = StartCommand::default();
+                self.start_command = StartCommand::default();
                 (EventKind::Hook, format!("leader-start-command done {output}").trim_end().to_owned())
             }
             Err(failure) => {
                 let failure = failure.to_string();
-                if let AfterFailure::Again { pause_ms } = self.address.start_command.on_failure(&failure) {
-                    self.address.place = Address::Unknown;
-                    self.address.retry = Some(self.now + Duration::from_millis(pause_ms));
-                    self.address.hooked = false;
+                if let AfterFailure::Again { pause_ms } = self.start_command.on_failure(&failure) {
+                    self.place = Address::Unknown;
+                    self.retry = Some(cx.now + Duration::from_millis(pause_ms));
+                    self.hooked = false;
                     let seconds = pause_ms / 1000;
                     let text = format!("leader-start-command failed: {failure}; tried again in {seconds} s");
-                    return self.out.log(EventKind::Warning, text);
+                    return out.log(EventKind::Warning, text);
                 }
-                match self.address.start_command.warning() {
+                match self.start_command.warning() {
                     Some(warning) => (EventKind::Warning, warning),
                     None => {
                         let text = format!("leader-start-command found its address here already: {failure}");
@@ -470,14 +473,14 @@ impl Node {
             }
         };
         // Given up, too, it may have been half done: the stop command is to run.
-        self.address.place = Address::Here;
-        self.address.hooked = true;
-        self.out.log(kind, text);
+        self.place = Address::Here;
+        self.hooked = true;
+        out.log(kind, text);
     }
 
-    fn on_stop_command(&mut self, result: Result<String, HookFailure>) {
-        self.address.place = Address::Away;
-        self.address.hooked = false;
+    fn on_stop_command(&mut self, cx: &Context, out: &mut Out, result: Result<String, HookFailure>) {
+        self.place = Address::Away;
+        self.hooked = false;
         let (kind, text) = match result {
             Ok(output) => {
                 (EventKind::Hook, format!("leader-stop-command done {output}").trim_end().to_owned())
@@ -490,8 +493,8 @@ impl Node {
                 ),
             ),
             Err(failure @ HookFailure::NotDone(_)) => {
-                self.address.place = Address::Unknown;
-                self.address.retry = Some(self.now + HOOK_RETRY_INTERVAL);
+                self.place = Address::Unknown;
+                self.retry = Some(cx.now + HOOK_RETRY_INTERVAL);
                 let seconds = HOOK_RETRY_INTERVAL.as_secs();
                 (
                     EventKind::Warning,
@@ -499,31 +502,31 @@ impl Node {
                 )
             }
         };
-        self.out.log(kind, text);
+        out.log(kind, text);
     }
 
     /// Notes where the address was left, for the agent's next start (T3 must not guess). A missing note costs a run of
     /// the start hook.
-    fn note_address(&mut self) {
+    fn note_on_disk(&mut self, out: &mut Out) {
         // A restart of the agent is one more try for a start command that was given up.
-        let here = self.address.place == Address::Here && !self.address.start_command.is_given_up();
+        let here = self.place == Address::Here && !self.start_command.is_given_up();
         let text = if here { "here\n" } else { "away\n" };
-        self.out.act(Action::Note(Note::new(NoteFile::Address, text.into())));
+        out.act(Action::Note(Note::new(NoteFile::Address, text.into())));
     }
 
     /// Whether the address is here, for metrics.
-    pub(crate) fn address_is_here(&self) -> bool {
-        if self.address.is_native() {
+    pub(crate) fn is_taken(&self) -> bool {
+        if self.is_native() {
             // Whatever the start hook, which runs afterwards, has come to.
-            return self.address.is_here();
+            return self.is_here();
         }
-        self.address.place == Address::Here && !self.address.start_command.is_given_up()
+        self.place == Address::Here && !self.start_command.is_given_up()
     }
 
     /// The server has another role.
-    pub(crate) fn on_role(&mut self) {
+    pub(crate) fn on_role(&mut self, cx: &Context, out: &mut Out) {
         let deposed = matches!(
-            self.server.role(),
+            cx.server.role(),
             DesiredRole::Fenced { .. }
                 | DesiredRole::Suspended { .. }
                 | DesiredRole::Replica { .. }
@@ -531,12 +534,25 @@ impl Node {
                 | DesiredRole::Removed
         );
         if deposed {
-            self.leave_address();
+            self.leave(cx, out);
         }
-        if matches!(self.server.role(), DesiredRole::Primary { closed: false, .. })
-            && self.server.promoted().is_none()
+        if matches!(cx.server.role(), DesiredRole::Primary { closed: false, .. })
+            && cx.server.promoted().is_none()
         {
-            self.prepare_address();
+            self.prepare(out);
         }
     }
+}
+
+/// I5: until when nobody else can take the address: to the end of the lease (L1), and for an agent that is late a
+/// quarter of the time from there to an election. `None` while this node does not lead, or does not know yet that
+/// it still does (T3).
+fn until(cx: &Context) -> Option<Instant> {
+    if !cx.core.leads_for_sure() {
+        return None;
+    }
+    if cx.core.outlives_its_lease() {
+        return Some(cx.now + AWAY_MAX);
+    }
+    Some(cx.clock.lease_until()? + cx.clock.beyond_lease() / 4)
 }

@@ -1,10 +1,14 @@
 //! Requests of xenoncli, of the HTTP API and of other agents.
 
 use crate::asker::Asker;
+use crate::context::context;
 use crate::context::server_context;
 use crate::formation::Newcomers;
+use crate::formation::inspect_newcomers;
+use crate::members::majority::force_majority;
 use crate::out::done;
 use crate::report::follow_up::FollowUp;
+use crate::switchover::pause::cannot_end_then;
 use crate::{Caller, Node};
 use xenon_api::{Call, Reply, Request, Response};
 use xenon_election::{NodeId, Request as Ask, State};
@@ -13,23 +17,36 @@ impl Node {
     pub(crate) fn on_call(&mut self, call: Call, reply: Caller) {
         self.out.audit(&call, reply);
         let answer = match call.request {
-            Request::FollowUp { node, what, quarantined, decide } => {
-                self.hear_follow_up(node, FollowUp { what, quarantined, decide })
-            }
+            Request::FollowUp { node, what, quarantined, decide } => self.reports.hear_follow_up(
+                &context!(self),
+                &mut self.out,
+                node,
+                FollowUp { what, quarantined, decide },
+            ),
             Request::Explain => Reply::Ok(Response::Explanation(self.explanation())),
-            Request::History => Reply::Ok(Response::History(self.history_of_server())),
+            Request::History => Reply::Ok(Response::History(self.reports.history_of_server(&context!(self)))),
             Request::Status => Reply::Ok(Response::Status(Box::new(self.status()))),
             Request::Duties => self.duties.reply(self.core.id()),
             Request::Ping => Reply::Ok(Response::Pong { id: self.core.id().clone() }),
             Request::ClusterAdd { nodes, idle } => match self.cannot_add(&nodes) {
                 Some(answer) => answer,
-                None => return self.inspect_newcomers(Newcomers { nodes, idle, keep: None, reply }),
+                None => {
+                    return inspect_newcomers(
+                        &context!(self),
+                        &mut self.out,
+                        Newcomers { nodes, idle, keep: None, reply },
+                    );
+                }
             },
             Request::FormAround { nodes, keep } => match self.cannot_add(&nodes) {
                 Some(refused @ Reply::Refused(_)) => refused,
                 // Members already: their data is the cluster's, which may not be what is wanted.
                 Some(Reply::Ok(_)) | None => {
-                    return self.inspect_newcomers(Newcomers { nodes, idle: false, keep: Some(keep), reply });
+                    return inspect_newcomers(
+                        &context!(self),
+                        &mut self.out,
+                        Newcomers { nodes, idle: false, keep: Some(keep), reply },
+                    );
                 }
             },
             Request::Disband { cluster } => {
@@ -51,7 +68,14 @@ impl Node {
                 }
             }
             Request::ForceMajority { lost, dry_run } => {
-                return self.force_majority(lost, dry_run, printable(&call.who), reply);
+                return force_majority(
+                    &context!(self),
+                    &mut self.out,
+                    lost,
+                    dry_run,
+                    printable(&call.who),
+                    reply,
+                );
             }
             Request::SurvivorFacts => Reply::Ok(Response::Survivor(Box::new(self.survivor_facts()))),
             Request::HandOver { target } => match self.must_lead() {
@@ -60,33 +84,61 @@ impl Node {
             },
             Request::Switchover { target, dry_run, wait_ms } => match self.must_lead() {
                 Some(refused) => refused,
-                None => return self.switchover(target, dry_run, wait_ms, reply),
+                None => {
+                    return self.switchover.begin(
+                        &context!(self),
+                        &mut self.out,
+                        self.duties.known(),
+                        target,
+                        dry_run,
+                        wait_ms,
+                        reply,
+                    );
+                }
             },
             Request::PlanSwitchover { target, at_unix_ms, wait_ms } => match self.must_lead() {
                 Some(refused) => refused,
                 None => {
                     let by = printable(&call.who);
-                    return self.plan_switchover(target, at_unix_ms, wait_ms, by, reply);
+                    return self.switchover.plan_switchover(
+                        &context!(self),
+                        &mut self.out,
+                        target,
+                        at_unix_ms,
+                        wait_ms,
+                        by,
+                        reply,
+                    );
                 }
             },
             Request::CancelSwitchover => match self.must_lead() {
                 Some(refused) => refused,
-                None => return self.cancel_switchover(reply),
+                None => return self.switchover.cancel_switchover(&context!(self), &mut self.out, reply),
             },
             Request::Pause => match self.must_lead() {
                 Some(refused) => refused,
                 None => return self.ask_core(Ask::Pause, Asker::Pause(reply, None)),
             },
             Request::PauseUntil { until_unix_ms } => {
-                match self.must_lead().or_else(|| self.cannot_end_then(until_unix_ms)) {
+                match self.must_lead().or_else(|| cannot_end_then(&context!(self), until_unix_ms)) {
                     Some(refused) => refused,
                     None => return self.ask_core(Ask::Pause, Asker::Pause(reply, Some(until_unix_ms))),
                 }
             }
-            Request::Maintenance { until_unix_ms } => {
-                return self.maintain(until_unix_ms, printable(&call.who), reply);
+            Request::Maintenance { until_unix_ms: Some(until) } => {
+                return self.maintenance.begin(
+                    &context!(self),
+                    &mut self.out,
+                    until,
+                    self.rebuild.phase(),
+                    printable(&call.who),
+                    reply,
+                );
             }
-            Request::InMaintenance(maintenance) => self.hear_of_maintenance(maintenance),
+            Request::Maintenance { until_unix_ms: None } => self.end_maintenance(),
+            Request::InMaintenance(maintenance) => {
+                self.maintenance.on_notification(&context!(self), maintenance)
+            }
             // Without a leader nobody could end a pause; the core knows what may be done then.
             Request::Resume => match self.must_lead().filter(|_| self.core.leader().is_some()) {
                 Some(refused) => refused,
@@ -100,7 +152,7 @@ impl Node {
                 None => return self.ask_core(Ask::Prefer { node, priority }, Asker::Caller(reply)),
             },
             Request::RaftDisable if self.core.state() == State::Leader => {
-                return self.hand_over_and_disable(reply);
+                return self.switchover.hand_over_and_disable(&context!(self), &mut self.out, reply);
             }
             Request::RaftDisable => return self.ask_core(Ask::Disable, Asker::Caller(reply)),
             Request::RaftEnable => return self.ask_core(Ask::Enable, Asker::Caller(reply)),
@@ -110,15 +162,40 @@ impl Node {
                 Some(refused) => refused,
                 None => return self.ask_core(Ask::Rejoin(rejoin), Asker::Caller(reply)),
             },
-            Request::Rebuild(options) => return self.on_rebuild_call(options, &printable(&call.who), reply),
-            Request::CancelRebuild => self.cancel_rebuild(),
-            Request::Backup(options) => return self.on_backup_call(options, &printable(&call.who), reply),
-            Request::CancelBackup => self.cancel_backup(),
-            Request::CancelJob { kind } => self.cancel_job(kind),
-            Request::Restore(options) => return self.on_restore_call(options, &printable(&call.who), reply),
+            Request::Rebuild(options) => {
+                return self.rebuild.on_rebuild_call(
+                    &context!(self),
+                    &mut self.out,
+                    self.maintenance.own(&context!(self)),
+                    options,
+                    &printable(&call.who),
+                    reply,
+                );
+            }
+            Request::CancelRebuild => self.rebuild.cancel_rebuild(&context!(self), &mut self.out),
+            Request::Backup(options) => {
+                return self.rebuild.on_backup_call(
+                    &context!(self),
+                    &mut self.out,
+                    options,
+                    &printable(&call.who),
+                    reply,
+                );
+            }
+            Request::CancelBackup => self.rebuild.cancel_backup(&context!(self), &mut self.out),
+            Request::CancelJob { kind } => self.rebuild.cancel_job(&context!(self), &mut self.out, kind),
+            Request::Restore(options) => {
+                return self.rebuild.on_restore_call(
+                    &context!(self),
+                    &mut self.out,
+                    options,
+                    &printable(&call.who),
+                    reply,
+                );
+            }
             Request::DonorFacts { streams } => return self.on_donor_facts(streams, reply),
-            Request::MayRebuild { node, over } => self.may_rebuild(&node, over),
-            Request::Copies { copy, over } => self.on_copied_from(copy, over),
+            Request::MayRebuild { node, over } => self.rebuild.may_rebuild(&context!(self), &node, over),
+            Request::Copies { copy, over } => self.rebuild.on_copied_from(&context!(self), copy, over),
             request @ (Request::Accounts
             | Request::CreateAccount(_)
             | Request::DropAccount { .. }

@@ -4,21 +4,20 @@ use crate::Node;
 use crate::action::Action;
 use crate::asker::Asker;
 use crate::asker::CoreRequest;
+use crate::context::context;
 use crate::context::server_context;
+use crate::formation::on_formed;
 use crate::out::done;
 use crate::recovery::Rescue;
 use crate::server::op::Op;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 use xenon_api::Reply;
-use xenon_api::{Envelope, PROTOCOL_VERSION, StreamRequest, Wanted};
+use xenon_api::{Envelope, PROTOCOL_VERSION};
 use xenon_election::Refused;
 use xenon_election::Request as Ask;
 use xenon_election::{Directive, Effect, Event, Message, NodeId};
 use xenon_gtid::GtidSet;
-
-/// W2: the most that is fetched, bytes. Whoever lacks more is rebuilt rather than waited for.
-const RESCUE_BYTES_MAX: u64 = 256 << 20;
 
 /// Effects of the core that are not carried out yet, and events that it has not been given yet.
 #[derive(Debug, Default)]
@@ -37,7 +36,7 @@ impl Node {
     /// One event through the core, and all that follows. While the record is being saved, it waits for that.
     pub(crate) fn step(&mut self, event: Event) {
         if let Event::CannotServe { reason, .. } = &event {
-            self.trace_context.on_cannot_serve(reason, self.now);
+            self.reports.on_cannot_serve(reason, self.now);
         }
         if self.is_saving() {
             return self.pending.events.push_back(event);
@@ -116,7 +115,7 @@ impl Node {
                 }
                 Effect::Rescue { ticket, from, lacks } => {
                     self.out.trace(|trace| trace.on_rescue(&lacks));
-                    match self.rescue_order(from, lacks) {
+                    match Rescue::new(&context!(self), from, lacks) {
                         Ok(order) => self.server.start_op(
                             &server_context!(self),
                             &mut self.out,
@@ -130,7 +129,7 @@ impl Node {
                 Effect::Direct(directive) => {
                     let opens = matches!(directive, Directive::Lead { handed_over: true, .. });
                     self.server.take_role(&server_context!(self), &mut self.out, directive);
-                    self.on_role();
+                    self.address.on_role(&context!(self), &mut self.out);
                     if opens {
                         // Clients wait for it, and not for what is saved meanwhile.
                         self.replan();
@@ -142,23 +141,9 @@ impl Node {
                 }
                 Effect::Disarm(timer) => self.clock.disarm(timer),
                 Effect::Answer(answer) => self.pending.answer = Some(answer),
-                Effect::Note(note) => {
-                    self.tell(note.clone());
-                    self.note_for_report(&note);
-                }
+                Effect::Note(note) => self.reports.on_note(&context!(self), &mut self.out, &note),
             }
         }
-    }
-
-    /// W2: what is fetched, and from whom.
-    fn rescue_order(&self, from: NodeId, lacks: GtidSet) -> Result<Rescue, String> {
-        let server = self.server.observed().ok_or("mysqld of this node does not answer")?;
-        let cluster = self.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
-        let received = server.received();
-        let what = Wanted::BinlogTail { received: received.clone(), bytes_max: RESCUE_BYTES_MAX };
-        let me = self.core.id().clone();
-        let request = StreamRequest { version: PROTOCOL_VERSION, from: me, cluster, what };
-        Ok(Rescue { from, request, received, lacks })
     }
 
     fn send(&mut self, to: &NodeId, message: Message) {
@@ -167,10 +152,15 @@ impl Node {
         }
         self.server.hold_for_asker(&server_context!(self), &message);
         self.server.judge_what_is_lacked(to, &message);
-        self.metric_counters.on_sent(&message);
+        self.reports.count_sent(&message);
         let cluster = self.core.record().config.as_ref().map(|config| config.cluster);
         let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
-        let metadata = self.metadata_for(&message);
+        let metadata = self.reports.metadata_for(
+            &context!(self),
+            &mut self.out,
+            &message,
+            self.switchover.is_stopping(),
+        );
         let from = self.core.id().clone();
         let envelope = Envelope { version: PROTOCOL_VERSION, from, cluster, message, metadata };
         self.out.act(Action::Send { to: to.clone(), envelope: Box::new(envelope) });
@@ -178,19 +168,10 @@ impl Node {
     }
 
     pub(crate) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
-        if self.core.state() == xenon_election::State::Leader {
-            match &envelope.message {
-                Message::Heartbeat { .. } => self.counters.leader_gets_heartbeats += 1,
-                Message::Vote { only_freeze: false, .. } => self.counters.leader_gets_votes += 1,
-                _ => {}
-            }
-        }
-        if self.peers.on_message(self.now, &self.core, &envelope, address) {
-            self.metric_counters.on_received(&envelope.message);
-        }
-        self.note_returned(&envelope.from);
-        self.majority.on_message(&envelope);
-        self.hear(&envelope);
+        let is_member = self.peers.on_message(self.now, &self.core, &envelope, address);
+        self.reports.count_received(&context!(self), &envelope.message, is_member);
+        self.members.on_message(&context!(self), &mut self.out, &envelope);
+        self.reports.hear(&context!(self), &mut self.out, &envelope);
         let Envelope { from, cluster, message, .. } = envelope;
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {
             self.server.note_candidate(&from, position, *server_uuid);
@@ -222,13 +203,15 @@ impl Node {
         };
         match asker {
             Asker::Caller(caller) => self.out.answer(caller, reply),
-            Asker::Pause(caller, until) => self.on_pause_asked(reply, caller, until),
-            Asker::PauseEnd => self.on_pause_ended(&reply),
+            Asker::Pause(caller, until) => {
+                self.switchover.on_pause_asked(&context!(self), &mut self.out, reply, caller, until)
+            }
+            Asker::PauseEnd => self.switchover.on_pause_ended(&mut self.out, &reply),
             Asker::Maintenance => {}
-            Asker::Form { caller, what } => self.on_formed(reply, caller, what),
+            Asker::Form { caller, what } => on_formed(&mut self.out, reply, caller, what),
             Asker::Shutdown(caller) => self.server.on_handover_to_shut_down(&mut self.out, reply, caller),
-            Asker::Stop => self.on_handover_to_stop(&reply),
-            Asker::Disable => self.on_handover_to_disable(reply),
+            Asker::Stop => self.switchover.on_handover_to_stop(&context!(self), &mut self.out, &reply),
+            Asker::Disable => self.switchover.on_handover_to_disable(&mut self.out, reply),
         }
     }
 

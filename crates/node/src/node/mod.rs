@@ -3,6 +3,7 @@
 pub(crate) mod admin;
 pub(crate) mod calls;
 mod effects;
+mod rooms;
 pub(crate) mod routes;
 mod server;
 mod status;
@@ -17,41 +18,30 @@ use crate::context::Agent;
 use crate::context::server_context;
 use crate::context::{context, ms_between};
 use crate::duties::DutiesWatch;
-use crate::formation::{Leaderless, gaps::Gaps};
+use crate::formation::Formation;
+use crate::formation::on_newcomers;
 use crate::input::Input;
 use crate::maintenance::MaintenanceWatch;
-use crate::members::absent::Absent;
-use crate::members::majority::MajorityWatch;
+use crate::members::Members;
 use crate::members::peers::Peers;
-use crate::members::roster::Roster;
 use crate::out::Out;
 use crate::purge::Purge;
 use crate::rebuild::Rebuild;
-use crate::rebuild::backup::Backups;
-use crate::recovery::compared::Comparisons;
-use crate::recovery::rewind::CrashRecovery;
-use crate::recovery::torn_relay::TornRelayLog;
-use crate::report::metric_counters::MetricCounters;
-use crate::report::recorder::TraceContext;
-use crate::report::samples::Samples;
+use crate::recovery::Recovery;
+use crate::report::Reports;
 use crate::server::Server;
 use crate::server::locks::not_ended;
 use crate::server::observation::{configured_unfit, server_view, wish};
 use crate::server::process::on_not_killed;
 use crate::start::Start;
-use crate::switchover::Wanted;
-use crate::switchover::disable::Disabling;
-use crate::switchover::pause::{PauseEnd, Pausing};
-use crate::switchover::scheduled_switchover::ScheduledSwitchover;
-use crate::switchover::stop::Stopping;
+use crate::switchover::Switchover;
 use effects::Pending;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
+use xenon_api::EventKind;
 use xenon_api::Reply;
-use xenon_api::{Counters, EventKind, TimingStatus};
 use xenon_config::Config;
-use xenon_election::{Election, Event, LocalView, NodeId, Record, State};
+use xenon_election::{Election, Event, LocalView, Record};
 use xenon_plan::is_promoted;
 use xenon_plan::observation::ServerState;
 
@@ -82,50 +72,21 @@ pub struct Node {
     /// Timers that have run out wait for the record.
     timers_due: bool,
     pub(crate) clock: Clock,
-    /// What reports need besides the trace under way.
-    pub(crate) trace_context: TraceContext,
-    pub(crate) last_promotion: Option<TimingStatus>,
-    /// The last hours of the server.
-    pub(crate) samples: Samples,
-    pub(crate) gaps: Gaps,
-    pub(crate) roster: Roster,
-    pub(crate) crash_recovery: CrashRecovery,
-    pub(crate) torn_relay_log: TornRelayLog,
-    pub(crate) comparisons: Comparisons,
-    /// Members whose agents are away.
-    pub(crate) absent: Absent,
-    /// What is known of members that may be lost.
-    pub(crate) majority: MajorityWatch,
     pub(crate) purge: Purge,
     /// What the primary does beside taking writes.
     pub(crate) duties: DutiesWatch,
     pub(crate) rebuild: Rebuild,
-    pub(crate) backups: Backups,
-    /// W4: a copy is being streamed to another node, one at a time.
-    pub(crate) serves_copy: bool,
-    pub(crate) counters: Counters,
-    pub(crate) metric_counters: MetricCounters,
-    pub(crate) state: (State, Instant),
     /// The service address.
     pub(crate) address: ServiceAddress,
-    /// The last leader other than this node.
-    pub(crate) other_leader: Option<NodeId>,
-    /// What was logged since a leader was known last, and would be again with each try at an election.
-    pub(crate) told_without_leader: BTreeSet<String>,
-    /// T1: a switchover that waits for its blockers.
-    pub(crate) switchover: Option<Wanted>,
-    /// The switchover that is to begin later.
-    pub(crate) scheduled_switchover: ScheduledSwitchover,
-    pub(crate) pausing: Option<Pausing>,
-    pub(crate) pause_end: PauseEnd,
     pub(crate) maintenance: MaintenanceWatch,
-    pub(crate) disabling: Option<Disabling>,
-    pub(crate) leaderless: Leaderless,
-    /// SIGTERM came.
-    pub(crate) stopping: Option<Stopping>,
     pub(crate) agent: Agent,
     pub(crate) peers: Peers,
     pub(crate) server: Server,
+    pub(crate) formation: Formation,
+    pub(crate) members: Members,
+    pub(crate) switchover: Switchover,
+    pub(crate) reports: Reports,
+    pub(crate) recovery: Recovery,
 }
 
 /// The checks at the end of every turn: whatever came in, the same ones follow (level-triggered). If the record is
@@ -140,33 +101,38 @@ const CHECKS: &[fn(&mut Node)] = &[
     },
     Node::keep_maintenance,
     // Before anything is made of a mysqld that has ended: whoever was told of the pause may have ended it.
-    Node::answer_pause,
+    |node| node.switchover.answer_pause(&context!(node), &mut node.out),
     Node::check_serving,
     Node::go_on_stopping,
-    Node::go_on_disabling,
+    |node| {
+        let request = node.switchover.go_on_disabling(&context!(node), &mut node.out);
+        node.ask_core_if(request);
+    },
     |node| node.server.save_history(&server_context!(node), &mut node.out),
     Node::come_back,
     |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,
     Node::mend_relay_log,
     Node::replan,
-    |node| node.comparisons.check(&context!(node), &mut node.out),
+    |node| node.recovery.compare_tables(&context!(node), &mut node.out),
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.duties.check(&context!(node), &mut node.out),
     |node| node.server.ask_what_is_due(&server_context!(node), &mut node.out),
-    Node::hold_address,
-    Node::keep_scheduled_switchover,
-    Node::keep_pause_end,
-    Node::mend_formation,
-    |node| node.absent.check(&context!(node), &mut node.out),
-    |node| node.majority.check(&context!(node)),
-    |node| node.gaps.check(&context!(node), &mut node.out),
+    |node| node.address.hold(&context!(node), &mut node.out),
+    |node| node.switchover.keep_scheduled_switchover(&context!(node), &mut node.out, node.duties.known()),
+    |node| {
+        let request = node.switchover.keep_pause_end(&context!(node), &mut node.out);
+        node.ask_core_if(request);
+    },
+    |node| node.formation.mend(&context!(node), &mut node.out),
+    |node| node.members.check(&context!(node), &mut node.out),
+    |node| node.rebuild.check_gaps(&context!(node), &mut node.out),
     |node| node.server.tell_warnings(&server_context!(node), &mut node.out),
-    Node::go_on_recording,
-    |node| node.roster.check(&context!(node), &mut node.out),
+    |node| node.reports.go_on_recording(&context!(node), &mut node.out),
+    |node| node.members.write_roster(&context!(node), &mut node.out),
     |node| node.server.shut_down_after_handover(&server_context!(node), &mut node.out),
-    Node::count_turn,
-    Node::end_turn,
+    |node| node.reports.count_turn(&context!(node), node.rebuild.outcomes()),
+    |node| node.server.observe_if_wanted(&mut node.out),
 ];
 
 impl Node {
@@ -188,6 +154,7 @@ impl Node {
             ..LocalView::default()
         };
         let server = Server::new(now, &config, server, primary_of_term, &mut notes);
+        let switchover = Switchover::new(&mut notes);
         let (core, first) = Election::start(xenon_election::Start {
             id,
             record,
@@ -207,35 +174,11 @@ impl Node {
             next_check: CHECKS.len(),
             timers_due: false,
             clock: Clock::new(times),
-            trace_context: TraceContext::default(),
-            last_promotion: notes.last_promotion,
-            samples: Samples::new(now),
-            gaps: Gaps::default(),
-            roster: Roster::default(),
-            crash_recovery: CrashRecovery::new(notes.rewind),
-            torn_relay_log: TornRelayLog::default(),
-            comparisons: Comparisons::new(),
-            absent: Absent::default(),
-            majority: MajorityWatch::default(),
             purge: Purge::new(now, &config),
             duties: DutiesWatch::new(now, notes.duties),
             rebuild: Rebuild::new(),
-            backups: Backups::new(),
-            serves_copy: false,
-            counters: Counters::default(),
-            metric_counters: MetricCounters::default(),
-            state: (State::Follower, now),
             address: ServiceAddress::new(&address, primary_of_term),
-            other_leader: None,
-            told_without_leader: BTreeSet::new(),
-            switchover: None,
-            scheduled_switchover: ScheduledSwitchover::new(notes.planned.transpose()),
-            pausing: None,
-            pause_end: PauseEnd::new(notes.pause_end),
             maintenance: MaintenanceWatch::new(notes.maintenance),
-            disabling: None,
-            leaderless: Leaderless::default(),
-            stopping: None,
             agent: Agent {
                 began: now,
                 calendar: start.calendar,
@@ -246,6 +189,13 @@ impl Node {
             },
             peers: Peers::default(),
             server,
+
+            formation: Formation::default(),
+            members: Members::default(),
+            switchover,
+            reports: Reports::new(now, notes.last_promotion),
+            recovery: Recovery::new(notes.rewind),
+
             config,
         };
         for text in address.told.into_iter().chain(notes.told) {
@@ -257,12 +207,14 @@ impl Node {
         if let Some(state) = node.server.observed().cloned() {
             node.server.note_source(&server_context!(node), &state);
         }
-        node.take_up_maintenance();
+        if node.maintenance.keeps_mysqld_down(&context!(node)) {
+            node.server.set_monitor(&server_context!(node), false);
+        }
         if let Some(left) = notes.rebuild {
-            node.take_up_rebuild(left);
+            node.rebuild.take_up_rebuild(&context!(node), &mut node.out, left);
         }
         if let Some(to) = notes.backup {
-            node.clean_up_backup(to);
+            node.rebuild.clean_up_backup(&context!(node), &mut node.out, to);
         }
         node.carry_out(first);
         node
@@ -299,14 +251,12 @@ impl Node {
         [
             self.clock.next(),
             self.server.wake_at(self.now),
-            self.crash_recovery.wake_at(self.now),
+            self.recovery.wake_at(self.now),
             self.purge.wake_at(),
             self.duties.wake_at(),
             self.address.wake_at(self.now),
-            self.disabling.as_ref().map(Disabling::wake_at),
+            self.switchover.wake_at(self.now, self.unix_ms),
             self.maintenance.wake_at(self.now, self.unix_ms),
-            self.pause_end.wake_at(self.now, self.unix_ms),
-            self.stopping.as_ref().and_then(|stopping| stopping.wake_at(self.now)),
         ]
         .into_iter()
         .flatten()
@@ -320,7 +270,7 @@ impl Node {
 
     /// Phases of a rebuild at which a test makes it wait.
     pub fn hold_rebuild_at(&mut self, phases: Vec<String>) {
-        self.rebuild.held_at = phases;
+        self.rebuild.hold_at(phases);
     }
 
     /// A rebuild or restore is under way.
@@ -389,21 +339,34 @@ impl Node {
                 self.server.on_connections(&server_context!(self), &mut self.out, result)
             }
             Input::Woken(result) => self.server.on_woken(&mut self.out, result),
-            Input::Enter(newcomers, entry) => self.on_newcomers(newcomers, entry),
-            Input::Lacked(found) => self.gaps.on_compared(self.now, &mut self.out, found),
-            Input::Work { work, login, purged } => self.on_work(work, login, &purged),
+            Input::Enter(newcomers, entry) => {
+                let request =
+                    on_newcomers(&context!(self), &mut self.out, &mut self.chance, newcomers, entry);
+                self.ask_core_if(request);
+            }
+            Input::Lacked(found) => self.rebuild.on_lacked(self.now, &mut self.out, found),
+            Input::Work { work, login, purged } => {
+                let request = self.switchover.on_work(
+                    &context!(self),
+                    &mut self.out,
+                    self.duties.known(),
+                    work,
+                    login,
+                    &purged,
+                );
+                self.ask_core_if(request);
+            }
             Input::Logs(places) => self.server.on_logs(&mut self.out, *places),
             Input::Judged { reading, judged } => self.on_judged(reading, judged),
-            Input::Rewind(news) => self.on_rewind_outcome(news),
-            Input::Tail(found) => self.on_tail_found(found),
-            Input::Numbers(news) => self.on_numbers(news),
-            Input::Compared(result) => {
-                for follow_up in self.comparisons.on_compared(&context!(self), &mut self.out, result) {
-                    self.out.tell_leader(follow_up);
-                }
+            Input::Rewind(news) => {
+                let wanted = self.recovery.on_rewind_outcome(&context!(self), &mut self.out, news);
+                self.do_for_recovery(wanted);
             }
+            Input::Tail(found) => self.recovery.on_tail_found(found),
+            Input::Numbers(news) => self.on_numbers(news),
+            Input::Compared(result) => self.recovery.on_compared(&context!(self), &mut self.out, result),
             Input::PurgeAnswers(answers) => {
-                let own_hold = self.holds_binlogs();
+                let own_hold = self.rebuild.holds_binlogs();
                 self.purge.on_answers(&context!(self), &mut self.out, answers, own_hold);
             }
             Input::Purged(result) => self.purge.on_purged(self.now_ms(), &mut self.out, *result),
@@ -418,45 +381,27 @@ impl Node {
             Input::Step(report) => self.on_step_report(*report),
             Input::Done(done) => self.on_done(*done),
             Input::Served(result) => self.server.on_served(&server_context!(self), &mut self.out, result),
-            Input::Given { to, result } => self.on_copy_served(&to, result),
-            Input::ChecksumsServed => self.comparisons.on_served(),
-            Input::Rebuild(news) => self.on_phase_event(*news),
-            Input::Backup(news) => self.on_backup_event(*news),
-            Input::Hook { up, result } => self.on_hook(up, result),
-            Input::Address(news) => self.on_address(*news),
-            Input::Duties(news) => self.on_duties(*news),
-            Input::Sources { own, servers } => self.absent.on_sources(&context!(self), own, servers),
+            Input::Given { to, result } => self.rebuild.on_copy_served(&mut self.out, &to, result),
+            Input::ChecksumsServed => self.recovery.on_checksums_served(),
+            Input::Rebuild(news) => {
+                let wanted = self.rebuild.on_phase_event(&context!(self), &mut self.out, *news);
+                self.do_for_rebuild(wanted);
+            }
+            Input::Backup(news) => self.rebuild.on_backup_event(&context!(self), &mut self.out, *news),
+            Input::Hook { up, result } => self.address.on_hook(&context!(self), &mut self.out, up, result),
+            Input::Address(news) => self.address.on_event(&context!(self), &mut self.out, *news),
+            Input::Duties(news) => {
+                self.duties.on_outcome(&context!(self), &mut self.out, self.reports.away(), *news)
+            }
+            Input::Sources { own, servers } => self.members.on_sources(&context!(self), own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
-            Input::Stop => self.on_stop(),
+            Input::Stop => self.switchover.on_stop(&context!(self), &mut self.out),
         }
     }
 
     /// Milliseconds since the node started.
     pub(crate) fn now_ms(&self) -> u64 {
         ms_between(self.agent.began, self.now)
-    }
-
-    fn end_turn(&mut self) {
-        let state = self.core.state();
-        if state != self.state.0 {
-            self.count_state(state);
-            self.state = (state, self.now);
-        }
-        self.server.observe_if_wanted(&mut self.out);
-    }
-
-    fn count_state(&mut self, state: State) {
-        match state {
-            State::Leader => self.counters.leader_promotes += 1,
-            State::Candidate => self.counters.candidate_promotes += 1,
-            State::Idle => self.counters.idle_count += 1,
-            _ => {}
-        }
-        match (self.state.0, state) {
-            (State::Leader, _) => self.counters.leader_degrades += 1,
-            (State::Candidate, to) if to != State::Leader => self.counters.candidate_degrades += 1,
-            _ => {}
-        }
     }
 
     pub(crate) fn leads(&self) -> bool {

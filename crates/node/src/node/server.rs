@@ -2,6 +2,7 @@
 //! for that.
 
 use super::Node;
+use crate::context::context;
 use crate::context::server_context;
 use crate::server::harmless::Reading;
 use crate::server::local::Mysqld;
@@ -34,8 +35,10 @@ impl Node {
 
     fn take_state(&mut self, mut state: ServerState) {
         self.server.examine(&server_context!(self), &mut self.out, &mut state);
-        self.samples.take(self.now, &state);
-        self.verify_rewind(&state);
+        self.reports.sample(self.now, &state);
+        if let Some(outcome) = self.recovery.verify_rewind(&mut self.out, &state) {
+            self.reports.count_rewind(outcome);
+        }
         let promoted = self.server.take_state(&server_context!(self), &mut self.out, state);
         let event = self.server.show(self.local_view());
         self.step_if(event);
@@ -56,8 +59,8 @@ impl Node {
 
     fn local_view(&self) -> LocalView {
         let view = self.server.view(&server_context!(self));
-        let unfit = view.unfit.or_else(|| self.gaps.need().map(|need| need.to_string()));
-        LocalView { unfit: unfit.or_else(|| self.lets_others_lead()), ..view }
+        let unfit = view.unfit.or_else(|| self.rebuild.gaps().need().map(|need| need.to_string()));
+        LocalView { unfit: unfit.or_else(|| self.maintenance.lets_others_lead(&context!(self))), ..view }
     }
 
     pub(super) fn on_judged(&mut self, reading: Reading, judged: Result<Judged, String>) {
@@ -70,8 +73,8 @@ impl Node {
 
     pub(super) fn replan(&mut self) {
         if self.server.may_plan_now(&server_context!(self)) {
-            let not_rewound = self.not_rewound();
-            let others = [self.outside.not_kept.clone(), self.gaps.warning()];
+            let not_rewound = self.recovery.not_rewound(&context!(self));
+            let others = [self.outside.not_kept.clone(), self.rebuild.gaps().warning()];
             self.server.replan(&server_context!(self), &mut self.out, not_rewound, others);
         }
     }
@@ -91,9 +94,11 @@ impl Node {
 
     pub(super) fn on_step_report(&mut self, report: StepReport) {
         match self.server.on_step_report(&server_context!(self), &mut self.out, report) {
-            Some(AfterStep::MoveAddress { up, why }) => self.move_address(up, &why),
+            Some(AfterStep::MoveAddress { up, why }) => {
+                self.address.move_address(&context!(self), &mut self.out, up, &why)
+            }
             Some(AfterStep::Opened { term }) => {
-                self.address_first();
+                self.address.take_first(&context!(self), &mut self.out);
                 self.on_promoted(term);
             }
             Some(AfterStep::CannotServe(event)) => self.step(*event),
@@ -103,7 +108,7 @@ impl Node {
 
     fn on_promoted(&mut self, term: u64) {
         if self.server.on_promoted(&server_context!(self), term) {
-            self.report_promotion(term);
+            self.reports.report_promotion(&context!(self), &mut self.out, term);
             self.step(Event::Promoted { term });
         }
     }
@@ -123,7 +128,7 @@ impl Node {
             self.take_state(*state);
         }
         if let OperationOutcome::Rescued { result: Ok((transactions, _)), .. } = &what {
-            self.metric_counters.rescued_transactions += transactions;
+            self.reports.count_rescued(*transactions);
         }
         let event = match self.server.on_outcome(&server_context!(self), &mut self.out, what) {
             Some(Event::Frozen { ticket, result }) => {
@@ -143,24 +148,23 @@ impl Node {
     }
 
     pub(super) fn on_started(&mut self, mysqld: Mysqld) {
-        self.crash_recovery.reset();
+        self.recovery.reset();
         self.server.on_started(&server_context!(self), &mut self.out, mysqld);
     }
 
     pub(super) fn on_start_failed(&mut self, why: &str) {
         self.server.on_start_failed(&server_context!(self), &mut self.out, why);
-        self.copy_did_not_start(why);
+        self.rebuild.copy_did_not_start(why);
     }
 
     pub(super) fn on_no_data(&mut self, folder: PathBuf) {
         self.server.on_no_data(&server_context!(self), folder);
-        let why = self.server.mysqld_error().to_owned();
-        self.copy_did_not_start(&why);
+        self.rebuild.copy_did_not_start(self.server.mysqld_error());
     }
 
     pub(super) fn on_gone(&mut self, pid: i32, words: String) {
-        self.crash_recovery.reset();
-        self.copy_did_not_start(&words);
+        self.recovery.reset();
+        self.rebuild.copy_did_not_start(&words);
         self.server.on_gone(&server_context!(self), &mut self.out, pid, words);
     }
 }

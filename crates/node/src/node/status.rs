@@ -1,12 +1,13 @@
 //! The status of this node.
 
 use crate::Node;
+use crate::context::context;
 use crate::context::server_context;
 use std::fmt::Display;
 use std::path::Path;
+use xenon_api::SurvivorFacts;
 use xenon_api::{
-    BackupStatus, Explanation, JobKind, JobStatus, MemberStatus, MysqlStatus, MysqldStatus, NodeExplanation,
-    NodeStatus, ReplicationStatus,
+    Explanation, MemberStatus, MysqlStatus, MysqldStatus, NodeExplanation, NodeStatus, ReplicationStatus,
 };
 use xenon_config::Config;
 use xenon_election::{Explained, ExplainedNode, NodeId, Rejoin};
@@ -18,7 +19,7 @@ impl Node {
     pub fn status(&self) -> NodeStatus {
         let record = self.core.record();
         let config = record.config.as_ref();
-        let repair = self.repair();
+        let repair = self.rebuild.repair(&context!(self));
         let (warnings, kept_back) = self.in_maintenance(self.warnings(repair.is_some()));
         NodeStatus {
             id: self.core.id().clone(),
@@ -44,32 +45,32 @@ impl Node {
             }),
             mysqld: self.mysqld_status(),
             mysql: self.mysql_status(),
-            backup: self.backup_status(),
-            job: self.job_status(),
+            backup: self.rebuild.backup_status(&context!(self)),
+            job: self.rebuild.job_status(&context!(self)),
             gives: self.rebuild.gives(self.now),
-            agents_down: self.absent.found().to_vec(),
-            planned_switchover: self.scheduled_switchover.planned().cloned(),
-            maintenance: self.all_maintenance(),
+            agents_down: self.members.agents_down().to_vec(),
+            planned_switchover: self.switchover.scheduled().planned().cloned(),
+            maintenance: self.maintenance.all(&context!(self)),
             kept_back,
             possible_loss: record.possible_loss.as_ref().map(|possible_loss| possible_loss.reason.clone()),
             rejoin: config.map(|config| config.rejoin).unwrap_or_default(),
-            counters: self.counters,
+            counters: self.reports.counters(),
             unfit: self.core.unfit(),
             errant: record.errant.clone(),
             doing: self.server.doing().to_vec(),
             warnings,
             repair,
             purge: self.purge.status(self.server.observed()),
-            holds_binlogs: self.holds_binlogs(),
+            holds_binlogs: self.rebuild.holds_binlogs(),
             service_address: self.address.status(),
-            outage: self.outage(),
-            last_promotion: self.last_promotion.clone(),
+            outage: self.reports.outage(&context!(self)),
+            last_promotion: self.reports.last_promotion().cloned(),
             config_path: self.agent.config_path.clone(),
             settings: settings(&self.config),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             pid: self.agent.pid,
             uptime_s: self.now.duration_since(self.agent.began).as_secs(),
-            state_uptime_s: self.now.duration_since(self.state.1).as_secs(),
+            state_uptime_s: self.now.duration_since(self.reports.state_since()).as_secs(),
         }
     }
 
@@ -89,8 +90,8 @@ impl Node {
                 }
             });
         }
-        cluster.extend(self.leaderless.warning.clone());
-        cluster.extend(self.missing_majority());
+        cluster.extend(self.formation.warning().cloned());
+        cluster.extend(self.members.missing_majority(&context!(self)));
         let heard = |id: &NodeId| {
             self.peers
                 .heard()
@@ -98,9 +99,9 @@ impl Node {
                 .map(|at| u64::try_from(self.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX))
         };
         let nodes = nodes.into_iter().map(|ExplainedNode { node, leads, may_lead, mut why }| {
-            let down = self.absent.found().iter().find(|down| down.node == node);
+            let down = self.members.agents_down().iter().find(|down| down.node == node);
             why.extend(down.map(|down| down.words().to_owned()));
-            let repair = if node == *self.core.id() { self.repair() } else { None };
+            let repair = if node == *self.core.id() { self.rebuild.repair(&context!(self)) } else { None };
             NodeExplanation { heard_ms_ago: heard(&node), node, leads, may_lead, why, repair }
         });
         Explanation { by: self.core.id().clone(), nodes: nodes.collect(), cluster, next }
@@ -121,21 +122,23 @@ impl Node {
         let paused = self.core.is_paused().then(|| {
             let what = "nobody is elected, whatever happens (end it: xenoncli cluster resume)";
             // Only the leader keeps the end.
-            let until =
-                self.pause_end.until_unix_ms().map(|at| format!(" until {}", (self.agent.calendar)(at)));
+            let until = self
+                .switchover
+                .pause_ends_unix_ms()
+                .map(|at| format!(" until {}", (self.agent.calendar)(at)));
             format!("{}{}: {what}", NodeStatus::PAUSED, until.unwrap_or_default())
         });
-        let rebuild = self.rebuild.auto.warning().filter(|_| !repaired);
+        let rebuild = self.rebuild.warning().filter(|_| !repaired);
         let (http, not_reached) = (self.outside.http.clone(), self.outside.not_reached.clone());
         // What keeps the new data from following is for an operator.
         let is_of_its_data = !repaired || self.rebuild.phase() == Some(Phase::Follow);
         let of_server = self.server.warnings().iter().filter(|_| is_of_its_data).cloned();
         let of_server = of_server.chain(self.duties.warnings(self.now_ms()));
         let lasting = of_server.chain(self.purge.warnings()).chain(self.address.warnings());
-        let planned = self.scheduled_switchover.warning(self.now);
-        let compared = self.comparisons.warning(self.core.id());
+        let planned = self.switchover.scheduled().warning(self.now);
+        let compared = self.recovery.warning(self.core.id());
         let start_command = self.address.start_command_warning();
-        let leaderless = self.leaderless.warning.clone();
+        let leaderless = self.formation.warning().cloned();
         [
             not_reached,
             leaderless,
@@ -150,7 +153,7 @@ impl Node {
         ]
         .into_iter()
         .flatten()
-        .chain(self.majority_warnings())
+        .chain(self.members.majority_warnings(&context!(self)))
         .chain(self.core.too_old_to_follow())
         .chain(lasting)
         .collect()
@@ -158,45 +161,12 @@ impl Node {
 
     /// The warnings, and those that are kept back while this node is in maintenance: not what concerns all nodes.
     fn in_maintenance(&self, warnings: Vec<String>) -> (Vec<String>, Vec<String>) {
-        let is_shown = |warning: &String| {
-            NodeStatus::is_mode(warning) || self.leaderless.warning.as_ref() == Some(warning)
-        };
-        match self.own_maintenance().is_some() && !self.leads() {
+        let is_shown =
+            |warning: &String| NodeStatus::is_mode(warning) || self.formation.warning() == Some(warning);
+        match self.maintenance.own(&context!(self)).is_some() && !self.leads() {
             true => warnings.into_iter().partition(is_shown),
             false => (warnings, Vec::new()),
         }
-    }
-
-    /// What this node does by itself to get sound data again, or is about to do: nobody is to do that by hand
-    /// meanwhile.
-    fn repair(&self) -> Option<String> {
-        let job = self
-            .rebuild
-            .job
-            .as_ref()
-            .filter(|job| job.is_active())
-            .map(|job| job.status(self.now).sentence());
-        job.or_else(|| self.announced_rebuild())
-    }
-
-    /// In the words of the Go tool's table.
-    fn backup_status(&self) -> BackupStatus {
-        let Some(job) = self.job_status() else {
-            return BackupStatus { state: "NONE".to_owned(), last_error: String::new() };
-        };
-        let state = match job.kind {
-            _ if !job.is_active() => "NONE",
-            JobKind::Backup => "BACKUPING",
-            JobKind::Rebuild => "REBUILDING",
-            JobKind::Restore => "RESTORING",
-        };
-        BackupStatus { state: state.to_owned(), last_error: job.last_error }
-    }
-
-    /// The one under way, else the one that began last.
-    fn job_status(&self) -> Option<JobStatus> {
-        let jobs = [self.rebuild.job.as_ref().map(|job| job.status(self.now)), self.backups.status()];
-        jobs.into_iter().flatten().max_by_key(|job| (job.is_active(), job.started_unix_ms))
     }
 
     fn mysqld_status(&self) -> MysqldStatus {
@@ -243,6 +213,12 @@ impl Node {
             semi_sync_replica: server.semi_sync_replica.map(|replica| replica.enabled),
             last_error,
         }
+    }
+
+    /// What this node has, and knows of members that may be lost.
+    pub fn survivor_facts(&self) -> SurvivorFacts {
+        // Notes of duties outlive the agent, and have the name only.
+        self.members.survivor_facts(&context!(self), self.reports.primary().or_else(|| self.duties.primary()))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::Node;
 use crate::action::{Action, ServedStream};
+use crate::context::context;
 use crate::context::server_context;
 use crate::out::Caller;
 use crate::server::tail;
@@ -30,11 +31,11 @@ impl Node {
                 Ok(ServedStream::Tail { places, received, bytes_max })
             }
             Wanted::Checksums { tables } => {
-                self.comparisons.serve(&self.core)?;
+                self.recovery.serve_checksums(&self.core)?;
                 Ok(ServedStream::Checksums { tables })
             }
             Wanted::Copy { method, throttle_mib_s } => {
-                self.may_serve_copy(&from, method)?;
+                self.rebuild.may_serve_copy(&context!(self), &mut self.out, &from, method)?;
                 let server = self.server.observed();
                 let data_dir = server.map(|server| PathBuf::from(&server.data_dir)).unwrap_or_default();
                 Ok(ServedStream::Copy { to: from, method, throttle_mib_s, data_dir })

@@ -9,12 +9,9 @@ use crate::report::follow_up::{FollowUp, WAITING_MAX};
 use crate::report::trace::FailoverTrace;
 use audit::Audit;
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_api::{EventKind, Reply};
 use xenon_election::NodeId;
-
-/// A trace to which nothing was added for so long is over.
-const TRACE_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A caller that waits for an answer. The numbers are the driver's, from [`Caller::FIRST`] on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,14 +76,10 @@ impl Out {
             }
             kind => (kind, text.into()),
         };
-        if self.trace.as_ref().is_some_and(|trace| self.now.duration_since(trace.last) > TRACE_IDLE_TIMEOUT) {
+        if self.trace.as_ref().is_some_and(|trace| trace.is_idle(self.now)) {
             self.faded = self.trace.take();
         }
-        let now = self.now;
-        let since_start_ms = self.trace.as_mut().map(|trace| {
-            trace.last = now;
-            trace.since_ms(now)
-        });
+        let since_start_ms = self.trace.as_mut().map(|trace| trace.on_event(self.now));
         self.act(Action::Log { kind, text, since_start_ms });
     }
 
@@ -97,7 +90,7 @@ impl Out {
 
     /// A failover or handover begins here, unless one is under way.
     pub(crate) fn trace_begins(&mut self, cause: &str) {
-        let is_over = |trace: &FailoverTrace| self.now.duration_since(trace.last) > TRACE_IDLE_TIMEOUT;
+        let is_over = |trace: &FailoverTrace| trace.is_idle(self.now);
         if self.trace.as_ref().is_none_or(is_over) {
             let begun = FailoverTrace::begin(self.now, self.unix_ms, cause);
             if let Some(before) = self.trace.replace(begun) {
@@ -116,7 +109,7 @@ impl Out {
 
     /// Why the trace under way began.
     pub(crate) fn trace_cause(&self) -> Option<&str> {
-        self.trace.as_ref().map(|trace| trace.cause.as_str())
+        self.trace.as_ref().map(FailoverTrace::cause)
     }
 
     /// A phase of the trace has ended.
@@ -132,7 +125,7 @@ impl Out {
 
     /// Gives a trace that came to nothing because nothing more happened.
     pub(crate) fn trace_faded(&mut self) -> Option<FailoverTrace> {
-        if self.trace.as_ref().is_some_and(|trace| self.now.duration_since(trace.last) > TRACE_IDLE_TIMEOUT) {
+        if self.trace.as_ref().is_some_and(|trace| trace.is_idle(self.now)) {
             return self.trace.take();
         }
         self.faded.take()

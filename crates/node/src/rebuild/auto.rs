@@ -1,9 +1,13 @@
 //! Automatic rebuilds (the policy: `cluster set --rejoin`).
 
+use super::Rebuild;
 use super::{FLICKER_GRACE, Job, journal_of};
-use crate::Node;
+use crate::context::Context;
+use crate::out::Out;
+use crate::rebuild::follow::follows_well;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
+use xenon_api::Maintenance;
 use xenon_election::{Rejoin, State};
 use xenon_plan::rebuild::{Ended, Need, Phase};
 
@@ -39,44 +43,44 @@ impl Auto {
     }
 }
 
-impl Node {
+impl Rebuild {
     /// A rebuild that begins by itself when its need has lasted long enough.
-    pub(crate) fn announced_rebuild(&self) -> Option<String> {
-        let auto = &self.rebuild.auto;
+    pub(crate) fn announced_rebuild(&self, cx: &Context) -> Option<String> {
+        let auto = &self.auto;
         let (need, since, _) = auto.need.as_ref().filter(|_| auto.waits.is_none())?;
-        let policy = self.core.record().config.as_ref()?.rejoin;
+        let policy = cx.core.record().config.as_ref()?.rejoin;
         let left =
-            Duration::from_secs(need.patience_s()).saturating_sub(self.now.duration_since(*since)).as_secs();
+            Duration::from_secs(need.patience_s()).saturating_sub(cx.now.duration_since(*since)).as_secs();
         (policy == Rejoin::Auto).then(|| format!("rebuild begins in {left} s: {need}"))
     }
 
-    pub(crate) fn consider_rebuild(&mut self) {
-        let now = self.now;
-        if self.rebuild.auto.next_check.is_some_and(|at| at > now) || self.config.raft.witness {
+    pub(crate) fn consider_rebuild(&mut self, cx: &Context, out: &mut Out, maintenance: Option<Maintenance>) {
+        let now = cx.now;
+        if self.auto.next_check.is_some_and(|at| at > now) || cx.config.raft.witness {
             return;
         }
-        self.rebuild.auto.next_check = Some(now + CHECK_INTERVAL);
+        self.auto.next_check = Some(now + CHECK_INTERVAL);
         if self.backups.is_active() {
             return;
         }
-        if let Some(maintenance) = self.own_maintenance() {
-            return self.rebuild.auto.refused(now, format!("it is {maintenance}"));
+        if let Some(maintenance) = maintenance {
+            return self.auto.refused(now, format!("it is {maintenance}"));
         }
-        let Some(config) = self.core.record().config.as_ref() else { return };
-        let takes_part = !self.leads() && !matches!(self.core.state(), State::Stopped | State::Candidate);
+        let Some(config) = cx.core.record().config.as_ref() else { return };
+        let takes_part = !cx.leads() && !matches!(cx.core.state(), State::Stopped | State::Candidate);
         let policy = config.rejoin;
-        let Some(need) = self.need_of_rebuild().filter(|_| takes_part) else {
+        let Some(need) = self.need_of_rebuild(cx).filter(|_| takes_part) else {
             // A receiver that is tried again shows no error for a moment.
-            let flickers = self.rebuild.auto.need.as_ref().is_some_and(|(need, _, seen)| {
+            let flickers = self.auto.need.as_ref().is_some_and(|(need, _, seen)| {
                 matches!(need, Need::CannotFollow { .. }) && now - *seen < FLICKER_GRACE
             });
             if flickers && takes_part {
                 return;
             }
-            self.rebuild.auto = Auto { next_check: self.rebuild.auto.next_check, ..Auto::default() };
-            return self.outlive_last();
+            self.auto = Auto { next_check: self.auto.next_check, ..Auto::default() };
+            return self.outlive_last(cx, out);
         };
-        let auto = &mut self.rebuild.auto;
+        let auto = &mut self.auto;
         // What it is exactly may change while it lasts.
         let same = |before: &Need| std::mem::discriminant(before) == std::mem::discriminant(&need);
         let since =
@@ -88,7 +92,7 @@ impl Node {
         // A backup may be too old to replicate from there: that was the operator's attempt, and a copy of another node
         // has yet to be made.
         let is_new = |job: &Job| job.journal.backup.is_some() && job.journal.phase == Phase::Follow;
-        let last = self.rebuild.job.as_ref().filter(|job| !job.journal.outlived);
+        let last = self.job.as_ref().filter(|job| !job.journal.outlived);
         let last = last.filter(|job| job.journal.ended != Some(Ended::Failed) || !is_new(job));
         let ended = |how| last.is_some_and(|job| job.journal.ended == Some(how));
         auto.given_up |= ended(Ended::Failed);
@@ -97,41 +101,41 @@ impl Node {
             if auto.told != waits {
                 auto.told.clone_from(&waits);
                 auto.waits = waits;
-                if let Some(warning) = self.rebuild.auto.warning() {
-                    self.out.log(EventKind::Warning, warning);
+                if let Some(warning) = self.auto.warning() {
+                    out.log(EventKind::Warning, warning);
                 }
             }
             return;
         }
-        let journal = journal_of(self.unix_ms, "policy".to_owned(), need.to_string(), true);
-        self.rebuild.begin(Job::new(self.now, journal, None));
-        if self.rebuild.auto.told.take().is_none() && self.rebuild.auto.waits.is_none() {
+        let journal = journal_of(cx.unix_ms, "policy".to_owned(), need.to_string(), true);
+        self.begin(Job::new(cx.now, journal, None));
+        if self.auto.told.take().is_none() && self.auto.waits.is_none() {
             let text = format!("this node is to be rebuilt, as the policy says: {need}");
-            self.out.log(EventKind::Job, text);
+            out.log(EventKind::Job, text);
         }
     }
 
     /// Why this node cannot come back as it is.
-    pub(crate) fn need_of_rebuild(&self) -> Option<Need> {
-        let record = self.core.record();
+    pub(crate) fn need_of_rebuild(&self, cx: &Context) -> Option<Need> {
+        let record = cx.core.record();
         let lost_rows = record
             .possible_loss
             .as_ref()
             .filter(|possible_loss| possible_loss.rows)
             .map(|possible_loss| possible_loss.reason.as_str());
-        let need = Need::of(&self.server.faults().folder, self.server.observed(), &record.errant, lost_rows);
+        let need = Need::of(&cx.server.faults().folder, cx.server.observed(), &record.errant, lost_rows);
         need.or_else(|| self.gaps.need())
     }
 
     /// A rebuild that was cancelled or given up counts only for the need of that time, which is over.
-    fn outlive_last(&mut self) {
-        if !self.follows_well() {
+    fn outlive_last(&mut self, cx: &Context, out: &mut Out) {
+        if !follows_well(cx) {
             return;
         }
         let is_over = |job: &&mut Job| !job.is_active() && job.work.is_none() && !job.journal.outlived;
-        if let Some(job) = self.rebuild.job.as_mut().filter(is_over) {
+        if let Some(job) = self.job.as_mut().filter(is_over) {
             job.journal.outlived = true;
-            self.note_journal();
+            self.note_journal(cx, out);
         }
     }
 }

@@ -3,9 +3,12 @@
 //! A note in the agent's folder says where one is being made, so that an agent that was killed in the middle removes
 //! what is there of it when it is started again.
 
+use super::Rebuild;
 use super::{Progress, bytes};
+use crate::Caller;
 use crate::action::Action;
-use crate::{Caller, Node};
+use crate::context::Context;
+use crate::out::Out;
 use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::{BackupOptions, EventKind, JobKind, JobState, JobStatus, Reply, Response};
@@ -159,12 +162,19 @@ fn line_of(phase: &str) -> Option<&'static str> {
     })
 }
 
-impl Node {
+impl Rebuild {
     /// The answer comes when it is known that the backup can be made.
-    pub(crate) fn on_backup_call(&mut self, options: BackupOptions, who: &str, reply: Caller) {
-        let refused = if self.config.raft.witness {
+    pub(crate) fn on_backup_call(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        options: BackupOptions,
+        who: &str,
+        reply: Caller,
+    ) {
+        let refused = if cx.config.raft.witness {
             Some(Reply::refused("this node is a witness: it has no data", "name a node with data"))
-        } else if self.server.observed().is_none() {
+        } else if cx.server.observed().is_none() {
             Some(Reply::refused(
                 "mysqld does not answer, and only a running server can be backed up",
                 "start it: xenoncli mysql start",
@@ -173,77 +183,62 @@ impl Node {
             self.other_job()
         };
         if let Some(refused) = refused {
-            self.out.answer(reply, refused);
+            out.answer(reply, refused);
             return;
         }
-        let possible_loss = self.doubtful_data();
+        let possible_loss = doubtful_data(cx);
         let mut line = format!("backup to {} requested by {who}", options.to);
         if let Some(possible_loss) = &possible_loss {
             line = format!("{line}. Better back up another node: {possible_loss}");
-            self.out
-                .warn(format!("backup of a node whose data may differ from the cluster's: {possible_loss}"));
+            out.warn(format!("backup of a node whose data may differ from the cluster's: {possible_loss}"));
         }
         let to = PathBuf::from(&options.to);
-        let number = self.backups.begin(self.now, self.unix_ms, options.to, who.to_owned(), line);
+        let number = self.backups.begin(cx.now, cx.unix_ms, options.to, who.to_owned(), line);
         if let Some(job) = &mut self.backups.job {
             job.reply = Some(reply);
         }
-        self.out.act(Action::Backup(BackupRequest {
+        out.act(Action::Backup(BackupRequest {
             number,
             to,
-            throttle_mib_per_s: options.throttle_mib_s.unwrap_or(self.config.backup.throttle_mib_s),
-            data_dir: self.server.data_dir(),
-            cluster: self.core.record().config.as_ref().map(|config| config.cluster),
+            throttle_mib_per_s: options.throttle_mib_s.unwrap_or(cx.config.backup.throttle_mib_s),
+            data_dir: cx.server.data_dir(),
+            cluster: cx.core.record().config.as_ref().map(|config| config.cluster),
             possible_loss,
         }));
     }
 
-    /// A backup proves that it is what this server has, not that this server has what the cluster has.
-    fn doubtful_data(&self) -> Option<String> {
-        let record = self.core.record();
-        if !record.errant.is_empty() {
-            let errant = xenon_plan::brief(&record.errant);
-            return Some(format!("this node has errant transactions: {errant}"));
-        }
-        let possible_loss = record
-            .possible_loss
-            .as_ref()
-            .filter(|possible_loss| possible_loss.holes || possible_loss.rows)?;
-        Some(format!("this node has possibly lost transactions ({})", possible_loss.reason))
-    }
-
     /// Cancels a backup, or a restore that has not changed anything yet.
-    pub(crate) fn cancel_backup(&mut self) -> Reply {
-        if self.rebuild.job.as_ref().is_some_and(|job| job.is_active() && job.journal.backup.is_some()) {
-            return self.cancel_rebuild();
+    pub(crate) fn cancel_backup(&mut self, cx: &Context, out: &mut Out) -> Reply {
+        if self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.backup.is_some()) {
+            return self.cancel_rebuild(cx, out);
         }
         let Some(job) = self.backups.job.as_ref().filter(|job| job.status.is_active()) else {
             return Reply::refused("no backup or restore is running here", "nothing to cancel");
         };
-        self.out.act(Action::CancelBackup);
+        out.act(Action::CancelBackup);
         let message = format!("the backup to {} is being cancelled, and its files removed", job.to);
         Reply::Ok(Response::Done { message })
     }
 
     /// Cancels one kind of job: over HTTP each has a path of its own.
-    pub(crate) fn cancel_job(&mut self, kind: JobKind) -> Reply {
-        let rebuild = self.rebuild.job.as_ref().filter(|job| job.is_active());
+    pub(crate) fn cancel_job(&mut self, cx: &Context, out: &mut Out, kind: JobKind) -> Reply {
+        let rebuild = self.job.as_ref().filter(|job| job.is_active());
         let rebuild = rebuild.map(|job| match job.journal.backup {
             Some(_) => JobKind::Restore,
             None => JobKind::Rebuild,
         });
         let running = rebuild.or_else(|| self.backups.is_active().then_some(JobKind::Backup));
-        if let Some(refused) = is_another(kind, running, self.core.id()) {
+        if let Some(refused) = is_another(kind, running, cx.core.id()) {
             return refused;
         }
         match kind {
-            JobKind::Backup => self.cancel_backup(),
-            JobKind::Rebuild | JobKind::Restore => self.cancel_rebuild(),
+            JobKind::Backup => self.cancel_backup(cx, out),
+            JobKind::Rebuild | JobKind::Restore => self.cancel_rebuild(cx, out),
         }
     }
 
-    pub(crate) fn on_backup_event(&mut self, news: BackupEvent) {
-        let now = self.now;
+    pub(crate) fn on_backup_event(&mut self, cx: &Context, out: &mut Out, news: BackupEvent) {
+        let now = cx.now;
         let mut answer = None;
         let Some(job) = self.backups.job.as_mut().filter(|job| job.number == news.number) else { return };
         let (kind, text) = match news.what {
@@ -286,23 +281,23 @@ impl Node {
         if let Some(answer) = answer
             && let Some(caller) = job.reply.take()
         {
-            self.out.answer(caller, answer);
+            out.answer(caller, answer);
         }
-        self.out.log(kind, text);
+        out.log(kind, text);
     }
 
     /// Removes what an earlier agent has left of a backup. Called at the start.
-    pub(crate) fn clean_up_backup(&mut self, to: PathBuf) {
+    pub(crate) fn clean_up_backup(&mut self, cx: &Context, out: &mut Out, to: PathBuf) {
         let line = format!("the agent ended during a backup to {}: its files are removed", to.display());
-        self.out.log(EventKind::Job, line.clone());
+        out.log(EventKind::Job, line.clone());
         let (name, by) = (to.display().to_string(), "agent".to_owned());
-        let number = self.backups.begin(self.now, self.unix_ms, name, by, line);
-        self.out.act(Action::RemoveBackup { number, to });
+        let number = self.backups.begin(cx.now, cx.unix_ms, name, by, line);
+        out.act(Action::RemoveBackup { number, to });
     }
 
     /// The refusal while another long job runs: one at a time.
     pub(crate) fn other_job(&self) -> Option<Reply> {
-        if let Some(job) = self.rebuild.job.as_ref().filter(|job| job.is_active()) {
+        if let Some(job) = self.job.as_ref().filter(|job| job.is_active()) {
             let (word, phase) = (job.journal.word(), job.journal.phase);
             return Some(Reply::refused(
                 format!("a {word} is running here (phase {phase})"),
@@ -315,6 +310,18 @@ impl Node {
             "wait until it is done, or cancel it: xenoncli mysql cancelbackup",
         ))
     }
+}
+
+/// A backup proves that it is what this server has, not that this server has what the cluster has.
+fn doubtful_data(cx: &Context) -> Option<String> {
+    let record = cx.core.record();
+    if !record.errant.is_empty() {
+        let errant = xenon_plan::brief(&record.errant);
+        return Some(format!("this node has errant transactions: {errant}"));
+    }
+    let possible_loss =
+        record.possible_loss.as_ref().filter(|possible_loss| possible_loss.holes || possible_loss.rows)?;
+    Some(format!("this node has possibly lost transactions ({})", possible_loss.reason))
 }
 
 /// Why this kind of job cannot be cancelled here.

@@ -1,10 +1,16 @@
 //! Requests of operators and other agents about rebuilds.
 
+use super::Rebuild;
 use super::work::{CheckRequest, Dropped, PhaseRequest, Refused, Work};
 use super::{FLICKER_GRACE, Job, journal_of};
+use crate::Caller;
 use crate::action::Action;
-use crate::{Caller, Node};
+use crate::context::Context;
+use crate::out::Out;
+use crate::rebuild::follow::follows_well;
+use crate::rebuild::restore::is_counted_on;
 use std::time::Duration;
+use xenon_api::Maintenance;
 use xenon_api::{EventKind, RebuildOptions, Reply, Response};
 use xenon_election::{LeaderInfo, State};
 use xenon_gtid::GtidSet;
@@ -19,70 +25,78 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 /// An agent that has just started does not know yet what its server is like.
 const STARTUP_WINDOW: Duration = Duration::from_secs(20);
 
-impl Node {
+impl Rebuild {
     /// The answer comes when the check has ended.
-    pub(crate) fn on_rebuild_call(&mut self, options: RebuildOptions, who: &str, reply: Caller) {
-        if let Some(refusal) = self.cannot_rebuild() {
-            self.out.answer(reply, refusal);
+    pub(crate) fn on_rebuild_call(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        maintenance: Option<Maintenance>,
+        options: RebuildOptions,
+        who: &str,
+        reply: Caller,
+    ) {
+        if let Some(refusal) = self.cannot_rebuild(cx, maintenance) {
+            out.answer(reply, refusal);
             return;
         }
         if options.dry_run {
             let order = CheckRequest {
                 wanted: options.method,
-                ..self.check_order(options.from.as_ref().map(ToString::to_string), options.force, true)
+                ..self.check_order(cx, options.from.as_ref().map(ToString::to_string), options.force, true)
             };
-            self.out.act(Action::DryRun { order: Box::new(order), caller: reply });
+            out.act(Action::DryRun { order: Box::new(order), caller: reply });
             return;
         }
         let mut journal =
-            journal_of(self.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
+            journal_of(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
         journal.from = options.from.as_ref().map(ToString::to_string);
         journal.wanted = options.method;
         journal.throttle_mib_s = options.throttle_mib_s;
         journal.force = options.force;
-        let mut job = Job::new(self.now, journal, None);
+        let mut job = Job::new(cx.now, journal, None);
         job.reply = Some(reply);
-        self.rebuild.begin(job);
+        self.begin(job);
     }
 
-    fn cannot_rebuild(&self) -> Option<Reply> {
-        if self.config.raft.witness {
+    fn cannot_rebuild(&self, cx: &Context, maintenance: Option<Maintenance>) -> Option<Reply> {
+        if cx.config.raft.witness {
             return Some(Reply::refused("this node is a witness: it has no data", "name a node with data"));
         }
-        if self.leads() {
+        if cx.leads() {
             return Some(Reply::refused(
                 "this node leads, and a leader is never rebuilt: its data is what all others follow",
                 "hand over first, on another node: xenoncli raft trytoleader",
             ));
         }
-        if self.core.record().config.is_none() {
+        if cx.core.record().config.is_none() {
             return Some(Reply::refused(
                 "this node belongs to no cluster",
                 "add it first: xenoncli cluster add",
             ));
         }
-        if self.core.state() == State::Stopped {
+        if cx.core.state() == State::Stopped {
             return Some(Reply::refused(
                 "this node takes no part in the cluster (STOPPED)",
                 "xenoncli raft enable, or add it: xenoncli cluster add",
             ));
         }
-        if let Some(maintenance) = self.own_maintenance() {
+        if let Some(maintenance) = maintenance {
             return Some(Reply::refused(
                 format!("this node is {maintenance}"),
-                format!("end that first: xenoncli maintenance {} --end", self.core.id()),
+                format!("end that first: xenoncli maintenance {} --end", cx.core.id()),
             ));
         }
         if let Some(refused) = self.other_job() {
             return Some(refused);
         }
-        if let Some(phase) = self.rebuild.phase() {
+        if let Some(phase) = self.phase() {
             return Some(Reply::refused(
                 format!("this node is being rebuilt already (phase {phase})"),
                 "see how far it is (xenoncli status), or cancel it: xenoncli mysql cancelrebuild",
             ));
         }
-        if self.server.mysqld().is_none() && self.server.observed().is_some() {
+        if cx.server.mysqld().is_none() && cx.server.observed().is_some() {
             return Some(Reply::refused(
                 "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
                 "run the agent on mysqld's host, as mysqld's user or root",
@@ -91,8 +105,8 @@ impl Node {
         None
     }
 
-    pub(crate) fn cancel_rebuild(&mut self) -> Reply {
-        let Some(job) = self.rebuild.job.as_mut().filter(|job| job.is_active()) else {
+    pub(crate) fn cancel_rebuild(&mut self, cx: &Context, out: &mut Out) -> Reply {
+        let Some(job) = self.job.as_mut().filter(|job| job.is_active()) else {
             return Reply::refused("no rebuild or restore is running here", "nothing to cancel");
         };
         let phase = job.journal.phase;
@@ -111,12 +125,12 @@ impl Node {
             return Reply::refused(what, "wait until it is done; the old data is kept until then");
         }
         if job.work.take().is_some() {
-            self.out.act(Action::AbandonRebuild);
+            out.act(Action::AbandonRebuild);
         }
         job.journal.ended = Some(Ended::Cancelled);
         let word = job.journal.word();
         if let Some(reply) = job.reply.take() {
-            self.out.answer(
+            out.answer(
                 reply,
                 Reply::refused("the rebuild was cancelled", "start it again: xenoncli mysql rebuildme"),
             );
@@ -126,134 +140,134 @@ impl Node {
             _ => "this node's own data is untouched".to_owned(),
         };
         let text = format!("the {word} was cancelled at \"{phase}\"; {data}");
-        if let Some(job) = &mut self.rebuild.job {
+        if let Some(job) = &mut self.job {
             job.line(text.clone());
         }
-        self.out.log(EventKind::Job, text.clone());
-        self.release_lock_if_over();
-        self.end_copy();
+        out.log(EventKind::Job, text.clone());
+        self.release_lock_if_over(cx, out);
+        self.end_copy(cx, out);
         Reply::Ok(Response::Done { message: text })
     }
 
     /// Cancels the copy in the server, and removes its files.
-    pub(crate) fn end_copy(&mut self) {
-        if self.rebuild.job.is_some() {
-            self.work(Work::GiveUp);
+    pub(crate) fn end_copy(&mut self, cx: &Context, out: &mut Out) {
+        if self.job.is_some() {
+            self.work(cx, out, Work::GiveUp);
         }
     }
 
-    pub(crate) fn check_for_rebuild(&mut self) {
-        if self.leads() {
+    pub(crate) fn check_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
+        if cx.leads() {
             let what = "this node leads now, and a leader is never rebuilt";
-            return self.on_check_refused(Refused::new(what, "hand over first"));
+            return self.on_check_refused(cx, out, Refused::new(what, "hand over first"));
         }
-        if self.rebuild.job.as_ref().is_some_and(|job| job.journal.automatic) && !self.still_needed() {
+        if self.job.as_ref().is_some_and(|job| job.journal.automatic) && !self.still_needed(cx, out) {
             return;
         }
-        let Some(job) = &self.rebuild.job else { return };
+        let Some(job) = &self.job else { return };
         if let Some(backup) = job.journal.backup.clone() {
             let force = job.journal.force;
-            let counts = self.is_counted_on(&job.journal);
-            let cluster = counts.then(|| Box::new(self.check_order(None, false, true)));
-            return self.work(Work::CheckBackup { backup: backup.into(), force, cluster });
+            let counts = is_counted_on(cx, &job.journal);
+            let cluster = counts.then(|| Box::new(self.check_order(cx, None, false, true)));
+            return self.work(cx, out, Work::CheckBackup { backup: backup.into(), force, cluster });
         }
-        let order = Box::new(self.check_order(job.journal.from.clone(), job.journal.force, false));
-        self.work(Work::Check(order));
+        let order = Box::new(self.check_order(cx, job.journal.from.clone(), job.journal.force, false));
+        self.work(cx, out, Work::Check(order));
     }
 
     /// Whether an automatic rebuild still has a reason: an operator may have repaired the data while the agent was
     /// down.
-    fn still_needed(&mut self) -> bool {
+    fn still_needed(&mut self, cx: &Context, out: &mut Out) -> bool {
         // One that lacks databases without GTIDs replicates as well as any.
-        if !self.follows_well() || self.gaps.need().is_some() {
-            if let Some(job) = &mut self.rebuild.job {
+        if !follows_well(cx) || self.gaps.need().is_some() {
+            if let Some(job) = &mut self.job {
                 job.well_since = None;
             }
             // The state of the server may not be known yet.
-            return self.need_of_rebuild().is_some()
-                || self.now.duration_since(self.agent.began) > STARTUP_WINDOW;
+            return self.need_of_rebuild(cx).is_some()
+                || cx.now.duration_since(cx.agent.began) > STARTUP_WINDOW;
         }
-        if let Some(job) = &mut self.rebuild.job {
+        if let Some(job) = &mut self.job {
             // A receiver that was just started again has not yet heard that what it lacks is purged.
-            let now = self.now;
+            let now = cx.now;
             if now - *job.well_since.get_or_insert(now) < HEALTHY_WINDOW {
                 job.again = Some(now + CHECK_INTERVAL);
                 return false;
             }
         }
-        self.end_needless();
+        self.end_needless(cx, out);
         false
     }
 
     /// The copy is there, and this node's own data is about to be given up for it: is there still a reason? What the
     /// leader lacked it may have by now, and a disk may have been mounted.
-    pub(crate) fn is_needless(&mut self) -> bool {
-        let need = self.need_of_rebuild();
-        let Some(job) = self.rebuild.job.as_mut().filter(|job| job.journal.automatic) else { return false };
+    pub(crate) fn is_needless(&mut self, cx: &Context, out: &mut Out) -> bool {
+        let need = self.need_of_rebuild(cx);
+        let Some(job) = self.job.as_mut().filter(|job| job.journal.automatic) else { return false };
         if need.is_some() {
             job.needless_since = None;
             return false;
         }
         // A receiver that is tried again shows no error for a moment.
-        let now = self.now;
+        let now = cx.now;
         if now - *job.needless_since.get_or_insert(now) < FLICKER_GRACE {
             job.again = Some(now + CHECK_INTERVAL);
         } else {
-            self.end_needless();
+            self.end_needless(cx, out);
         }
         true
     }
 
-    fn end_needless(&mut self) {
-        if let Some(job) = &mut self.rebuild.job {
+    fn end_needless(&mut self, cx: &Context, out: &mut Out) {
+        if let Some(job) = &mut self.job {
             // No operator has said so: should it be needed again, the policy begins another.
             (job.journal.ended, job.journal.outlived) = (Some(Ended::Cancelled), true);
             let text = "no rebuild is needed any more: this node has its data, and no errant transactions"
                 .to_owned();
             job.line(text.clone());
-            self.out.log(EventKind::Job, text);
+            out.log(EventKind::Job, text);
         }
-        self.release_lock_if_over();
-        self.end_copy();
+        self.release_lock_if_over(cx, out);
+        self.end_copy(cx, out);
     }
 
     /// Answers an operator who waits; a rebuild that was begun before, or by the agent itself, is tried again.
-    pub(crate) fn on_check_refused(&mut self, refused: Refused) {
-        let Some(job) = &mut self.rebuild.job else { return };
+    pub(crate) fn on_check_refused(&mut self, cx: &Context, out: &mut Out, refused: Refused) {
+        let Some(job) = &mut self.job else { return };
         let begun = !job.journal.automatic || job.journal.tries > 0;
         if refused.in_line && begun {
-            return self.wait_in_line(refused.what);
+            return self.wait_in_line(cx, out, refused.what);
         }
         let Refused { what, hint, .. } = refused;
         if let Some(reply) = job.reply.take() {
-            self.out.log(EventKind::Warning, format!("no rebuild: {what}"));
-            self.out.answer(reply, Reply::refused(what, hint));
+            out.log(EventKind::Warning, format!("no rebuild: {what}"));
+            out.answer(reply, Reply::refused(what, hint));
             // Nothing was begun, so nothing has failed.
-            self.rebuild.job = None;
+            self.job = None;
             return;
         }
         if job.journal.automatic && job.journal.tries == 0 {
             // Nothing was begun: it waits until the cluster allows it, and says why it does not.
-            self.rebuild.auto.refused(self.now, what);
-            self.rebuild.job = None;
+            self.auto.refused(cx.now, what);
+            self.job = None;
             return;
         }
         // After a restart no leader may be heard yet, and members change: a refusal costs an attempt only when it
         // lasts.
-        let since = *job.checks_since.get_or_insert(self.now);
-        if self.now.duration_since(since) < CHECK_TIMEOUT {
-            job.again = Some(self.now + CHECK_INTERVAL);
+        let since = *job.checks_since.get_or_insert(cx.now);
+        if cx.now.duration_since(since) < CHECK_TIMEOUT {
+            job.again = Some(cx.now + CHECK_INTERVAL);
             return;
         }
         job.checks_since = None;
         job.journal.tries += 1;
-        self.attempt_failed(&what, true);
+        self.attempt_failed(cx, out, &what, true);
     }
 
     /// Waits for another node's rebuild, however long it takes, without spending an attempt.
-    fn wait_in_line(&mut self, what: String) {
-        let Some(job) = &mut self.rebuild.job else { return };
-        job.again = Some(self.now + CHECK_INTERVAL);
+    fn wait_in_line(&mut self, cx: &Context, out: &mut Out, what: String) {
+        let Some(job) = &mut self.job else { return };
+        job.again = Some(cx.now + CHECK_INTERVAL);
         job.checks_since = None;
         if job.in_line {
             return;
@@ -262,43 +276,39 @@ impl Node {
         let text = format!("{what}: this one begins when that is done");
         job.line(text.clone());
         job.promise = Some(format!("{text}; to stop waiting: xenoncli mysql cancelrebuild"));
-        self.out.log(EventKind::Job, text);
-        self.note_journal();
+        out.log(EventKind::Job, text);
+        self.note_journal(cx, out);
     }
 
-    /// What the leader's server gave out and has lost (I4): no other node may have it, and the quarantine keeps it.
-    fn forgotten_by_leader(&self, received: &GtidSet) -> GtidSet {
-        let has_lost_rows =
-            self.core.record().possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.rows);
-        let leader = self.core.followed().filter(|_| has_lost_rows);
-        let forgotten =
-            |info: &LeaderInfo| Some(received.only_uuid(&info.server_uuid?).subtract(&info.received));
-        leader.and_then(|(_, info)| forgotten(info)).unwrap_or_default()
-    }
-
-    pub(crate) fn check_order(&self, from: Option<String>, force: bool, dry_run: bool) -> CheckRequest {
-        let me = self.core.id().clone();
-        let record = self.core.record();
+    pub(crate) fn check_order(
+        &self,
+        cx: &Context,
+        from: Option<String>,
+        force: bool,
+        dry_run: bool,
+    ) -> CheckRequest {
+        let me = cx.core.id().clone();
+        let record = cx.core.record();
         let config = record.config.as_ref();
         let others = config.map_or_else(Vec::new, |config| {
             let with_data = config.members.iter().filter(|(id, member)| **id != me && !member.witness);
             with_data.map(|(id, _)| (id.clone(), config.is_voter(id))).collect()
         });
-        let lost = self.server.faults().folder.is_lost();
-        let server = self.server.observed();
-        let of_its_own = record.errant.union(&self.server.harmless());
+        let lost = cx.server.faults().folder.is_lost();
+        let server = cx.server.observed();
+        let of_its_own = record.errant.union(&cx.server.harmless());
         let received = server.filter(|_| !lost).map(|server| {
             let received = server.received().subtract(&of_its_own);
-            let forgotten = self.forgotten_by_leader(&received);
+            let forgotten = forgotten_by_leader(cx, &received);
             received.subtract(&forgotten)
         });
         // Another replica may lack the same databases or tables.
-        let primary = || self.core.leader().filter(|_| self.gaps.lacks_something()).map(ToString::to_string);
+        let primary = || cx.core.leader().filter(|_| self.gaps.lacks_something()).map(ToString::to_string);
         CheckRequest {
-            leader: self.core.leader().cloned(),
+            leader: cx.core.leader().cloned(),
             is_voter: config.is_some_and(|config| config.is_voter(&me)),
-            is_well: self.follows_well(),
-            paused: self.core.is_paused(),
+            is_well: follows_well(cx),
+            paused: cx.core.is_paused(),
             recipient: Recipient {
                 id: me.to_string(),
                 received: received.unwrap_or_default(),
@@ -309,32 +319,32 @@ impl Node {
             from: from.or_else(primary),
             force,
             dry_run,
-            automatic: self.rebuild.job.as_ref().is_some_and(|job| job.is_active() && job.journal.automatic),
-            wanted: self.rebuild.job.as_ref().and_then(|job| job.journal.wanted),
-            data_dir: self.server.data_dir(),
+            automatic: self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.automatic),
+            wanted: self.job.as_ref().and_then(|job| job.journal.wanted),
+            data_dir: cx.server.data_dir(),
         }
     }
 
     /// What every phase needs to know.
-    pub(crate) fn copy_order(&self) -> PhaseRequest {
-        let journal = self.rebuild.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
+    pub(crate) fn copy_order(&self, cx: &Context) -> PhaseRequest {
+        let journal = self.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
         PhaseRequest {
-            data_dir: self.server.data_dir(),
-            cluster: self.core.record().config.as_ref().map(|config| config.cluster),
-            dropped: self.dropped_by(&journal),
+            data_dir: cx.server.data_dir(),
+            cluster: cx.core.record().config.as_ref().map(|config| config.cluster),
+            dropped: self.dropped_by(cx, &journal),
             journal,
         }
     }
 
     /// W3. `None` of a restore over data by force, and of data that was never part of this cluster: there all of it is
     /// an operator's to judge.
-    fn dropped_by(&self, journal: &Journal) -> Option<Dropped> {
+    fn dropped_by(&self, cx: &Context, journal: &Journal) -> Option<Dropped> {
         if journal.foreign || journal.backup.is_some() && journal.force {
             return None;
         }
         // Of a server that does not answer nothing is known: then more is kept than need be.
-        let mut known = self.server.observed().map(|server| server.executed.clone()).unwrap_or_default();
-        let record = self.core.record();
+        let mut known = cx.server.observed().map(|server| server.executed.clone()).unwrap_or_default();
+        let record = cx.core.record();
         if let Some(config) = record.config.as_ref().filter(|_| record.term > 0) {
             // Markers of terms that came to nothing are nobody's data.
             known.insert_range(config.cluster, None, 1, record.term);
@@ -347,4 +357,13 @@ impl Node {
         };
         Some(Dropped { errant: journal.errant.clone(), known, reason: journal.word().to_owned(), why })
     }
+}
+
+/// What the leader's server gave out and has lost (I4): no other node may have it, and the quarantine keeps it.
+fn forgotten_by_leader(cx: &Context, received: &GtidSet) -> GtidSet {
+    let has_lost_rows =
+        cx.core.record().possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.rows);
+    let leader = cx.core.followed().filter(|_| has_lost_rows);
+    let forgotten = |info: &LeaderInfo| Some(received.only_uuid(&info.server_uuid?).subtract(&info.received));
+    leader.and_then(|(_, info)| forgotten(info)).unwrap_or_default()
 }

@@ -1,47 +1,35 @@
 //! The copy is in its place: does the node replicate with it, or will it never?
 
 use super::FLICKER_GRACE;
-use crate::Node;
+use super::Rebuild;
+use crate::context::Context;
+use crate::out::Out;
 use std::time::Duration;
 use xenon_election::State;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Need, Phase, Stuck};
 
-impl Node {
-    /// This node replicates from the leader, has nothing that the leader lacks, and has not possibly lost
-    /// transactions.
-    pub(crate) fn follows_well(&self) -> bool {
-        let follows = self.server.observed().and_then(|server| server.replication.as_ref()).is_some_and(
-            |replication| replication.receiver == ReceiverState::Running && replication.applier_running,
-        );
-        let state = self.core.state();
-        // F2: the state of a member that is leaving, or never leads, does not say that it has errant transactions.
-        let settled = matches!(state, State::Follower | State::Learner | State::Idle)
-            && self.core.record().errant.is_empty();
-        // S3: possibly lost transactions are settled when it has what the leader had; a leader meanwhile has all there
-        // is (I2).
-        let caught_up = self.core.record().possible_loss.is_none();
-        settled && follows && caught_up
-    }
-
-    pub(crate) fn check_whether_it_follows(&mut self) {
-        if self.core.record().config.is_none() {
+impl Rebuild {
+    pub(crate) fn check_whether_it_follows(&mut self, cx: &Context, out: &mut Out) {
+        if cx.core.record().config.is_none() {
             let line = "mysqld serves the backup's data, read-only; this node belongs to no cluster yet (add it, or \
                         form one: xenoncli cluster add)";
-            return self.enter(Phase::Clean, line.to_owned());
+            return self.enter(cx, out, Phase::Clean, line.to_owned());
         }
         // One that was removed, or switched off, follows nobody however long it is waited for.
-        let restored = self.rebuild.job.as_ref().is_some_and(|job| job.journal.backup.is_some());
-        if restored && self.core.state() == State::Stopped {
+        let restored = self.job.as_ref().is_some_and(|job| job.journal.backup.is_some());
+        if restored && cx.core.state() == State::Stopped {
             let line = "mysqld serves the backup's data, read-only; this node takes no part in the cluster (add it: \
                         xenoncli cluster add, or xenoncli raft enable)";
-            return self.enter(Phase::Clean, line.to_owned());
+            return self.enter(cx, out, Phase::Clean, line.to_owned());
         }
-        let follows = self.core.is_open_leader() || (self.follows_well() && self.applies());
+        let follows = cx.core.is_open_leader() || (follows_well(cx) && self.applies(cx));
         if !follows {
-            return self.end_if_stuck();
+            return self.end_if_stuck(cx, out);
         }
         self.enter(
+            cx,
+            out,
             Phase::Clean,
             "S16-S18  this node follows again and has caught up; the old data is removed".to_owned(),
         );
@@ -49,17 +37,17 @@ impl Node {
 
     /// An applier that stops on an error is started again every few seconds, and runs for a moment each time; but it
     /// gets no further. One that has much to apply is not waited for until it is done: others wait for their turn.
-    fn applies(&mut self) -> bool {
-        let (Some(server), Some(job)) = (self.server.observed(), &mut self.rebuild.job) else { return false };
+    fn applies(&mut self, cx: &Context) -> bool {
+        let (Some(server), Some(job)) = (cx.server.observed(), &mut self.job) else { return false };
         let before = job.applied.get_or_insert_with(|| server.executed.clone());
         server.unapplied().is_empty() || server.executed != *before
     }
 
     /// Others wait for their turn, and members keep their binlogs for it, so it does not go on for ever.
-    fn end_if_stuck(&mut self) {
-        let now = self.now;
-        let stuck = self.stuck();
-        let Some(job) = &mut self.rebuild.job else { return };
+    fn end_if_stuck(&mut self, cx: &Context, out: &mut Out) {
+        let now = cx.now;
+        let stuck = stuck(cx);
+        let Some(job) = &mut self.job else { return };
         let Some(stuck) = stuck else {
             // A receiver or an applier that is tried again shows no error for a moment.
             job.stuck.take_if(|(_, _, seen)| now - *seen > FLICKER_GRACE);
@@ -77,36 +65,12 @@ impl Node {
         // How this one ends says nothing of what the node will need when it takes part again.
         job.journal.outlived = stuck == Stuck::Out;
         let why = format!("{stuck}; {}", self.where_the_old_data_is());
-        self.attempt_failed(&why, stuck.may_repeat());
-    }
-
-    fn stuck(&self) -> Option<Stuck> {
-        if self.core.state() == State::Stopped {
-            return Some(Stuck::Out);
-        }
-        if let Some(warning) = self.server.crash_loop(self.now, &self.core) {
-            return Some(Stuck::CrashLoop(warning));
-        }
-        let server = self.server.observed();
-        // F2: until a leader is compared with what the copy has, this is still said of the data before it.
-        let errant = self.core.record().errant.clone();
-        let errant =
-            if server.is_some() && self.core.leader().is_some() { errant } else { Default::default() };
-        if let Some(need) = Need::of(&self.server.faults().folder, server, &errant, None) {
-            return Some(Stuck::Needs(need));
-        }
-        let replication = server?.replication.as_ref()?;
-        if !replication.applier_running && !replication.applier_error.is_empty() {
-            return Some(Stuck::Applier(replication.applier_error.clone()));
-        }
-        // Without a leader there is nobody to follow, and nothing wrong here.
-        let out = replication.receiver != ReceiverState::Running && !replication.receiver_error.is_empty();
-        (out && self.core.leader().is_some()).then(|| Stuck::Receiver(replication.receiver_error.clone()))
+        self.attempt_failed(cx, out, &why, stuck.may_repeat());
     }
 
     /// Where the old data is kept: an operator may want to look at it.
     pub(crate) fn where_the_old_data_is(&self) -> String {
-        let old = self.rebuild.job.as_ref().and_then(|job| job.old_data.as_ref());
+        let old = self.job.as_ref().and_then(|job| job.old_data.as_ref());
         match old {
             Some(old) => format!(
                 "the copy stays in its place, and the old data is kept in {}: remove it when nobody needs it",
@@ -115,4 +79,44 @@ impl Node {
             None => "the copy stays in its place; there was no old data".to_owned(),
         }
     }
+}
+
+/// This node replicates from the leader, has nothing that the leader lacks, and has not possibly lost
+/// transactions.
+pub(crate) fn follows_well(cx: &Context) -> bool {
+    let follows =
+        cx.server.observed().and_then(|server| server.replication.as_ref()).is_some_and(|replication| {
+            replication.receiver == ReceiverState::Running && replication.applier_running
+        });
+    let state = cx.core.state();
+    // F2: the state of a member that is leaving, or never leads, does not say that it has errant transactions.
+    let settled =
+        matches!(state, State::Follower | State::Learner | State::Idle) && cx.core.record().errant.is_empty();
+    // S3: possibly lost transactions are settled when it has what the leader had; a leader meanwhile has all there
+    // is (I2).
+    let caught_up = cx.core.record().possible_loss.is_none();
+    settled && follows && caught_up
+}
+
+fn stuck(cx: &Context) -> Option<Stuck> {
+    if cx.core.state() == State::Stopped {
+        return Some(Stuck::Out);
+    }
+    if let Some(warning) = cx.server.crash_loop(cx.now, cx.core) {
+        return Some(Stuck::CrashLoop(warning));
+    }
+    let server = cx.server.observed();
+    // F2: until a leader is compared with what the copy has, this is still said of the data before it.
+    let errant = cx.core.record().errant.clone();
+    let errant = if server.is_some() && cx.core.leader().is_some() { errant } else { Default::default() };
+    if let Some(need) = Need::of(&cx.server.faults().folder, server, &errant, None) {
+        return Some(Stuck::Needs(need));
+    }
+    let replication = server?.replication.as_ref()?;
+    if !replication.applier_running && !replication.applier_error.is_empty() {
+        return Some(Stuck::Applier(replication.applier_error.clone()));
+    }
+    // Without a leader there is nobody to follow, and nothing wrong here.
+    let out = replication.receiver != ReceiverState::Running && !replication.receiver_error.is_empty();
+    (out && cx.core.leader().is_some()).then(|| Stuck::Receiver(replication.receiver_error.clone()))
 }

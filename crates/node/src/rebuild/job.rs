@@ -53,7 +53,7 @@ impl Progress {
 }
 
 pub(crate) struct Job {
-    pub(crate) journal: Journal,
+    pub(super) journal: Journal,
     /// Where the old data is, or will be.
     pub(super) old_data: Option<PathBuf>,
     /// The number of the work under way.

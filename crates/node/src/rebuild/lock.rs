@@ -1,7 +1,9 @@
 //! The rebuild lock: the leader allows one rebuild at a time in a cluster.
 
-use crate::Node;
+use super::Rebuild;
 use crate::action::Action;
+use crate::context::Context;
+use crate::out::Out;
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};
 use xenon_election::{NodeId, State};
@@ -12,48 +14,48 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the lock is renewed.
 const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 
-impl Node {
+impl Rebuild {
     /// Grants or releases the rebuild lock, as the leader.
-    pub(crate) fn may_rebuild(&mut self, node: &NodeId, over: bool) -> Reply {
-        if let Some(refused) = self.must_lead() {
+    pub(crate) fn may_rebuild(&mut self, cx: &Context, node: &NodeId, over: bool) -> Reply {
+        if let Some(refused) = cx.must_lead() {
             return refused;
         }
-        let now = self.now;
-        let turn = self.rebuild.turn.as_ref().filter(|(_, until)| *until > now);
+        let now = cx.now;
+        let turn = self.turn.as_ref().filter(|(_, until)| *until > now);
         if let Some((other, _)) = turn.filter(|(other, _)| other != node) {
             let what = format!("{other} is being rebuilt, one node at a time");
             return Reply::Refused(Refusal { what, hint: Refusal::LATER.to_owned(), ask: None });
         }
-        self.rebuild.turn = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
+        self.turn = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
         Reply::Ok(Response::Done { message: "noted".to_owned() })
     }
 
     /// Renews the lock while a rebuild needs it.
-    pub(crate) fn renew_lock(&mut self) {
-        let now = self.now;
-        let lets_voters_go = matches!(self.core.state(), State::Idle | State::Learner)
-            && self.core.followed().is_some_and(|(_, leader)| !leader.open);
-        let Some(job) = self.rebuild.job.as_mut().filter(|job| job.holds_lock()) else { return };
+    pub(crate) fn renew_lock(&mut self, cx: &Context, out: &mut Out) {
+        let now = cx.now;
+        let lets_voters_go = matches!(cx.core.state(), State::Idle | State::Learner)
+            && cx.core.followed().is_some_and(|(_, leader)| !leader.open);
+        let Some(job) = self.job.as_mut().filter(|job| job.holds_lock()) else { return };
         // W4: it catches up only with an open leader, and that may wait for a voter that needs the lock.
         let over = lets_voters_go && job.journal.phase == Phase::Follow;
         if job.lock_asked.is_some_and(|at| now - at < RENEW_INTERVAL) {
             return;
         }
         job.lock_asked = Some(now);
-        self.report_lock(over);
+        report_lock(cx, out, over);
     }
 
     /// Releases the lock when the rebuild is over, and also while it waits for its next attempt.
-    pub(crate) fn release_lock_if_over(&mut self) {
-        if self.rebuild.job.as_ref().is_some_and(|job| !job.holds_lock()) {
-            self.report_lock(true);
+    pub(crate) fn release_lock_if_over(&mut self, cx: &Context, out: &mut Out) {
+        if self.job.as_ref().is_some_and(|job| !job.holds_lock()) {
+            report_lock(cx, out, true);
         }
     }
+}
 
-    pub(crate) fn report_lock(&mut self, over: bool) {
-        let Some(leader) = self.core.leader().cloned() else { return };
-        // A leader that does not hear it lets the lock expire.
-        let request = Request::MayRebuild { node: self.core.id().clone(), over };
-        self.out.act(Action::Tell { node: leader, request });
-    }
+pub(crate) fn report_lock(cx: &Context, out: &mut Out, over: bool) {
+    let Some(leader) = cx.core.leader().cloned() else { return };
+    // A leader that does not hear it lets the lock expire.
+    let request = Request::MayRebuild { node: cx.core.id().clone(), over };
+    out.act(Action::Tell { node: leader, request });
 }

@@ -1,7 +1,7 @@
 //! W4: rebuilds of this node. The node decides on the phases; the agent does the work of one phase at a time and
 //! reports back.
 //!
-//! Level-triggered like everything here: `Node::drive_rebuild` takes the phase and the work under way, and begins what
+//! Level-triggered like everything here: `Rebuild::drive` takes the phase and the work under way, and begins what
 //! is next. Every phase is in the journal before it begins, so a killed agent continues
 //! (`xenon_plan::rebuild::resume`).
 
@@ -10,24 +10,31 @@ pub(crate) mod backup;
 mod calls;
 pub(crate) mod donor;
 mod follow;
+pub(crate) mod gaps;
 mod job;
 mod lock;
 mod news;
 pub(crate) mod others;
 mod restore;
 mod serves;
+pub(crate) mod status;
 pub(crate) mod work;
 
 pub use job::bytes;
 pub(crate) use job::{Job, Progress};
 
-use crate::Node;
 use crate::action::Action;
-use crate::context::server_context;
+use crate::context::Context;
+use crate::out::Out;
+use crate::rebuild::restore::is_counted_on;
+use backup::Backups;
+use gaps::Gaps;
+use gaps::Lacked;
 use job::{Attempt, START_TIMEOUT};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use work::Work;
+use xenon_api::Maintenance;
 use xenon_api::{EventKind, GivenCopy};
 use xenon_election::{Event, NodeId, Replaced, State};
 use xenon_plan::health::Verdict;
@@ -43,15 +50,38 @@ const OTHER_STARTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What the node knows of rebuilds: of its own, and as the leader of others'.
 pub(crate) struct Rebuild {
-    pub(super) job: Option<Job>,
+    job: Option<Job>,
     /// As the leader: who holds the rebuild lock, and until when unless it is renewed.
     turn: Option<(NodeId, Instant)>,
     /// As the donor: the copy that is made from here, and until when it counts unless it is reported again.
     given: Option<(GivenCopy, Instant)>,
-    pub(super) auto: auto::Auto,
+    auto: auto::Auto,
     last_work: u64,
     /// Phases at which a test makes it wait, so that a failure strikes it there.
-    pub(super) held_at: Vec<String>,
+    held_at: Vec<String>,
+    backups: Backups,
+    /// W4: a copy is being streamed to another node, one at a time.
+    serves_copy: bool,
+    gaps: Gaps,
+}
+
+/// What a rebuild needs of the server and of the core.
+pub(crate) enum ForRebuild {
+    KillMysqld,
+    /// A start on the copy is due, which earlier crashes do not delay. `by_agent`: nobody else sees to it.
+    Start {
+        by_agent: bool,
+    },
+    /// Whoever was to start mysqld has not.
+    StartMysqld,
+    /// The core is to hear this, if anything; when its record is on disk, [`Rebuild::may_swap`] follows.
+    Swap(Option<Event>),
+    /// The old data takes the place of the copy: [`Rebuild::put_back`] follows.
+    PutBack,
+    /// Another folder has the name of the data folder now.
+    DataIsBack,
+    /// The core is to hear this, if anything; then [`Rebuild::may_follow`] follows.
+    Prove(Option<Event>),
 }
 
 /// What an earlier agent has left of a rebuild.
@@ -74,7 +104,29 @@ impl Rebuild {
             auto: auto::Auto::default(),
             last_work: 0,
             held_at: Vec::new(),
+            backups: Backups::new(),
+            serves_copy: false,
+            gaps: Gaps::default(),
         }
+    }
+
+    /// Phases at which a test makes a rebuild wait.
+    pub(crate) fn hold_at(&mut self, phases: Vec<String>) {
+        self.held_at = phases;
+    }
+
+    /// W5: what the server lacks though it has all GTIDs.
+    pub(crate) fn gaps(&self) -> &Gaps {
+        &self.gaps
+    }
+
+    /// Called in every turn.
+    pub(crate) fn check_gaps(&mut self, cx: &Context, out: &mut Out) {
+        self.gaps.check(cx, out);
+    }
+
+    pub(crate) fn on_lacked(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
+        self.gaps.on_compared(now, out, found);
     }
 
     /// The phase under way.
@@ -104,9 +156,9 @@ impl Rebuild {
     }
 }
 
-impl Node {
+impl Rebuild {
     /// Continues, repeats or ends a rebuild that an earlier agent has left. Called at the start.
-    pub(crate) fn take_up_rebuild(&mut self, left: LeftRebuild) {
+    pub(crate) fn take_up_rebuild(&mut self, cx: &Context, out: &mut Out, left: LeftRebuild) {
         let LeftRebuild { mut journal, on_disk, old_data } = left;
         let resume = xenon_plan::rebuild::resume(&journal, on_disk);
         let phase = journal.phase;
@@ -120,9 +172,9 @@ impl Node {
             }
             Resume::Nothing => {
                 let is_done = journal.ended == Some(Ended::Done);
-                self.rebuild.job = Some(Job::new(self.now, journal, old_data));
+                self.job = Some(Job::new(cx.now, journal, old_data));
                 if !is_done {
-                    self.end_copy();
+                    self.end_copy(cx, out);
                 }
                 return;
             }
@@ -139,59 +191,70 @@ impl Node {
                 format!("the {} that was interrupted at \"{phase}\" continues with \"{to}\"", journal.word())
             }
         };
-        self.out.log(EventKind::Job, what.clone());
-        let mut job = Job::new(self.now, journal, old_data);
+        out.log(EventKind::Job, what.clone());
+        let mut job = Job::new(cx.now, journal, old_data);
         job.line(what);
-        self.rebuild.job = Some(job);
+        self.job = Some(job);
     }
 
     /// Called at the end of every turn.
-    pub(crate) fn drive_rebuild(&mut self) {
-        self.renew_lock();
-        self.tell_donor();
-        let now = self.now;
-        let waits = self.note_journal_again(now);
-        let Some(job) = self.rebuild.job.as_mut().filter(|job| job.is_active()) else {
-            return self.consider_rebuild();
+    /// `is_cutting`: a rewind is changing the server's files.
+    #[must_use]
+    pub(crate) fn drive(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        maintenance: Option<Maintenance>,
+        is_cutting: bool,
+    ) -> Option<ForRebuild> {
+        self.renew_lock(cx, out);
+        self.tell_donor(cx, out);
+        let now = cx.now;
+        let waits = self.note_journal_again(cx, out, now);
+        let Some(job) = self.job.as_mut().filter(|job| job.is_active()) else {
+            self.consider_rebuild(cx, out, maintenance);
+            return None;
         };
         if waits {
-            return;
+            return None;
         }
         if job.work.is_some() || job.again.is_some_and(|at| at > now) || self.pauses_here() {
-            return;
+            return None;
         }
-        let Some(job) = &mut self.rebuild.job else { return };
+        let Some(job) = &mut self.job else { return None };
         job.again = None;
         match job.journal.phase {
-            Phase::Check => self.check_for_rebuild(),
-            Phase::Copy => self.copy_for_rebuild(),
+            Phase::Check => self.check_for_rebuild(cx, out),
+            Phase::Copy => self.copy_for_rebuild(cx, out),
             Phase::Verify => {
-                self.work(Work::Verify);
+                self.work(cx, out, Work::Verify);
             }
-            Phase::Stop => self.stop_for_rebuild(),
+            Phase::Stop => return self.stop_for_rebuild(cx, out, is_cutting),
             Phase::Swap => {
-                self.work(Work::Swap);
+                self.work(cx, out, Work::Swap);
             }
-            Phase::Start => self.start_for_rebuild(),
-            Phase::Follow => self.check_whether_it_follows(),
+            Phase::Start => return self.start_for_rebuild(cx, out),
+            Phase::Follow => self.check_whether_it_follows(cx, out),
             Phase::Clean => {
-                self.work(Work::Clean);
+                self.work(cx, out, Work::Clean);
             }
-            Phase::PutBack => self.put_back(),
+            Phase::PutBack if is_mysqld_there(cx) => return self.end_mysqld_for_rebuild(cx, out),
+            Phase::PutBack => return Some(ForRebuild::PutBack),
         }
+        None
     }
 
-    fn copy_for_rebuild(&mut self) {
-        let own = self.server.observed().is_some() && self.server.health().verdict() == Verdict::Serving;
+    fn copy_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
+        let own = cx.server.observed().is_some() && cx.server.health().verdict() == Verdict::Serving;
         // A server whose files were deleted cannot be trusted to read its own plugins, and is about to end.
-        let own = own && !self.server.faults().folder.is_lost();
-        self.work(Work::Copy { own });
+        let own = own && !cx.server.faults().folder.is_lost();
+        self.work(cx, out, Work::Copy { own });
     }
 
     /// A test makes the rebuild wait here.
     fn pauses_here(&mut self) -> bool {
-        let Some(job) = &mut self.rebuild.job else { return false };
-        let here = self.rebuild.held_at.iter().any(|word| word == job.journal.phase.word());
+        let Some(job) = &mut self.job else { return false };
+        let here = self.held_at.iter().any(|word| word == job.journal.phase.word());
         if here && !job.pause_is_told {
             let line = format!("a test makes the rebuild wait at \"{}\"", job.journal.phase);
             job.line(line);
@@ -202,148 +265,156 @@ impl Node {
 
     /// W4: the copy is verified; from here on this node's own data is changed. V4: until the swap this node votes from
     /// its old files.
-    fn stop_for_rebuild(&mut self) {
-        if self.leads() {
-            return self.attempt_failed("this node leads now, and a leader is never rebuilt", true);
+    fn stop_for_rebuild(&mut self, cx: &Context, out: &mut Out, is_cutting: bool) -> Option<ForRebuild> {
+        if cx.leads() {
+            self.attempt_failed(cx, out, "this node leads now, and a leader is never rebuilt", true);
+            return None;
         }
-        if self.core.state() == State::Candidate || self.crash_recovery.is_cutting() {
-            return;
+        if cx.core.state() == State::Candidate || is_cutting {
+            return None;
         }
         // Of a server that does not answer nothing is known.
-        if self.server.observed().is_some() && self.is_needless() {
-            return;
+        if cx.server.observed().is_some() && self.is_needless(cx, out) {
+            return None;
         }
-        let Some(journal) = self.rebuild.job.as_ref().map(|job| &job.journal) else { return };
+        let journal = self.job.as_ref().map(|job| &job.journal)?;
         // A restore onto a fresh node gives up nothing, and may have no cluster yet.
-        let asks = if journal.backup.is_some() { self.is_counted_on(journal) } else { !journal.force };
-        let Some(job) = &mut self.rebuild.job else { return };
+        let asks = if journal.backup.is_some() { is_counted_on(cx, journal) } else { !journal.force };
+        let Some(job) = &mut self.job else { return None };
         job.may_stop |= !asks;
         // Also where mysqld has died meanwhile: what is on its disk may be the last copy all the same.
         if job.waits_for_leave() {
-            let order = Box::new(self.check_order(None, false, true));
-            return self.work(Work::MayStop(order));
+            let order = Box::new(self.check_order(cx, None, false, true));
+            self.work(cx, out, Work::MayStop(order));
+            return None;
         }
-        if self.end_mysqld_for_rebuild() {
-            return;
+        if is_mysqld_there(cx) {
+            return self.end_mysqld_for_rebuild(cx, out);
         }
         // W3: as it is known now that its server has ended.
-        let errant = self.core.record().errant.clone();
-        if let Some(job) = &mut self.rebuild.job {
+        let errant = cx.core.record().errant.clone();
+        if let Some(job) = &mut self.job {
             job.journal.errant = errant;
         }
         let donor = self.donor_name();
-        let is_told =
-            self.rebuild.job.as_mut().is_some_and(|job| std::mem::replace(&mut job.core_is_told, true));
-        if !is_told {
-            let reason = format!("its data was replaced by a copy of {donor}'s");
-            self.step(Event::DataReplaced { by: Replaced::Copied, reason });
-            if self.is_saving() {
-                // Called again when it is on disk.
-                return;
-            }
-        }
-        let record = self.core.record();
+        let is_told = self.job.as_mut().is_some_and(|job| std::mem::replace(&mut job.core_is_told, true));
+        let reason = format!("its data was replaced by a copy of {donor}'s");
+        Some(ForRebuild::Swap((!is_told).then_some(Event::DataReplaced { by: Replaced::Copied, reason })))
+    }
+
+    /// Whether the record on disk allows the swap; else the attempt has failed.
+    #[must_use]
+    pub(crate) fn may_swap(&mut self, cx: &Context, out: &mut Out) -> bool {
+        let record = cx.core.record();
         // S3: nothing is changed in the folder before the possible loss is on disk.
         let told = record.possible_loss.is_some() || record.term == 0 || record.config.is_none();
-        if !self.core.is_saved() || !told {
-            return self
-                .attempt_failed("the agent's record could not be saved, so the data stays as it is", true);
+        let may_swap = cx.core.is_saved() && told;
+        if !may_swap {
+            self.attempt_failed(
+                cx,
+                out,
+                "the agent's record could not be saved, so the data stays as it is",
+                true,
+            );
         }
-        self.server.forget_logs(&mut self.out);
+        may_swap
+    }
+
+    /// mysqld is down, and what was known of its files is forgotten.
+    pub(crate) fn swap(&mut self, cx: &Context, out: &mut Out) {
+        let donor = self.donor_name();
         self.enter(
+            cx,
+            out,
             Phase::Swap,
             format!("S8  mysqld is down: the old data is moved aside, the copy of {donor} takes its place"),
         );
     }
 
-    /// Kills mysqld for a rebuild; says whether it may still be there.
-    fn end_mysqld_for_rebuild(&mut self) -> bool {
-        let Some(job) = &mut self.rebuild.job else { return true };
-        if self.server.mysqld().is_some() {
-            if job.killed.is_none_or(|at| self.now.duration_since(at) > Duration::from_secs(1)) {
-                job.killed = Some(self.now);
-                self.server.kill_mysqld(&server_context!(self), &mut self.out, "a rebuild replaces its data");
+    /// Has mysqld killed for a rebuild.
+    fn end_mysqld_for_rebuild(&mut self, cx: &Context, out: &mut Out) -> Option<ForRebuild> {
+        let job = self.job.as_mut()?;
+        if cx.server.mysqld().is_some() {
+            if job.killed.is_none_or(|at| cx.now.duration_since(at) > Duration::from_secs(1)) {
+                job.killed = Some(cx.now);
+                return Some(ForRebuild::KillMysqld);
             }
-            return true;
-        }
-        if self.server.observed().is_some() {
+        } else if cx.server.observed().is_some() {
             self.attempt_failed(
+                cx,
+                out,
                 "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
                 true,
             );
-            return true;
         }
-        self.server.is_in_transit()
+        None
     }
 
-    fn start_for_rebuild(&mut self) {
-        let Some(job) = &mut self.rebuild.job else { return };
+    fn start_for_rebuild(&mut self, cx: &Context, out: &mut Out) -> Option<ForRebuild> {
+        let Some(job) = &mut self.job else { return None };
         match job.attempt.clone() {
             Attempt::NotYet => {
-                job.attempt = Attempt::Begun(self.now);
-                self.server.reset_restarts();
-                if self.server.mysqld().is_none()
-                    && !self.server.is_in_transit()
-                    && !self.config.mysql.monitor_disabled
-                {
-                    self.server.start_mysqld(&server_context!(self), &mut self.out);
-                }
+                job.attempt = Attempt::Begun(cx.now);
+                let by_agent = cx.server.mysqld().is_none()
+                    && !cx.server.is_in_transit()
+                    && !cx.config.mysql.monitor_disabled;
+                return Some(ForRebuild::Start { by_agent });
             }
             Attempt::Failed(why) => {
                 let why = format!("mysqld does not start on the copy: {why}");
-                self.enter_put_back(&why);
+                self.enter_put_back(cx, out, &why);
             }
             Attempt::Begun(at) => {
                 let serves =
-                    self.server.observed().is_some() && self.server.health().verdict() == Verdict::Serving;
+                    cx.server.observed().is_some() && cx.server.health().verdict() == Verdict::Serving;
                 if serves {
-                    return self.work(Work::Settle);
+                    self.work(cx, out, Work::Settle);
+                    return None;
                 }
-                let is_down = self.server.mysqld().is_none()
-                    && self.server.observed().is_none()
-                    && !self.server.is_in_transit();
+                let is_down = cx.server.mysqld().is_none()
+                    && cx.server.observed().is_none()
+                    && !cx.server.is_in_transit();
                 if is_down
-                    && self.config.mysql.monitor_disabled
-                    && self.now.duration_since(at) > OTHER_STARTER_TIMEOUT
-                    && self.agent.has_program
+                    && cx.config.mysql.monitor_disabled
+                    && cx.now.duration_since(at) > OTHER_STARTER_TIMEOUT
+                    && cx.agent.has_program
                 {
                     // Nobody else does. Two servers that start at once would wait for each other's locks; and in a
                     // container without the program only the other one can.
-                    return self.server.start_mysqld(&server_context!(self), &mut self.out);
+                    return Some(ForRebuild::StartMysqld);
                 }
-                let denied = self.server.observe_error().contains("access denied");
-                if denied && self.now.duration_since(at) > DENIED_TIMEOUT {
+                let denied = cx.server.observe_error().contains("access denied");
+                if denied && cx.now.duration_since(at) > DENIED_TIMEOUT {
                     let why = format!(
                         "the copy has the donor's accounts, and this agent's account is not among them: {}",
-                        self.server.observe_error()
+                        cx.server.observe_error()
                     );
-                    return self.enter_put_back(&why);
+                    self.enter_put_back(cx, out, &why);
+                    return None;
                 }
-                if self.now.duration_since(at) > START_TIMEOUT {
-                    self.enter_put_back("mysqld does not answer on the copy");
+                if cx.now.duration_since(at) > START_TIMEOUT {
+                    self.enter_put_back(cx, out, "mysqld does not answer on the copy");
                 }
             }
         }
+        None
     }
 
-    fn put_back(&mut self) {
-        if self.end_mysqld_for_rebuild() {
-            return;
-        }
-        self.server.forget_logs(&mut self.out);
-        self.work(Work::PutBack);
+    /// mysqld is down, and what was known of its files is forgotten.
+    pub(crate) fn put_back(&mut self, cx: &Context, out: &mut Out) {
+        self.work(cx, out, Work::PutBack);
     }
 
-    fn enter_put_back(&mut self, why: &str) {
-        if let Some(job) = &mut self.rebuild.job {
+    fn enter_put_back(&mut self, cx: &Context, out: &mut Out, why: &str) {
+        if let Some(job) = &mut self.job {
             why.clone_into(&mut job.journal.last_error);
         }
-        self.enter(Phase::PutBack, format!("{why}; the old data is put back"));
+        self.enter(cx, out, Phase::PutBack, format!("{why}; the old data is put back"));
     }
 
     /// mysqld has ended, or could not be started at all.
     pub(crate) fn copy_did_not_start(&mut self, why: &str) {
-        if let Some(job) = self.rebuild.job.as_mut().filter(|job| job.is_active())
+        if let Some(job) = self.job.as_mut().filter(|job| job.is_active())
             && job.journal.phase == Phase::Start
             && matches!(job.attempt, Attempt::Begun(_))
         {
@@ -352,47 +423,51 @@ impl Node {
     }
 
     fn donor_name(&self) -> String {
-        let donor = self.rebuild.job.as_ref().and_then(|job| job.journal.donor.as_ref());
+        let donor = self.job.as_ref().and_then(|job| job.journal.donor.as_ref());
         donor.map(|donor| donor.id.clone()).unwrap_or_default()
     }
 
     /// The next phase; the journal has it before anything is done for it.
-    pub(crate) fn enter(&mut self, phase: Phase, line: String) {
-        let Some(job) = &mut self.rebuild.job else { return };
+    pub(crate) fn enter(&mut self, cx: &Context, out: &mut Out, phase: Phase, line: String) {
+        let Some(job) = &mut self.job else { return };
         job.journal.phase = phase;
         job.attempt = Attempt::NotYet;
         (job.killed, job.may_stop, job.applied, job.core_is_told) = (None, false, None, false);
         job.line(line.clone());
-        self.out.log(EventKind::Job, line);
-        self.note_journal();
+        out.log(EventKind::Job, line);
+        self.note_journal(cx, out);
     }
 
     /// This attempt has failed: the next one begins after a pause, or the rebuild is given up.
-    pub(crate) fn attempt_failed(&mut self, why: &str, may_repeat: bool) {
-        let Some(job) = &mut self.rebuild.job else { return };
-        let text = job.fail(self.now, why, may_repeat);
+    pub(crate) fn attempt_failed(&mut self, cx: &Context, out: &mut Out, why: &str, may_repeat: bool) {
+        let Some(job) = &mut self.job else { return };
+        let text = job.fail(cx.now, why, may_repeat);
         job.line(text.clone());
-        self.out.log(EventKind::Warning, text);
-        self.release_lock_if_over();
+        out.log(EventKind::Warning, text);
+        self.release_lock_if_over(cx, out);
         // Not only before the next try: its room may be what this node's own server lacks.
-        self.end_copy();
+        self.end_copy(cx, out);
     }
 
     /// Writes the journal; what follows waits for it, since a journal under way is work.
-    pub(crate) fn note_journal(&mut self) {
-        self.work(Work::Note);
+    pub(crate) fn note_journal(&mut self, cx: &Context, out: &mut Out) {
+        self.work(cx, out, Work::Note);
     }
 
     /// Begins a piece of work; one at a time.
-    pub(crate) fn work(&mut self, work: Work) {
-        self.rebuild.last_work += 1;
-        let id = self.rebuild.last_work;
-        let order = Box::new(self.copy_order());
-        self.out.act(Action::Rebuild { id, work, order });
-        if let Some(job) = &mut self.rebuild.job {
+    pub(crate) fn work(&mut self, cx: &Context, out: &mut Out, work: Work) {
+        self.last_work += 1;
+        let id = self.last_work;
+        let order = Box::new(self.copy_order(cx));
+        out.act(Action::Rebuild { id, work, order });
+        if let Some(job) = &mut self.job {
             job.work = Some(id);
         }
     }
+}
+
+fn is_mysqld_there(cx: &Context) -> bool {
+    cx.server.is_running() || cx.server.is_in_transit()
 }
 
 /// A journal for a rebuild that begins.

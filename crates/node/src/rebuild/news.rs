@@ -1,9 +1,12 @@
 //! Reports about the work of a rebuild, and what follows from them.
 
+use super::ForRebuild;
+use super::Rebuild;
 use super::job;
 use super::work::{Checked, PhaseEvent, PhaseOutcome, Refused};
-use crate::Node;
-use crate::context::server_context;
+use crate::context::Context;
+use crate::out::Out;
+use crate::rebuild::lock::report_lock;
 use crate::report::follow_up::FollowUp;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
@@ -13,17 +16,21 @@ use xenon_plan::rebuild::{Ended, Phase};
 /// Pause before something is written again that the disk did not take.
 const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-impl Node {
+impl Rebuild {
     /// Takes a report about the work under way.
-    pub(crate) fn on_phase_event(&mut self, news: PhaseEvent) {
-        let Some(job) = self.rebuild.job.as_mut().filter(|job| job.work == Some(news.work)) else {
-            return;
-        };
+    #[must_use]
+    pub(crate) fn on_phase_event(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        news: PhaseEvent,
+    ) -> Option<ForRebuild> {
+        let job = self.job.as_mut().filter(|job| job.work == Some(news.work))?;
         if let PhaseOutcome::Told(told) = news.what {
-            if let Some(line) = job.told(self.now, told) {
-                self.out.log(EventKind::Job, line);
+            if let Some(line) = job.told(cx.now, told) {
+                out.log(EventKind::Job, line);
             }
-            return;
+            return None;
         }
         job.work = None;
         match news.what {
@@ -34,7 +41,7 @@ impl Node {
                 if let Some(message) = job.promise.take()
                     && let Some(reply) = job.reply.take()
                 {
-                    self.out.answer(reply, Reply::Ok(Response::Done { message }));
+                    out.answer(reply, Reply::Ok(Response::Done { message }));
                 }
             }
             PhaseOutcome::Noted(Err(why)) => {
@@ -47,31 +54,39 @@ impl Node {
                     // policy from one.
                     (job.journal.ended, job.journal.outlived) = (Some(Ended::Failed), true);
                     job.journal.last_error.clone_from(&why);
-                    self.out.answer(reply, Reply::refused(why, "check the disk of raft.meta-datadir"));
+                    out.answer(reply, Reply::refused(why, "check the disk of raft.meta-datadir"));
                     if !has_begun {
-                        self.rebuild.job = None;
-                        return;
+                        self.job = None;
+                        return None;
                     }
-                    self.release_lock_if_over();
-                    return self.end_copy();
+                    self.release_lock_if_over(cx, out);
+                    self.end_copy(cx, out);
+                    return None;
                 }
-                self.on_unwritten(&why);
+                self.on_unwritten(cx, out, &why);
             }
-            PhaseOutcome::Checked(result) => self.on_checked(*result),
+            PhaseOutcome::Checked(result) => self.on_checked(cx, out, *result),
             PhaseOutcome::Copied(Ok(())) => {
-                self.enter(Phase::Verify, "S10  the copy is there, and is being verified".to_owned());
+                self.enter(
+                    cx,
+                    out,
+                    Phase::Verify,
+                    "S10  the copy is there, and is being verified".to_owned(),
+                );
             }
             PhaseOutcome::Verified(Ok(old_data)) => {
                 job.old_data = old_data;
                 job.journal.copied = true;
-                let record = self.core.record();
-                let (config, server) = (record.config.as_ref(), self.server.observed());
+                let record = cx.core.record();
+                let (config, server) = (record.config.as_ref(), cx.server.observed());
                 let has_no_marker =
                     |cluster| server.is_some_and(|server| server.received().last_number(cluster).is_none());
                 job.journal.foreign =
                     !record.errant.is_empty() && config.is_some_and(|config| has_no_marker(&config.cluster));
                 job.journal.errant = record.errant.clone();
                 self.enter(
+                    cx,
+                    out,
                     Phase::Stop,
                     "S4-S7  the copy is complete; mysqld is stopped, and this node votes from its files meanwhile"
                         .to_owned(),
@@ -83,116 +98,121 @@ impl Node {
                 let why = format!(
                     "the copy is complete, and this node's own data is kept until the others are well: {why}"
                 );
-                job.again = Some(self.now + Duration::from_secs(2));
+                job.again = Some(cx.now + Duration::from_secs(2));
                 if job.journal.last_error != why {
                     job.journal.last_error.clone_from(&why);
                     job.line(why.clone());
-                    self.out.log(EventKind::Warning, why);
+                    out.log(EventKind::Warning, why);
                 }
             }
             PhaseOutcome::Swapped(Ok(())) => {
-                self.server.data_is_back();
                 self.enter(
+                    cx,
+                    out,
                     Phase::Start,
                     "S11  the copy is in place, the old data beside it; mysqld starts".to_owned(),
                 );
+                return Some(ForRebuild::DataIsBack);
             }
             PhaseOutcome::Settled(Ok(())) => {
-                if !std::mem::replace(&mut job.proof_is_told, true) {
-                    self.step(Event::CopyProved);
-                }
-                if !self.core.is_saved() {
-                    // It is tried again when the record is on disk, or a little later.
-                    let is_saving = self.is_saving();
-                    let pause = if is_saving { Duration::ZERO } else { SAVE_RETRY_INTERVAL };
-                    if let Some(job) = &mut self.rebuild.job {
-                        (job.again, job.proof_is_told) = (Some(self.now + pause), is_saving);
-                    }
-                    return;
-                }
-                // The source that the cloned server had is forgotten, and the next observation must show it.
-                self.server.on_change(&server_context!(self));
-                self.comparisons.forget();
-                self.enter(
-                    Phase::Follow,
-                    "S12-S15  mysqld serves with the donor's data and GTID set; it follows the leader"
-                        .to_owned(),
-                );
+                let is_told = std::mem::replace(&mut job.proof_is_told, true);
+                return Some(ForRebuild::Prove((!is_told).then_some(Event::CopyProved)));
             }
-            PhaseOutcome::Settled(Err(why)) => self.enter_put_back(&why),
+            PhaseOutcome::Settled(Err(why)) => self.enter_put_back(cx, out, &why),
             PhaseOutcome::PutBack(Ok(())) => {
                 let why = job.journal.last_error.clone();
-                self.server.data_is_back();
-                self.attempt_failed(&format!("{why}; the old data is in place again"), true);
+                self.attempt_failed(cx, out, &format!("{why}; the old data is in place again"), true);
+                return Some(ForRebuild::DataIsBack);
             }
             PhaseOutcome::PutBack(Err(why)) => {
                 let why = format!("the old data could not be put back, and that is tried again: {why}");
-                if let Some(job) = &mut self.rebuild.job {
-                    job.again = Some(self.now + Duration::from_secs(5));
+                if let Some(job) = &mut self.job {
+                    job.again = Some(cx.now + Duration::from_secs(5));
                     // Once, not every five seconds: what else happened tonight must not be pushed out of the events.
                     if job.journal.last_error == why {
-                        return;
+                        return None;
                     }
                     job.journal.last_error.clone_from(&why);
                     job.line(why.clone());
                 }
-                self.out.log(EventKind::Warning, why);
+                out.log(EventKind::Warning, why);
             }
-            PhaseOutcome::Cleaned(Ok(kept)) => self.on_rebuilt(kept),
+            PhaseOutcome::Cleaned(Ok(kept)) => self.on_rebuilt(cx, out, kept),
             PhaseOutcome::Cleaned(Err(why)) => {
                 // The node follows: what is left over is room on a disk, no more.
-                self.on_rebuilt(Some(format!("the old data could not be removed: {why}")));
+                self.on_rebuilt(cx, out, Some(format!("the old data could not be removed: {why}")));
             }
             // Half done, perhaps: no server may start on that.
-            PhaseOutcome::Swapped(Err(why)) => self.enter_put_back(&why),
+            PhaseOutcome::Swapped(Err(why)) => self.enter_put_back(cx, out, &why),
             PhaseOutcome::Copied(Err(why)) | PhaseOutcome::Verified(Err(why)) => {
-                self.attempt_failed(&why, true);
+                self.attempt_failed(cx, out, &why, true);
             }
         }
+        None
+    }
+
+    /// The core has heard that the copy is verified: says whether that is on disk, and the node follows with it now.
+    #[must_use]
+    pub(crate) fn may_follow(&mut self, cx: &Context, out: &mut Out, is_saving: bool) -> bool {
+        if !cx.core.is_saved() {
+            // It is tried again when the record is on disk, or a little later.
+            let pause = if is_saving { Duration::ZERO } else { SAVE_RETRY_INTERVAL };
+            if let Some(job) = &mut self.job {
+                (job.again, job.proof_is_told) = (Some(cx.now + pause), is_saving);
+            }
+            return false;
+        }
+        self.enter(
+            cx,
+            out,
+            Phase::Follow,
+            "S12-S15  mysqld serves with the donor's data and GTID set; it follows the leader".to_owned(),
+        );
+        true
     }
 
     /// S1's spirit: what is not noted is not begun. Between the swap and the end what is on the disk says enough, and
     /// room may come of going on.
-    fn on_unwritten(&mut self, why: &str) {
-        let Some(job) = &mut self.rebuild.job else { return };
-        job.unwritten = Some(self.now + SAVE_RETRY_INTERVAL);
+    fn on_unwritten(&mut self, cx: &Context, out: &mut Out, why: &str) {
+        let Some(job) = &mut self.job else { return };
+        job.unwritten = Some(cx.now + SAVE_RETRY_INTERVAL);
         if !job.is_active() || job.journal.phase == Phase::Check {
             return;
         }
         if job.journal.phase <= Phase::Swap {
             // The data folder is as it was: mysqld may start on it again.
-            return self.attempt_failed(why, true);
+            return self.attempt_failed(cx, out, why, true);
         }
-        job.again = Some(self.now + SAVE_RETRY_INTERVAL);
+        job.again = Some(cx.now + SAVE_RETRY_INTERVAL);
         if job.journal.last_error == why {
             return;
         }
         why.clone_into(&mut job.journal.last_error);
-        self.out.log(EventKind::Warning, why);
+        out.log(EventKind::Warning, why);
     }
 
     /// A try that cannot be noted is not begun, and costs none; and an end that is not on disk is not known to the
     /// next agent. Says whether the job waits for that.
-    pub(crate) fn note_journal_again(&mut self, now: Instant) -> bool {
-        let Some(job) = &mut self.rebuild.job else { return false };
+    pub(crate) fn note_journal_again(&mut self, cx: &Context, out: &mut Out, now: Instant) -> bool {
+        let Some(job) = &mut self.job else { return false };
         let is_wanted = !job.is_active() || job.journal.phase == Phase::Check;
         let Some(at) = job.unwritten.filter(|_| is_wanted) else { return false };
         if at <= now && job.work.is_none() {
             job.unwritten = Some(now + SAVE_RETRY_INTERVAL);
-            self.note_journal();
+            self.note_journal(cx, out);
         }
         true
     }
 
-    fn on_checked(&mut self, checked: Result<Checked, Refused>) {
-        let caller = self.rebuild.job.as_ref().and_then(|job| job.reply);
-        let has_left = caller.is_some_and(|caller| self.out.has_left(caller));
-        let Some(job) = &mut self.rebuild.job else { return };
+    fn on_checked(&mut self, cx: &Context, out: &mut Out, checked: Result<Checked, Refused>) {
+        let caller = self.job.as_ref().and_then(|job| job.reply);
+        let has_left = caller.is_some_and(|caller| out.has_left(caller));
+        let Some(job) = &mut self.job else { return };
         if checked.is_ok() && has_left {
             // They were told that there is no answer, and must not be surprised later.
-            self.out.log(EventKind::Job, "no rebuild: the caller left before the check had ended");
-            self.rebuild.job = None;
-            return self.report_lock(true);
+            out.log(EventKind::Job, "no rebuild: the caller left before the check had ended");
+            self.job = None;
+            return report_lock(cx, out, true);
         }
         match checked {
             Ok(Checked { donor, way, lines }) => {
@@ -204,31 +224,31 @@ impl Node {
                 job.journal.donor = Some(donor);
                 job.journal.way = way;
                 for line in lines {
-                    self.out.log(EventKind::Job, line.clone());
+                    out.log(EventKind::Job, line.clone());
                     job.line(line);
                 }
                 job.promise = Some(format!("{line}; see how far it is: xenoncli status"));
-                self.enter(Phase::Copy, line);
+                self.enter(cx, out, Phase::Copy, line);
             }
-            Err(refused) => self.on_check_refused(refused),
+            Err(refused) => self.on_check_refused(cx, out, refused),
         }
     }
 
-    fn on_rebuilt(&mut self, kept: Option<String>) {
-        let Some(job) = &mut self.rebuild.job else { return };
+    fn on_rebuilt(&mut self, cx: &Context, out: &mut Out, kept: Option<String>) {
+        let Some(job) = &mut self.job else { return };
         job.journal.ended = Some(Ended::Done);
-        let took = self.now.duration_since(job.began).as_secs_f64();
+        let took = cx.now.duration_since(job.began).as_secs_f64();
         let decide = kept.is_some();
         let kept = kept.map(|kept| format!("; {kept}")).unwrap_or_default();
         let verb = if job.journal.backup.is_some() { "restored" } else { "rebuilt" };
         let text = format!("this node is {verb} from {}, in {took:.1} s{kept}", self.donor_name());
-        if let Some(job) = &mut self.rebuild.job {
+        if let Some(job) = &mut self.job {
             job.line(text.clone());
         }
-        self.out.log(EventKind::Job, text.clone());
-        let what = format!("{}: {text}", self.core.id());
-        self.out.tell_leader(FollowUp { what, decide, ..FollowUp::default() });
-        self.release_lock_if_over();
-        self.note_journal();
+        out.log(EventKind::Job, text.clone());
+        let what = format!("{}: {text}", cx.core.id());
+        out.tell_leader(FollowUp { what, decide, ..FollowUp::default() });
+        self.release_lock_if_over(cx, out);
+        self.note_journal(cx, out);
     }
 }

@@ -1,40 +1,42 @@
 //! A restore: a rebuild whose data comes from a backup. The same phases, the same journal, the same way back.
 
+use super::Rebuild;
 use super::{Job, journal_of};
-use crate::{Caller, Node};
+use crate::Caller;
+use crate::context::Context;
+use crate::out::Out;
 use xenon_api::{Reply, RestoreOptions};
 use xenon_election::State;
 use xenon_plan::rebuild::Journal;
 
-impl Node {
+impl Rebuild {
     /// The answer comes when the check has ended.
-    pub(crate) fn on_restore_call(&mut self, options: RestoreOptions, who: &str, reply: Caller) {
-        if let Some(refusal) = self.cannot_restore() {
-            self.out.answer(reply, refusal);
+    pub(crate) fn on_restore_call(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        options: RestoreOptions,
+        who: &str,
+        reply: Caller,
+    ) {
+        if let Some(refusal) = self.cannot_restore(cx) {
+            out.answer(reply, refusal);
             return;
         }
         let mut journal =
-            journal_of(self.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
+            journal_of(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
         journal.backup = Some(options.from);
         journal.force = options.force;
-        let mut job = Job::new(self.now, journal, None);
+        let mut job = Job::new(cx.now, journal, None);
         job.reply = Some(reply);
-        self.rebuild.begin(job);
+        self.begin(job);
     }
 
-    /// Whether the cluster counts on the data that a restore gives up. A fresh server has none, and that of a node
-    /// that takes no part is for an operator to judge.
-    pub(crate) fn is_counted_on(&self, journal: &Journal) -> bool {
-        let fresh = self.server.observed().is_some_and(|server| server.executed.is_empty());
-        let takes_part = self.core.record().config.is_some() && self.core.state() != State::Stopped;
-        journal.force && !fresh && takes_part
-    }
-
-    fn cannot_restore(&self) -> Option<Reply> {
-        if self.config.raft.witness {
+    fn cannot_restore(&self, cx: &Context) -> Option<Reply> {
+        if cx.config.raft.witness {
             return Some(Reply::refused("this node is a witness: it has no data", "name a node with data"));
         }
-        if self.leads() {
+        if cx.leads() {
             return Some(Reply::refused(
                 "this node leads, and a backup is never put in the place of a leader's data: all others follow it",
                 "restore on a fresh node; or hand over first, on another node: xenoncli raft trytoleader",
@@ -43,7 +45,7 @@ impl Node {
         if let Some(refused) = self.other_job() {
             return Some(refused);
         }
-        if self.server.mysqld().is_none() && self.server.observed().is_some() {
+        if cx.server.mysqld().is_none() && cx.server.observed().is_some() {
             return Some(Reply::refused(
                 "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
                 "run the agent on mysqld's host, as mysqld's user or root",
@@ -51,4 +53,12 @@ impl Node {
         }
         None
     }
+}
+
+/// Whether the cluster counts on the data that a restore gives up. A fresh server has none, and that of a node
+/// that takes no part is for an operator to judge.
+pub(crate) fn is_counted_on(cx: &Context, journal: &Journal) -> bool {
+    let fresh = cx.server.observed().is_some_and(|server| server.executed.is_empty());
+    let takes_part = cx.core.record().config.is_some() && cx.core.state() != State::Stopped;
+    journal.force && !fresh && takes_part
 }

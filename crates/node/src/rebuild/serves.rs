@@ -2,8 +2,9 @@
 //! server says nothing of a CLONE, and of a stream the donor knows only what it has sent.
 
 use super::{Job, Rebuild};
-use crate::Node;
 use crate::action::Action;
+use crate::context::Context;
+use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::{GivenCopy, Reply, Request, Response};
 use xenon_election::NodeId;
@@ -28,11 +29,11 @@ impl Job {
     }
 }
 
-impl Node {
+impl Rebuild {
     /// Reports to the donor how far this node's copy is.
-    pub(crate) fn tell_donor(&mut self) {
-        let (me, now) = (self.core.id().clone(), self.now);
-        let Some(job) = &mut self.rebuild.job else { return };
+    pub(crate) fn tell_donor(&mut self, cx: &Context, out: &mut Out) {
+        let (me, now) = (cx.core.id().clone(), cx.now);
+        let Some(job) = &mut self.job else { return };
         let over = !job.copies();
         let waits = if over {
             job.donor_told.is_none()
@@ -50,17 +51,17 @@ impl Node {
         };
         // For operators only: a donor that does not hear it serves its data all the same.
         let (node, request) = (NodeId::new(donor.id.clone()), Request::Copies { copy, over });
-        self.out.act(Action::Tell { node, request });
+        out.act(Action::Tell { node, request });
     }
 
     /// Takes the progress of a copy, as its donor.
-    pub(crate) fn on_copied_from(&mut self, copy: GivenCopy, over: bool) -> Reply {
-        let config = self.core.record().config.as_ref();
+    pub(crate) fn on_copied_from(&mut self, cx: &Context, copy: GivenCopy, over: bool) -> Reply {
+        let config = cx.core.record().config.as_ref();
         if !config.is_some_and(|config| config.members.contains_key(&copy.to)) {
             let what = format!("{} is no member of this node's cluster", copy.to);
             return Reply::refused(what, "add it first: xenoncli cluster add");
         }
-        self.rebuild.given = (!over).then(|| (copy, self.now + REPORT_TIMEOUT));
+        self.given = (!over).then(|| (copy, cx.now + REPORT_TIMEOUT));
         Reply::Ok(Response::Done { message: "seen".to_owned() })
     }
 }

@@ -156,21 +156,20 @@ impl Comparisons {
         self.running = true;
     }
 
-    /// Gives what the leader has to know.
     pub(crate) fn on_compared(
         &mut self,
         cx: &Context,
         out: &mut Out,
         mut result: Result<Comparison, String>,
-    ) -> Vec<FollowUp> {
+    ) {
         self.running = false;
         if self.waiting.is_empty() {
-            return Vec::new();
+            return;
         }
         if self.judge(&mut result) {
             let again = cx.now + RETRY_INTERVAL * 2_u32.saturating_pow(self.tries);
             self.at = self.at.map(|(term, _)| (term, again));
-            return Vec::new();
+            return;
         }
         self.next_one();
         match result {
@@ -178,13 +177,11 @@ impl Comparisons {
             Err(why) => {
                 let text = format!("tables not compared with the leader's after the rewind: {why}");
                 out.log(EventKind::Mysqld, text);
-                Vec::new()
             }
         }
     }
 
-    fn report(&mut self, me: &NodeId, out: &mut Out, comparison: &Comparison) -> Vec<FollowUp> {
-        let mut follow_ups = Vec::new();
+    fn report(&mut self, me: &NodeId, out: &mut Out, comparison: &Comparison) {
         let Comparison { same, other, left_out, vague: _ } = comparison;
         if !left_out.is_empty() {
             let text =
@@ -198,16 +195,15 @@ impl Comparisons {
                 same.join(", ")
             );
             out.log(EventKind::Mysqld, what.clone());
-            follow_ups.push(FollowUp { what, ..FollowUp::default() });
+            out.tell_leader(FollowUp { what, ..FollowUp::default() });
             self.differing.retain(|table| !same.contains(table));
         }
         if !other.is_empty() {
             let what = differ(me, other);
             out.log(EventKind::Warning, what.clone());
             self.differing.extend(other.iter().cloned());
-            follow_ups.push(FollowUp { what, decide: true, ..FollowUp::default() });
+            out.tell_leader(FollowUp { what, decide: true, ..FollowUp::default() });
         }
-        follow_ups
     }
 
     /// Whether checksums may be computed for another node, as the leader.

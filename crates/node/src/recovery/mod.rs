@@ -10,6 +10,76 @@ use xenon_api::StreamRequest;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
+use crate::context::Context;
+use crate::out::Out;
+use compared::{Comparison, Comparisons};
+use rewind::{CrashRecovery, Rewind};
+use torn_relay::TornRelayLog;
+use xenon_api::{PROTOCOL_VERSION, Wanted};
+use xenon_election::{Election, Event};
+use xenon_gtid::Uuid;
+
+/// W2: the most that is fetched, bytes. Whoever lacks more is rebuilt rather than waited for.
+const RESCUE_BYTES_MAX: u64 = 256 << 20;
+
+/// What is done about the data of a server that has died.
+pub(crate) struct Recovery {
+    crash: CrashRecovery,
+    torn_relay_log: TornRelayLog,
+    comparisons: Comparisons,
+}
+
+/// What a recovery needs of the server and of the core.
+pub(crate) enum ForRecovery {
+    /// The status is to show this as what is being done.
+    ShowWork(String),
+    /// The core is to hear this.
+    Step(Event),
+    /// The core is to hear this, if anything; when its record is on disk, [`Recovery::cut_tail`] follows.
+    Cut(Option<Event>),
+    /// The dead server has this `server_uuid` now.
+    Renamed(Uuid),
+}
+
+impl Recovery {
+    /// Takes up the rewind that was under way when the agent ended.
+    pub(crate) fn new(rewind: Option<Rewind>) -> Recovery {
+        Recovery {
+            crash: CrashRecovery::new(rewind),
+            torn_relay_log: TornRelayLog::default(),
+            comparisons: Comparisons::new(),
+        }
+    }
+
+    /// Compares tables with the leader's when that is due. Called in every turn.
+    pub(crate) fn compare_tables(&mut self, cx: &Context, out: &mut Out) {
+        self.comparisons.check(cx, out);
+    }
+
+    pub(crate) fn on_compared(&mut self, cx: &Context, out: &mut Out, result: Result<Comparison, String>) {
+        self.comparisons.on_compared(cx, out, result);
+    }
+
+    /// Whether checksums may be computed for another node, as the leader.
+    pub(crate) fn serve_checksums(&mut self, core: &Election) -> Result<(), String> {
+        self.comparisons.serve(core)
+    }
+
+    pub(crate) fn on_checksums_served(&mut self) {
+        self.comparisons.on_served();
+    }
+
+    /// Other data has taken the place of what was rewound.
+    pub(crate) fn on_rebuilt(&mut self) {
+        self.comparisons.forget();
+    }
+
+    /// The warning about tables that differ.
+    pub(crate) fn warning(&self, me: &NodeId) -> Option<String> {
+        self.comparisons.warning(me)
+    }
+}
+
 /// W2: what only a dead server has is to be fetched, and executed here.
 #[derive(Debug, Clone)]
 pub struct Rescue {
@@ -21,4 +91,17 @@ pub struct Rescue {
     pub received: GtidSet,
     /// What the other node has and this one lacks.
     pub lacks: GtidSet,
+}
+
+impl Rescue {
+    /// W2: what is fetched, and from whom.
+    pub(crate) fn new(cx: &Context, from: NodeId, lacks: GtidSet) -> Result<Rescue, String> {
+        let server = cx.server.observed().ok_or("mysqld of this node does not answer")?;
+        let cluster = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
+        let received = server.received();
+        let what = Wanted::BinlogTail { received: received.clone(), bytes_max: RESCUE_BYTES_MAX };
+        let me = cx.core.id().clone();
+        let request = StreamRequest { version: PROTOCOL_VERSION, from: me, cluster, what };
+        Ok(Rescue { from, request, received, lacks })
+    }
 }

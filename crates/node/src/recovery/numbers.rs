@@ -6,8 +6,12 @@
 //! on, under a `server_uuid` that has given out nothing yet; what others have of the old one beyond that is errant
 //! then, as it is.
 
-use crate::Node;
+use super::ForRecovery;
+use super::Recovery;
 use crate::action::Action;
+use crate::chance::Chance;
+use crate::context::Context;
+use crate::out::Out;
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};
 use xenon_gtid::{Uuid, mariadb};
@@ -41,71 +45,79 @@ pub enum NumbersOutcome {
     },
 }
 
-impl Node {
+impl Recovery {
     /// Whether the dead server may be started, as far as its GTIDs are concerned.
-    pub(crate) fn has_own_numbers(&mut self, places: &LogPaths) -> bool {
-        if self.crash_recovery.numbers == Numbers::Unasked {
-            let (history, boot) = (self.server.history().last_run(), self.agent.boot.clone());
+    pub(crate) fn has_own_numbers(&mut self, cx: &Context, out: &mut Out, places: &LogPaths) -> bool {
+        if self.crash.numbers == Numbers::Unasked {
+            let (history, boot) = (cx.server.history().last_run(), cx.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.
             let is_mariadb = places.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
             if is_mariadb
-                || !self.core.has_the_only_data()
+                || !cx.core.has_the_only_data()
                 || !forgot_numbers(history.as_ref(), boot.as_deref())
             {
-                self.crash_recovery.numbers = Numbers::Settled;
+                self.crash.numbers = Numbers::Settled;
                 return true;
             }
-            self.crash_recovery.numbers = Numbers::Asking;
-            self.out.act(Action::AskEnd(Box::new(places.clone())));
+            self.crash.numbers = Numbers::Asking;
+            out.act(Action::AskEnd(Box::new(places.clone())));
         }
-        if let Numbers::Renaming(server_uuid) = self.crash_recovery.numbers {
-            self.rename_server(server_uuid);
+        if let Numbers::Renaming(server_uuid) = self.crash.numbers {
+            self.rename_server(cx, out, server_uuid);
         }
-        self.crash_recovery.numbers == Numbers::Settled
+        self.crash.numbers == Numbers::Settled
     }
 
-    pub(crate) fn on_numbers(&mut self, news: NumbersOutcome) {
+    #[must_use]
+    pub(crate) fn on_numbers(
+        &mut self,
+        out: &mut Out,
+        chance: &mut Chance,
+        news: NumbersOutcome,
+    ) -> Option<ForRecovery> {
         match news {
-            NumbersOutcome::Ended { in_order: true } => self.crash_recovery.numbers = Numbers::Settled,
+            NumbersOutcome::Ended { in_order: true } => self.crash.numbers = Numbers::Settled,
             NumbersOutcome::Ended { in_order: false } => {
-                let server_uuid = self.chance.uuid();
-                self.crash_recovery.numbers = Numbers::Renaming(server_uuid);
+                let server_uuid = chance.uuid();
+                self.crash.numbers = Numbers::Renaming(server_uuid);
                 let reason = "its host went down while mysqld did not sync its binary log".to_owned();
                 // S3 first: the record must expect it.
-                self.step(Event::DataReplaced { by: Replaced::Rewound { server_uuid }, reason });
+                return Some(ForRecovery::Step(Event::DataReplaced {
+                    by: Replaced::Rewound { server_uuid },
+                    reason,
+                }));
             }
             NumbersOutcome::Renamed { server_uuid, result: Ok(()) } => {
-                self.server.on_renamed(&mut self.out, server_uuid);
                 let text = format!(
                     "server_uuid changed to {server_uuid}: the host went down while sync_binlog was not 1, so mysqld \
                      might reuse GTIDs that others have"
                 );
-                self.out.log(EventKind::Mysqld, text);
-                self.crash_recovery.numbers = Numbers::Settled;
+                out.log(EventKind::Mysqld, text);
+                self.crash.numbers = Numbers::Settled;
             }
-            NumbersOutcome::Renamed { result: Err(why), .. } => self.keeps_its_name(&why),
+            NumbersOutcome::Renamed { result: Err(why), .. } => self.keeps_its_name(out, &why),
         }
+        None
     }
 
     /// Gives the server its new name, if the record expects that.
-    fn rename_server(&mut self, server_uuid: Uuid) {
-        let (true, Some(places)) = (
-            self.core.record().server_uuid == Some(server_uuid) && self.core.is_saved(),
-            self.server.log_paths(),
-        ) else {
-            return self.keeps_its_name("the agent's record cannot be saved");
+    fn rename_server(&mut self, cx: &Context, out: &mut Out, server_uuid: Uuid) {
+        let (true, Some(places)) =
+            (cx.core.record().server_uuid == Some(server_uuid) && cx.core.is_saved(), cx.server.log_paths())
+        else {
+            return self.keeps_its_name(out, "the agent's record cannot be saved");
         };
-        self.crash_recovery.numbers = Numbers::Asking;
-        self.out.act(Action::RenameServer { data_dir: places.data_dir.clone(), server_uuid });
+        self.crash.numbers = Numbers::Asking;
+        out.act(Action::RenameServer { data_dir: places.data_dir.clone(), server_uuid });
     }
 
     /// Nobody else can serve, so it starts all the same.
-    fn keeps_its_name(&mut self, why: &str) {
-        self.crash_recovery.numbers = Numbers::Settled;
+    fn keeps_its_name(&mut self, out: &mut Out, why: &str) {
+        self.crash.numbers = Numbers::Settled;
         let text = format!(
             "mysqld may reuse GTIDs from before its host went down: its server_uuid could not be changed ({why}). \
              Rebuild each node that replicates from it: xenoncli mysql rebuildme"
         );
-        self.out.log(EventKind::Warning, text);
+        out.log(EventKind::Warning, text);
     }
 }

@@ -2,9 +2,13 @@
 //! its binlog is cut where that ends, or mysqld is started as it is, and the reason logged. What to do is decided by
 //! [`xenon_plan::rewind`]; the files are `xenon-mysql`'s.
 
+use super::ForRecovery;
+use super::Recovery;
 use super::numbers::Numbers;
-use crate::Node;
 use crate::action::{Action, TailFound};
+use crate::chance::Chance;
+use crate::context::Context;
+use crate::out::Out;
 use crate::report::follow_up::FollowUp;
 use crate::server::history::SHUT_DOWN;
 use std::path::PathBuf;
@@ -114,174 +118,190 @@ impl CrashRecovery {
     pub(crate) fn new(rewind: Option<Rewind>) -> CrashRecovery {
         CrashRecovery { rewind: rewind.map(Box::new), ..CrashRecovery::default() }
     }
+}
 
+impl Recovery {
     /// mysqld may be started.
     pub(crate) fn is_cleared(&self) -> bool {
-        self.cleared
+        self.crash.cleared
     }
 
     /// The server's files are being changed: nobody may read them.
     pub(crate) fn is_cutting(&self) -> bool {
-        self.job == Some(Job::Cutting) || self.rewind.as_ref().is_some_and(|rewind| !rewind.cut)
+        self.crash.job == Some(Job::Cutting) || self.crash.rewind.as_ref().is_some_and(|rewind| !rewind.cut)
     }
 
     /// When the next turn is due though nothing has come in.
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        let waiting = self.since.is_some() && !self.cleared && self.job.is_none();
+        let waiting = self.crash.since.is_some() && !self.crash.cleared && self.crash.job.is_none();
         let soon = waiting.then(|| now + Duration::from_millis(100));
-        self.try_at.or(soon)
+        self.crash.try_at.or(soon)
     }
 
     /// It died, or runs again: what was known of its death is over.
     pub(crate) fn reset(&mut self) {
-        let rewind = self.rewind.take();
-        let refused = self.refused.take();
-        *self = CrashRecovery { rewind, refused, ..CrashRecovery::default() };
+        let rewind = self.crash.rewind.take();
+        let refused = self.crash.refused.take();
+        self.crash = CrashRecovery { rewind, refused, ..CrashRecovery::default() };
     }
-}
 
-impl Node {
     /// Decides how a dead mysqld is started again. Called in every turn, before the plan.
-    pub(crate) fn come_back(&mut self) {
-        let server = &self.server;
-        let held = self.rebuild.holds_mysqld();
+    /// `held`: a rebuild keeps it down.
+    #[must_use]
+    pub(crate) fn come_back(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        chance: &mut Chance,
+        held: bool,
+    ) -> Option<ForRecovery> {
+        let server = cx.server;
         if server.is_running()
             || server.is_in_transit()
             || !server.is_monitored()
             || held
-            || self.crash_recovery.cleared
+            || self.crash.cleared
         {
-            return;
+            return None;
         }
-        let now = self.now;
-        let since = *self.crash_recovery.since.get_or_insert(now);
+        let now = cx.now;
+        let since = *self.crash.since.get_or_insert(now);
         // W2: another node reads the end of its binlog, and must not find it cut.
-        if self.crash_recovery.job.is_some() || self.server.start_is_held(now, &self.core) {
-            return;
+        if self.crash.job.is_some() || cx.server.start_is_held(now, cx.core) {
+            return None;
         }
-        if self.crash_recovery.is_cutting() {
-            return self.go_on_cutting();
+        if self.is_cutting() {
+            return self.go_on_cutting(cx);
         }
-        self.hear_leader(now);
-        let (Some(places), Some(_)) = (self.server.log_paths().cloned(), self.core.record().config.as_ref())
+        self.hear_leader(cx, now);
+        let (Some(places), Some(_)) = (cx.server.log_paths().cloned(), cx.core.record().config.as_ref())
         else {
-            return self.clear(None);
+            self.clear(out, None);
+            return None;
         };
-        if !self.has_own_numbers(&places) {
-            return;
+        if !self.has_own_numbers(cx, out, &places) {
+            return None;
         }
-        let waiting =
-            Waiting {
-                waited_ms: millis(now - self.crash_recovery.alone_since.unwrap_or(since)),
-                election_ms: millis(self.clock.election()),
-                primary_in: self.server.history().primary_in(),
-                leads: self.core.state() == State::Leader,
-                needed: self.is_needed(now),
-                leader: self.crash_recovery.heard.as_ref().map(|heard| {
-                    heard.new_leader(now, self.core.followed().map(|(_, info)| info.observation))
-                }),
-                compared: self.crash_recovery.compared.as_ref().map(|(compared, _)| *compared),
-            };
+        let waiting = Waiting {
+            waited_ms: millis(now - self.crash.alone_since.unwrap_or(since)),
+            election_ms: millis(cx.clock.election()),
+            primary_in: cx.server.history().primary_in(),
+            leads: cx.core.state() == State::Leader,
+            needed: is_needed(cx, now),
+            leader: self
+                .crash
+                .heard
+                .as_ref()
+                .map(|heard| heard.new_leader(now, cx.core.followed().map(|(_, info)| info.observation))),
+            compared: self.crash.compared.as_ref().map(|(compared, _)| *compared),
+        };
         match next(&waiting) {
             Next::Start { why } => {
                 let why = waiting.primary_in.is_some().then_some(why);
-                self.clear(why);
+                self.clear(out, why);
+                None
             }
-            Next::Wait { what } => self.server.show_work(what),
-            Next::Compare { finally } => self.compare(places, finally),
-            Next::Decide => self.decide_rewind(places),
+            Next::Wait { what } => Some(ForRecovery::ShowWork(what.into())),
+            Next::Compare { finally } => self.compare(cx, out, places, finally),
+            Next::Decide => self.decide_rewind(cx, out, chance, places),
         }
     }
 
-    /// Whether too few others are heard to elect anyone, or to acknowledge what the one that leads writes. One that
-    /// has just started has had no time to hear them.
-    fn is_needed(&self, now: Instant) -> bool {
-        let Some(config) = self.core.record().config.as_ref() else { return true };
-        if let Some((_, info)) = self.core.followed() {
-            return info.reserves == Reserves::All;
-        }
-        let lately = self.clock.election() * 2;
-        if self.now.duration_since(self.agent.began) < lately {
-            return false;
-        }
-        let heard = |id: &&NodeId| self.peers.heard().get(*id).is_some_and(|at| now - *at < lately);
-        config.voters().filter(|id| *id != self.core.id()).filter(heard).count() < config.majority()
-    }
-
-    fn hear_leader(&mut self, now: Instant) {
-        let term = self.core.record().term;
-        let newer = self.server.history().primary_in().is_some_and(|own| term > own);
-        let Some((id, info)) = self.core.followed().filter(|_| newer) else {
-            if self.crash_recovery.heard.take().is_some()
-                && self.crash_recovery.since.is_some_and(|at| now - at < LEADER_WAIT_MAX)
+    fn hear_leader(&mut self, cx: &Context, now: Instant) {
+        let term = cx.core.record().term;
+        let newer = cx.server.history().primary_in().is_some_and(|own| term > own);
+        let Some((id, info)) = cx.core.followed().filter(|_| newer) else {
+            if self.crash.heard.take().is_some()
+                && self.crash.since.is_some_and(|at| now - at < LEADER_WAIT_MAX)
             {
                 // It may be elected again.
-                self.crash_recovery.alone_since = Some(now);
+                self.crash.alone_since = Some(now);
             }
-            self.crash_recovery.compared = None;
+            self.crash.compared = None;
             return;
         };
-        let known = self.crash_recovery.heard.take().filter(|heard| heard.id == *id && heard.term == term);
+        let known = self.crash.heard.take().filter(|heard| heard.id == *id && heard.term == term);
         if known.is_none() {
-            self.crash_recovery.compared = None;
+            self.crash.compared = None;
         }
         let mut heard = known.unwrap_or(Heard { id: id.clone(), term, since: now, open_observation: None });
         if info.open {
             heard.open_observation.get_or_insert(info.observation);
         }
-        self.crash_recovery.heard = Some(heard);
+        self.crash.heard = Some(heard);
     }
 
     /// mysqld is started with the next plan.
-    fn clear(&mut self, why: Option<String>) {
-        self.crash_recovery.cleared = true;
+    fn clear(&mut self, out: &mut Out, why: Option<String>) {
+        self.crash.cleared = true;
         if let Some(why) = why {
-            self.out.log(EventKind::Mysqld, format!("starting mysqld without a rewind: {why}"));
+            out.log(EventKind::Mysqld, format!("starting mysqld without a rewind: {why}"));
             // Should the node turn out INVALID all the same.
-            self.crash_recovery.refused = Some(format!(
+            self.crash.refused = Some(format!(
                 "the crashed primary is not rewound: mysqld had to start before: {why}. {HINT}"
             ));
         }
     }
 
-    fn compare(&mut self, places: LogPaths, finally: bool) {
-        let Some((_, info)) = self.core.followed() else { return };
-        let Some(leader_uuid) = info.server_uuid else { return };
-        let (set, term) = (info.received.clone(), self.core.record().term);
-        self.crash_recovery.job = Some(Job::Comparing { leader_uuid, term, finally });
-        self.server.show_work("compare the dead mysqld's binlog with what the new leader has");
-        self.out.act(Action::FindTail { places: Box::new(places), set });
+    fn compare(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        places: LogPaths,
+        finally: bool,
+    ) -> Option<ForRecovery> {
+        let (_, info) = cx.core.followed()?;
+        let leader_uuid = info.server_uuid?;
+        let (set, term) = (info.received.clone(), cx.core.record().term);
+        self.crash.job = Some(Job::Comparing { leader_uuid, term, finally });
+        out.act(Action::FindTail { places: Box::new(places), set });
+        Some(ForRecovery::ShowWork(
+            "compare the dead mysqld's binlog with what the new leader has".to_owned(),
+        ))
     }
 
     /// What the dead server's binary log has that the leader lacks.
     pub(crate) fn on_tail_found(&mut self, found: TailFound) {
-        let Some(Job::Comparing { leader_uuid, term, finally }) = self.crash_recovery.job.take() else {
+        let Some(Job::Comparing { leader_uuid, term, finally }) = self.crash.job.take() else {
             return;
         };
-        if self.crash_recovery.heard.as_ref().is_some_and(|heard| heard.term == term) {
+        if self.crash.heard.as_ref().is_some_and(|heard| heard.term == term) {
             let compared = Compared { finally, outside: !matches!(found.tail, Ok(None)) };
             let comparison = Comparison { found, leader_uuid, term };
-            self.crash_recovery.compared = Some((compared, Box::new(comparison)));
+            self.crash.compared = Some((compared, Box::new(comparison)));
         }
     }
 
-    pub(crate) fn on_rewind_outcome(&mut self, news: RewindOutcome) {
-        self.crash_recovery.job = None;
+    #[must_use]
+    pub(crate) fn on_rewind_outcome(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        news: RewindOutcome,
+    ) -> Option<ForRecovery> {
+        self.crash.job = None;
         match news {
-            RewindOutcome::Kept(Ok(rewind)) => self.cut(rewind),
-            RewindOutcome::Kept(Err(why)) => self.refuse(&why, HINT),
-            RewindOutcome::Cut(Ok(())) => self.on_cut(),
-            RewindOutcome::Cut(Err(error)) => self.on_not_cut(&error),
+            RewindOutcome::Kept(Ok(rewind)) => return self.cut(cx, out, rewind),
+            RewindOutcome::Kept(Err(why)) => self.refuse(out, &why, HINT),
+            RewindOutcome::Cut(Ok(())) => return self.on_cut(out),
+            RewindOutcome::Cut(Err(error)) => self.on_not_cut(cx, out, &error),
         }
+        None
     }
 
-    fn decide_rewind(&mut self, places: LogPaths) {
-        let Some((_, comparison)) = &self.crash_recovery.compared else { return };
-        let (Some(server_uuid), Some(config)) = (places.server_uuid, self.core.record().config.as_ref())
-        else {
-            return self.refuse("it is not known whose data folder it is", HINT);
+    fn decide_rewind(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        chance: &mut Chance,
+        places: LogPaths,
+    ) -> Option<ForRecovery> {
+        let Some((_, comparison)) = &self.crash.compared else { return None };
+        let (Some(server_uuid), Some(config)) = (places.server_uuid, cx.core.record().config.as_ref()) else {
+            self.refuse(out, "it is not known whose data folder it is", HINT);
+            return None;
         };
-        let mut history = self.server.history().known().cloned();
+        let mut history = cx.server.history().known().cloned();
         if let Some(history) = history.as_mut().filter(|_| comparison.found.shut_down) {
             history.degraded.get_or_insert_with(|| SHUT_DOWN.to_owned());
         }
@@ -293,52 +313,60 @@ impl Node {
             leader_uuid: comparison.leader_uuid,
             leader_term: comparison.term,
             history,
-            boot: self.agent.boot.clone(),
+            boot: cx.agent.boot.clone(),
         };
         match decide(&facts) {
             Decision::Rewind { why } if matches!(found, Ok(Some(_))) => {
-                self.out.log(EventKind::Mysqld, format!("rewinding: {why}"));
-                self.keep(places, server_uuid, why);
+                out.log(EventKind::Mysqld, format!("rewinding: {why}"));
+                return self.keep(out, chance, places, server_uuid, why);
             }
-            Decision::Refuse { condition, hint } => self.refuse(&condition, &hint),
-            Decision::Start { why } | Decision::Rewind { why } => self.clear(Some(why)),
+            Decision::Refuse { condition, hint } => self.refuse(out, &condition, &hint),
+            Decision::Start { why } | Decision::Rewind { why } => self.clear(out, Some(why)),
         }
+        None
     }
 
     /// The node will be INVALID.
-    fn refuse(&mut self, condition: &str, hint: &str) {
+    fn refuse(&mut self, out: &mut Out, condition: &str, hint: &str) {
         let text = format!("the crashed primary is not rewound: {condition}. {hint}");
-        self.out.log(EventKind::Warning, text.clone());
-        self.crash_recovery.refused = Some(text);
-        self.clear(None);
+        out.log(EventKind::Warning, text.clone());
+        self.crash.refused = Some(text);
+        self.clear(out, None);
     }
 
     /// W3: quarantines the tail, before anything is changed.
-    fn keep(&mut self, places: LogPaths, old: Uuid, why: String) {
-        self.crash_recovery.job = Some(Job::Keeping);
-        self.server.show_work("quarantine the tail of the binlog");
+    fn keep(
+        &mut self,
+        out: &mut Out,
+        chance: &mut Chance,
+        places: LogPaths,
+        old: Uuid,
+        why: String,
+    ) -> Option<ForRecovery> {
+        self.crash.job = Some(Job::Keeping);
         let new = match mariadb::server_of(&old) {
-            Some((domain, _)) => mariadb::uuid_of(domain, self.chance.server_id()),
-            None => self.chance.uuid(),
+            Some((domain, _)) => mariadb::uuid_of(domain, chance.server_id()),
+            None => chance.uuid(),
         };
-        self.out.act(Action::KeepTail { places: Box::new(places), why, old, new });
+        out.act(Action::KeepTail { places: Box::new(places), why, old, new });
+        Some(ForRecovery::ShowWork("quarantine the tail of the binlog".to_owned()))
     }
 
-    fn cut(&mut self, rewind: Box<Rewind>) {
+    fn cut(&mut self, cx: &Context, out: &mut Out, rewind: Box<Rewind>) -> Option<ForRecovery> {
         // Meanwhile the term may have become another one, or this node a candidate: what was compared holds all the
         // same, for whoever leads later has what that leader was elected with (I2).
         let quarantine = rewind.quarantine.display();
-        self.out.log(EventKind::Mysqld, format!("tail of the binlog quarantined in {quarantine}"));
+        out.log(EventKind::Mysqld, format!("tail of the binlog quarantined in {quarantine}"));
         let what = format!(
             "{} transaction(s) that nobody had acknowledged are quarantined in {quarantine} on {}",
             rewind.gtids.count(),
-            self.core.id()
+            cx.core.id()
         );
         let quarantined = rewind.gtids.clone();
-        self.out.tell_leader(FollowUp { what, quarantined, decide: true });
+        out.tell_leader(FollowUp { what, quarantined, decide: true });
         let (bytes, folders) = rewind.kept;
         if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_FOLDERS_WARN {
-            self.out.log(
+            out.log(
                 EventKind::Warning,
                 format!(
                     "the quarantine holds {} MiB in {folders} folders: review it, and remove what nobody needs ({})",
@@ -347,74 +375,85 @@ impl Node {
                 ),
             );
         }
-        self.crash_recovery.rewind = Some(rewind);
-        self.crash_recovery.expected = false;
-        self.go_on_cutting();
+        self.crash.rewind = Some(rewind);
+        self.crash.expected = false;
+        self.go_on_cutting(cx)
     }
 
     /// S3 first: the record must expect what is done now. Also after a restart of the agent. Called again when the
     /// record is saved.
-    fn go_on_cutting(&mut self) {
-        if self.crash_recovery.try_at.is_some_and(|at| at > self.now) {
-            return;
+    fn go_on_cutting(&mut self, cx: &Context) -> Option<ForRecovery> {
+        if self.crash.try_at.is_some_and(|at| at > cx.now) {
+            return None;
         }
-        self.crash_recovery.try_at = None;
-        let Some(rewind) = self.crash_recovery.rewind.clone() else { return };
+        self.crash.try_at = None;
+        let rewind = self.crash.rewind.clone()?;
         let server_uuid = rewind.new_server_uuid;
-        if !std::mem::replace(&mut self.crash_recovery.expected, true)
-            && self.core.record().server_uuid != Some(server_uuid)
+        if !std::mem::replace(&mut self.crash.expected, true)
+            && cx.core.record().server_uuid != Some(server_uuid)
         {
             let reason = format!(
                 "{} transaction(s) that nobody had acknowledged were cut off this crashed primary's binlog",
                 rewind.gtids.count()
             );
-            self.step(Event::DataReplaced { by: Replaced::Rewound { server_uuid }, reason });
+            return Some(ForRecovery::Cut(Some(Event::DataReplaced {
+                by: Replaced::Rewound { server_uuid },
+                reason,
+            })));
         }
-        if self.is_saving() {
-            return;
-        }
-        if self.core.record().server_uuid != Some(server_uuid) || !self.core.is_saved() {
-            return self.give_up("the agent's record cannot be saved, or this node leads");
-        }
-        self.crash_recovery.job = Some(Job::Cutting);
-        self.server.show_work("cut the tail off the binlog");
-        self.out.act(Action::CutTail);
+        Some(ForRecovery::Cut(None))
     }
 
-    fn on_cut(&mut self) {
-        let Some(rewind) = &mut self.crash_recovery.rewind else { return };
+    /// Has the tail cut off, if the record on disk expects that.
+    #[must_use]
+    pub(crate) fn cut_tail(&mut self, cx: &Context, out: &mut Out) -> Option<ForRecovery> {
+        let server_uuid = self.crash.rewind.as_ref()?.new_server_uuid;
+        if cx.core.record().server_uuid != Some(server_uuid) || !cx.core.is_saved() {
+            self.give_up(out, "the agent's record cannot be saved, or this node leads");
+            return None;
+        }
+        self.crash.job = Some(Job::Cutting);
+        out.act(Action::CutTail);
+        Some(ForRecovery::ShowWork("cut the tail off the binlog".to_owned()))
+    }
+
+    fn on_cut(&mut self, out: &mut Out) -> Option<ForRecovery> {
+        let Some(rewind) = &mut self.crash.rewind else { return None };
         rewind.cut = true;
         let (uuid, count) = (rewind.new_server_uuid, rewind.gtids.count());
-        self.out.log(
+        out.log(
             EventKind::Mysqld,
             format!("{count} transaction(s) cut off the binlog; the server gets server_uuid {uuid}"),
         );
-        self.server.on_renamed(&mut self.out, uuid);
-        self.clear(None);
+        self.clear(out, None);
+        Some(ForRecovery::Renamed(uuid))
     }
 
-    fn on_not_cut(&mut self, error: &NotCut) {
-        self.crash_recovery.tries += 1;
+    fn on_not_cut(&mut self, cx: &Context, out: &mut Out, error: &NotCut) {
+        self.crash.tries += 1;
         let why = &error.why;
-        if error.may_repeat && self.crash_recovery.tries < TRIES_MAX {
-            self.out.log(EventKind::Warning, format!("the binlog could not be cut: {why}; trying again"));
-            self.crash_recovery.try_at = Some(self.now + RETRY_INTERVAL);
+        if error.may_repeat && self.crash.tries < TRIES_MAX {
+            out.log(EventKind::Warning, format!("the binlog could not be cut: {why}; trying again"));
+            self.crash.try_at = Some(cx.now + RETRY_INTERVAL);
             return;
         }
-        self.give_up(why);
+        self.give_up(out, why);
     }
 
     /// Every step of it is harmless by itself, so the server may start as far as it has come.
-    fn give_up(&mut self, why: &str) {
-        self.crash_recovery.rewind = None;
-        self.out.act(Action::ForgetRewind);
-        self.refuse(why, HINT);
+    fn give_up(&mut self, out: &mut Out, why: &str) {
+        self.crash.rewind = None;
+        out.act(Action::ForgetRewind);
+        self.refuse(out, why, HINT);
     }
 
     /// The server answers after its rewind: has recovery undone what was cut off, and nothing else?
-    pub(crate) fn verify_rewind(&mut self, state: &ServerState) {
-        let Some(rewind) = &self.crash_recovery.rewind else { return };
+    /// Gives the outcome, to be counted.
+    #[must_use]
+    pub(crate) fn verify_rewind(&mut self, out: &mut Out, state: &ServerState) -> Option<&'static str> {
+        let Some(rewind) = &self.crash.rewind else { return None };
         let quarantine = rewind.quarantine.display().to_string();
+        let mut outcome = "failed";
         if state.server_uuid == rewind.new_server_uuid {
             let kept = state.executed.intersect(&rewind.gtids);
             // MariaDB undoes what its tables had not yet on disk, acknowledged or not. That comes back.
@@ -423,56 +462,69 @@ impl Node {
                 true => GtidSet::new(),
                 false => rewind.expected.subtract(&state.executed),
             };
-            let outcome = if kept.is_empty() && lost.is_empty() { "done" } else { "failed" };
-            *self.metric_counters.rewinds.entry(outcome).or_default() += 1;
             match (kept.is_empty(), lost.is_empty()) {
-                (true, true) => {
+                (true, true) => { outcome = "done";
                     if !is_mariadb {
                         self.comparisons.want(rewind.quarantine.clone());
                     }
-                    self.out.log(
+                    out.log(
                         EventKind::Mysqld,
                         format!(
                             "rewound: gtid_executed has nothing of the tail, which is quarantined in {quarantine}"
                         ),
                     );
                 }
-                (false, _) => self.tell_failed(format!(
+                (false, _) => self.tell_failed(out, format!(
                     "rewind failed: {kept} cut off the binlog and committed all the same, so this node stays INVALID \
                      (quarantined in {quarantine}). {HINT}"
                 )),
-                (true, false) => self.tell_failed(format!(
+                (true, false) => self.tell_failed(out, format!(
                     "rewind failed: {lost} are missing: rebuild this node (xenoncli mysql rebuildme)"
                 )),
             }
         } else {
             let found = state.server_uuid;
-            *self.metric_counters.rewinds.entry("failed").or_default() += 1;
-            self.tell_failed(format!("rewind given up: the server that runs has server_uuid {found}"));
+            self.tell_failed(out, format!("rewind given up: the server that runs has server_uuid {found}"));
         }
-        self.crash_recovery.rewind = None;
-        self.out.act(Action::ForgetRewind);
+        self.crash.rewind = None;
+        out.act(Action::ForgetRewind);
+        Some(outcome)
     }
 
-    fn tell_failed(&mut self, text: String) {
-        self.out.log(EventKind::Warning, text.clone());
-        self.crash_recovery.refused = Some(text);
+    fn tell_failed(&mut self, out: &mut Out, text: String) {
+        out.log(EventKind::Warning, text.clone());
+        self.crash.refused = Some(text);
     }
 
     /// Why an INVALID node was not rewound. Once it follows it has come back, and what is written there later is
     /// another story.
-    pub(crate) fn not_rewound(&mut self) -> Option<String> {
-        let replication = self.server.observed().and_then(|server| server.replication.as_ref());
+    pub(crate) fn not_rewound(&mut self, cx: &Context) -> Option<String> {
+        let replication = cx.server.observed().and_then(|server| server.replication.as_ref());
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
-        match self.core.state() {
-            State::Invalid => self.crash_recovery.refused.clone(),
+        match cx.core.state() {
+            State::Invalid => self.crash.refused.clone(),
             State::Follower if follows => {
-                self.crash_recovery.refused = None;
+                self.crash.refused = None;
                 None
             }
             _ => None,
         }
     }
+}
+
+/// Whether too few others are heard to elect anyone, or to acknowledge what the one that leads writes. One that
+/// has just started has had no time to hear them.
+fn is_needed(cx: &Context, now: Instant) -> bool {
+    let Some(config) = cx.core.record().config.as_ref() else { return true };
+    if let Some((_, info)) = cx.core.followed() {
+        return info.reserves == Reserves::All;
+    }
+    let lately = cx.clock.election() * 2;
+    if cx.now.duration_since(cx.agent.began) < lately {
+        return false;
+    }
+    let heard = |id: &&NodeId| cx.peers.heard().get(*id).is_some_and(|at| now - *at < lately);
+    config.voters().filter(|id| *id != cx.core.id()).filter(heard).count() < config.majority()
 }
 
 impl Heard {

@@ -5,9 +5,9 @@
 //! Not by a plan: it must be on disk first that this node may lack what it has acknowledged, and only the node sees to
 //! that.
 
-use crate::Node;
-use crate::context::server_context;
-use crate::server::op::Op;
+use super::Recovery;
+use crate::context::Context;
+use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced, State};
@@ -26,54 +26,55 @@ pub(crate) struct TornRelayLog {
     possible_loss_is_saved: bool,
 }
 
-impl Node {
-    /// Called in every turn, before the plan, which would start the applier once more.
-    pub(crate) fn mend_relay_log(&mut self) {
-        let busy = self.server.is_changing() || self.rebuild.holds_role();
-        if busy
-            || self.torn_relay_log.refetched.is_some_and(|at| self.now.duration_since(at) < RETRY_INTERVAL)
+impl Recovery {
+    /// Gives why the relay logs are to be thrown away, and what the core is to hear before. Called in every turn, before
+    /// the plan, which would start the applier once more.
+    #[must_use]
+    pub(crate) fn check_relay_log(&mut self, cx: &Context) -> Option<(String, Option<Event>)> {
+        if cx.server.is_changing()
+            || self.torn_relay_log.refetched.is_some_and(|at| cx.now.duration_since(at) < RETRY_INTERVAL)
         {
-            return;
+            return None;
         }
-        let Some((server_uuid, error)) = self.find_torn_relay_log() else { return };
+        let (server_uuid, error) = find_torn_relay_log(cx)?;
         // MySQL goes on with everything that it may be.
         let error = error.split(". ").next().unwrap_or_default();
         let reason = format!("its relay log cannot be read to its end ({error})");
-        if !std::mem::take(&mut self.torn_relay_log.possible_loss_is_saved) {
-            self.torn_relay_log.possible_loss_is_saved = true;
-            self.step(Event::DataReplaced { by: Replaced::Rewound { server_uuid }, reason: reason.clone() });
-            if self.is_saving() {
-                // Called again when it is on disk.
-                return;
-            }
-        }
+        let is_told = std::mem::replace(&mut self.torn_relay_log.possible_loss_is_saved, true);
+        let event = Event::DataReplaced { by: Replaced::Rewound { server_uuid }, reason: reason.clone() };
+        Some((reason, (!is_told).then_some(event)))
+    }
+
+    /// The core has heard it, and no record is being saved: says whether the relay logs are thrown away now.
+    #[must_use]
+    pub(crate) fn refetch_relay_logs(&mut self, cx: &Context, out: &mut Out, reason: &str) -> bool {
         self.torn_relay_log.possible_loss_is_saved = false;
-        if self.core.record().possible_loss.is_none() || !self.core.is_saved() {
+        if cx.core.record().possible_loss.is_none() || !cx.core.is_saved() {
             // A record that cannot be saved has a warning of its own.
-            return;
+            return false;
         }
-        self.torn_relay_log.refetched = Some(self.now);
+        self.torn_relay_log.refetched = Some(cx.now);
         let text = format!(
             "{reason}, most likely after a loss of power: the relay logs are thrown away, and fetched from the \
              leader again"
         );
-        self.out.log(EventKind::Mysqld, text);
-        self.server.start_op(&server_context!(self), &mut self.out, Op::RefetchRelayLogs);
+        out.log(EventKind::Mysqld, text);
+        true
     }
+}
 
-    /// A relay log with a torn end, if an open leader has everything that this server has.
-    fn find_torn_relay_log(&self) -> Option<(Uuid, String)> {
-        let server = self.server.observed()?;
-        let replication = server.replication.as_ref()?;
-        if replication.applier_running || !relay_log_is_torn(&replication.applier_error) {
-            return None;
-        }
-        let follows = matches!(self.core.state(), State::Follower | State::Learner | State::Idle);
-        let record = self.core.record();
-        let (_, leader) = self.core.followed().filter(|(_, leader)| leader.open && follows)?;
-        let only_here = server.received().subtract(&leader.received).without_uuid(&leader.server_uuid?);
-        let only_here = only_here.without_uuid(&record.config.as_ref()?.cluster);
-        let all_there = record.errant.is_empty() && only_here.is_empty();
-        all_there.then(|| (server.server_uuid, replication.applier_error.clone()))
+/// A relay log with a torn end, if an open leader has everything that this server has.
+fn find_torn_relay_log(cx: &Context) -> Option<(Uuid, String)> {
+    let server = cx.server.observed()?;
+    let replication = server.replication.as_ref()?;
+    if replication.applier_running || !relay_log_is_torn(&replication.applier_error) {
+        return None;
     }
+    let follows = matches!(cx.core.state(), State::Follower | State::Learner | State::Idle);
+    let record = cx.core.record();
+    let (_, leader) = cx.core.followed().filter(|(_, leader)| leader.open && follows)?;
+    let only_here = server.received().subtract(&leader.received).without_uuid(&leader.server_uuid?);
+    let only_here = only_here.without_uuid(&record.config.as_ref()?.cluster);
+    let all_there = record.errant.is_empty() && only_here.is_empty();
+    all_there.then(|| (server.server_uuid, replication.applier_error.clone()))
 }

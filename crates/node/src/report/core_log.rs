@@ -1,15 +1,22 @@
 //! Notes of the election core as sentences of the log.
 
-use crate::Node;
+use super::Reports;
+use crate::context::Context;
+use crate::out::Out;
 use xenon_api::EventKind;
 use xenon_election::Note;
 
 /// Sentences that are remembered while nobody leads.
 const TOLD_MAX: usize = 64;
 
-impl Node {
-    /// Logs a note of the core.
-    pub(crate) fn tell(&mut self, note: Note) {
+impl Reports {
+    /// Logs a note of the core, and takes from it what reports need.
+    pub(crate) fn on_note(&mut self, cx: &Context, out: &mut Out, note: &Note) {
+        self.tell(cx, out, note.clone());
+        self.note_for_report(cx, out, note);
+    }
+
+    fn tell(&mut self, cx: &Context, out: &mut Out, note: Note) {
         use EventKind as Kind;
         self.metric_counters.on_note(&note);
         if matches!(note, Note::Following { .. } | Note::Leading { .. }) {
@@ -19,11 +26,11 @@ impl Node {
         let is_repeated = matches!(note, Note::MayNotCampaign { .. } | Note::Warning { .. });
         let (kind, text) = match note {
             Note::AskingPreVotes { term, why } => {
-                self.out.trace_begins(&why);
+                out.trace_begins(&why);
                 (Kind::Election, format!("asking for pre-votes in term {term}: {why}"))
             }
             Note::Standing { term, why } => {
-                self.out.trace_begins(&why);
+                out.trace_begins(&why);
                 (Kind::Election, format!("campaign in term {term}: {why}"))
             }
             Note::VoteReceived { from, term, votes, needed } => (
@@ -40,14 +47,14 @@ impl Node {
                 (Kind::Election, format!("vote denied to {to} in term {term}: {why}"))
             }
             Note::Leading { term, resumed: false } => {
-                self.out.phase("elected");
+                out.phase("elected");
                 (Kind::Election, format!("this node leads in term {term}"))
             }
             Note::Leading { term, resumed: true } => {
                 (Kind::Election, format!("leadership of term {term} resumed"))
             }
             Note::Suspended { term, why } => {
-                self.note_suspension(&why);
+                self.note_suspension(cx, out, &why);
                 let until = "no client is served until a majority answers again";
                 (Kind::Warning, format!("lease lost in term {term}: {why}; {until}"))
             }
@@ -56,13 +63,13 @@ impl Node {
             }
             Note::Following { leader, term } => {
                 let what = format!("{leader} leads in term {term}");
-                let trace = self.out.trace_ends();
-                self.report_given_up(trace, what.clone());
+                let trace = out.trace_ends();
+                self.report_given_up(cx, out, trace, what.clone());
                 (Kind::Election, what)
             }
             Note::LeaderLost { leader, term } => {
                 let why = format!("leader {leader} of term {term} is not heard any more");
-                self.out.trace_begins(&why);
+                out.trace_begins(&why);
                 (Kind::Election, why)
             }
             Note::Rescuing { from, transactions } => (
@@ -86,14 +93,14 @@ impl Node {
             }
             Note::Config { what } => (Kind::Config, what),
             Note::HandOver { what, .. } => {
-                self.out.trace_begins(&what);
+                out.trace_begins(&what);
                 (Kind::Handover, what)
             }
             Note::Warning { what } => (Kind::Warning, what),
             // In the words of other warnings that have ended, by which messages about them are known.
             Note::Over { what } => (Kind::Election, format!("over: {what}")),
         };
-        if is_repeated && self.core.leader().is_none() {
+        if is_repeated && cx.core.leader().is_none() {
             if self.told_without_leader.contains(&text) {
                 return;
             }
@@ -102,6 +109,6 @@ impl Node {
             }
             self.told_without_leader.insert(text.clone());
         }
-        self.out.log(kind, text);
+        out.log(kind, text);
     }
 }

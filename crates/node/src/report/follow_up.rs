@@ -1,8 +1,10 @@
 //! What becomes known of an old primary after its report was made, and how the leader hears of it.
 
+use super::Reports;
 use super::recorder::back_from;
-use crate::Node;
 use crate::action::Action;
+use crate::context::Context;
+use crate::out::Out;
 use xenon_api::{Reply, Report, ReportHead, ReportOutcome, Response};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
@@ -47,51 +49,60 @@ impl FollowUp {
             });
         }
     }
+
+    /// Adds it to the newest report in which that node was the primary before. One that is `away` is still waited for.
+    pub(crate) fn amend(self, node: &NodeId, away: Option<&NodeId>) -> Action {
+        Action::Amend { node: node.clone(), follow_up: self, back: away != Some(node) }
+    }
 }
 
-impl Node {
+impl Reports {
     /// Called at the end of every turn.
-    pub(crate) fn go_on_recording(&mut self) {
-        if let Some(trace) = self.out.trace_faded() {
-            self.report_given_up(Some(trace), "nothing more happened".to_owned());
+    pub(crate) fn go_on_recording(&mut self, cx: &Context, out: &mut Out) {
+        if let Some(trace) = out.trace_faded() {
+            self.report_given_up(cx, out, Some(trace), "nothing more happened".to_owned());
         }
         if let Some(away) = &self.trace_context.away
-            && self.core.is_followed_by(away)
+            && cx.core.is_followed_by(away)
         {
             let away = away.clone();
             self.trace_context.away = None;
             let what = format!("{away} follows this node again");
-            self.amend(&away, &FollowUp { what, ..FollowUp::default() });
+            out.act(FollowUp { what, ..FollowUp::default() }.amend(&away, None));
         }
-        if let Some(leader) = self.core.leader().filter(|leader| *leader != self.core.id()) {
-            self.out.send_follow_ups(leader);
+        if let Some(leader) = cx.core.leader().filter(|leader| *leader != cx.core.id()) {
+            out.send_follow_ups(leader);
         }
     }
 
     /// Another node reports what became known there.
-    pub(crate) fn hear_follow_up(&mut self, node: NodeId, mut follow_up: FollowUp) -> Reply {
+    pub(crate) fn hear_follow_up(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        node: NodeId,
+        mut follow_up: FollowUp,
+    ) -> Reply {
         let member = |config: &xenon_election::GroupConfig| config.members.contains_key(&node);
-        if !self.core.record().config.as_ref().is_some_and(member) {
+        if !cx.core.record().config.as_ref().is_some_and(member) {
             return Reply::refused("the sender is no member of this node's cluster", "nothing to do");
         }
         follow_up.what = follow_up.what.chars().filter(|c| !c.is_control()).take(1000).collect();
         // The report of what happens now is made when this node opens: an older one is about something else.
-        let is_reported = self.trace_context.reported.as_ref() == Some(&node) && !self.core.is_opening();
+        let is_reported = self.trace_context.reported.as_ref() == Some(&node) && !cx.core.is_opening();
         // A report that was made by an agent that has been restarted since is looked for on the disk.
-        if is_reported || self.core.is_open_leader() {
-            self.amend(&node, &follow_up);
+        if is_reported || cx.core.is_open_leader() {
+            out.act(follow_up.amend(&node, self.away()));
             return noted();
         }
         self.trace_context.early.truncate(WAITING_MAX - 1);
-        self.trace_context.early.push_back((self.now, node, follow_up));
+        self.trace_context.early.push_back((cx.now, node, follow_up));
         noted()
     }
 
-    /// Adds it to the newest report in which that node was the primary before.
-    pub(crate) fn amend(&mut self, node: &NodeId, follow_up: &FollowUp) {
-        // An old primary that is away is still waited for.
-        let back = self.trace_context.away.as_ref().is_none_or(|away| away != node);
-        self.out.act(Action::Amend { node: node.clone(), follow_up: follow_up.clone(), back });
+    /// The old primary that the last report says is away.
+    pub(crate) fn away(&self) -> Option<&NodeId> {
+        self.trace_context.away.as_ref()
     }
 }
 

@@ -1,10 +1,11 @@
 //! What has happened since the agent started, in numbers: the counters of `/metrics`.
 
-use crate::Node;
+use super::Reports;
+use crate::context::Context;
+use crate::rebuild::status::JobOutcome;
 use std::collections::BTreeMap;
 use xenon_api::JobKind;
 use xenon_election::{Message, Note, State};
-use xenon_plan::rebuild::Ended;
 
 /// By reason or outcome; the words come from closed lists in the code, so there are few.
 pub type By = BTreeMap<&'static str, u64>;
@@ -146,31 +147,63 @@ fn count_refusal(by: &mut By, message: &Message) {
     }
 }
 
-impl Node {
+impl Reports {
     /// Counts what has changed since the last turn. Called at the end of every turn.
-    pub(crate) fn count_turn(&mut self) {
-        let (state, handing_over) = (self.core.state(), self.core.is_handing_over());
+    pub(crate) fn count_turn(&mut self, cx: &Context, jobs: [Option<JobOutcome>; 2]) {
+        let (state, handing_over) = (cx.core.state(), cx.core.is_handing_over());
         self.metric_counters.on_state(state, handing_over);
-        self.metric_counters.on_promoted(self.server.promoted());
-        match &self.rebuild.job {
-            Some(job) => {
-                let kind = if job.journal.backup.is_some() { JobKind::Restore } else { JobKind::Rebuild };
-                let ended = job.journal.ended.map(|ended| match ended {
-                    Ended::Done => "done",
-                    Ended::Failed => "failed",
-                    Ended::Cancelled => "cancelled",
-                });
-                self.metric_counters.on_job(0, job.journal.started_unix_ms, kind, ended);
+        self.metric_counters.on_promoted(cx.server.promoted());
+        for (which, job) in jobs.into_iter().enumerate() {
+            match job {
+                Some(JobOutcome { began_unix_ms, kind, ended }) => {
+                    self.metric_counters.on_job(which, began_unix_ms, kind, ended)
+                }
+                None => self.metric_counters.on_no_job(which),
             }
-            None => self.metric_counters.on_no_job(0),
         }
-        match self.backups.outcome() {
-            Some((began, state)) => {
-                let ended = (!state.is_active()).then(|| state.word());
-                self.metric_counters.on_job(1, began, JobKind::Backup, ended);
+        if state != self.state.0 {
+            self.count_state(state);
+            self.state = (state, cx.now);
+        }
+    }
+
+    fn count_state(&mut self, state: State) {
+        match state {
+            State::Leader => self.counters.leader_promotes += 1,
+            State::Candidate => self.counters.candidate_promotes += 1,
+            State::Idle => self.counters.idle_count += 1,
+            _ => {}
+        }
+        match (self.state.0, state) {
+            (State::Leader, _) => self.counters.leader_degrades += 1,
+            (State::Candidate, to) if to != State::Leader => self.counters.candidate_degrades += 1,
+            _ => {}
+        }
+    }
+
+    pub(crate) fn count_sent(&mut self, message: &Message) {
+        self.metric_counters.on_sent(message);
+    }
+
+    pub(crate) fn count_received(&mut self, cx: &Context, message: &Message, of_member: bool) {
+        if cx.core.state() == State::Leader {
+            match message {
+                Message::Heartbeat { .. } => self.counters.leader_gets_heartbeats += 1,
+                Message::Vote { only_freeze: false, .. } => self.counters.leader_gets_votes += 1,
+                _ => {}
             }
-            None => self.metric_counters.on_no_job(1),
         }
+        if of_member {
+            self.metric_counters.on_received(message);
+        }
+    }
+
+    pub(crate) fn count_rescued(&mut self, transactions: u64) {
+        self.metric_counters.rescued_transactions += transactions;
+    }
+
+    pub(crate) fn count_rewind(&mut self, outcome: &'static str) {
+        *self.metric_counters.rewinds.entry(outcome).or_default() += 1;
     }
 }
 

@@ -1,6 +1,7 @@
 //! The outage clock: for how long no primary has taken writes, as far as this node knows.
 
-use crate::Node;
+use super::Reports;
+use crate::context::Context;
 use crate::context::ms_between;
 use std::time::{Duration, Instant};
 use xenon_api::Outage;
@@ -11,13 +12,13 @@ const HEARTBEATS_MISSED_MAX: u32 = 3;
 
 /// When a primary was last known to take writes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct LastWrites {
+struct LastWrites {
     /// The server here was the primary, and answered.
-    pub(super) here: Option<Instant>,
+    here: Option<Instant>,
     /// Another node said so.
-    pub(super) elsewhere: Option<Instant>,
+    elsewhere: Option<Instant>,
     /// The start of this agent, before which it knows of nothing.
-    pub(super) began: Instant,
+    began: Instant,
 }
 
 impl LastWrites {
@@ -34,31 +35,35 @@ impl LastWrites {
     }
 }
 
-impl Node {
+impl Reports {
     /// The outage, as this node knows it.
-    pub(crate) fn outage(&self) -> Option<Outage> {
-        if self.core.record().config.is_none() || self.serves_clients() {
+    pub(crate) fn outage(&self, cx: &Context) -> Option<Outage> {
+        if cx.core.record().config.is_none() || serves_clients(cx) {
             return None;
         }
-        let heartbeat = Duration::from_millis(self.config.timers().heartbeat_ms);
-        let last = self.trace_context.last_writes(self.server.served_at(), self.agent.began);
-        let (since, at_least) = last.over_since(self.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
-        let for_ms = ms_between(since, self.now);
+        let heartbeat = Duration::from_millis(cx.config.timers().heartbeat_ms);
+        let last = LastWrites {
+            here: cx.server.served_at(),
+            elsewhere: self.trace_context.heard_open,
+            began: cx.agent.began,
+        };
+        let (since, at_least) = last.over_since(cx.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
+        let for_ms = ms_between(since, cx.now);
         Some(Outage {
-            since_unix_ms: self.unix_ms.saturating_sub(for_ms),
+            since_unix_ms: cx.unix_ms.saturating_sub(for_ms),
             for_ms,
             at_least,
-            old_primary: self.trace_context.primary().cloned(),
+            old_primary: self.primary().cloned(),
         })
     }
+}
 
-    /// Clients may write to the server here, as the primary.
-    fn serves_clients(&self) -> bool {
-        self.core.state() == State::Leader
-            && self.server.promoted().is_some()
-            && self.server.health().cannot_serve().is_none()
-            && self.server.observed().is_some_and(|server| self.server.takes_writes(server))
-    }
+/// Clients may write to the server here, as the primary.
+fn serves_clients(cx: &Context) -> bool {
+    cx.core.state() == State::Leader
+        && cx.server.promoted().is_some()
+        && cx.server.health().cannot_serve().is_none()
+        && cx.server.observed().is_some_and(|server| cx.server.takes_writes(server))
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
 //! What this node sends to others for their reports, and what it gathers for its own. Nothing is decided by any of it.
 
+use super::Reports;
 use super::follow_up::FollowUp;
-use super::outage::LastWrites;
+use crate::context::Context;
+use crate::out::Out;
+
 use super::trace::{Ending, FailoverTrace, HandedOver, Told, timing_of};
-use crate::Node;
 use crate::action::Action;
+use crate::members::majority::Decision;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::{Envelope, EventKind, ReportOutcome, ReportVote, TraceMetadata};
@@ -26,9 +29,9 @@ const STARTUP_WINDOW: Duration = Duration::from_secs(300);
 #[derive(Default)]
 pub(crate) struct TraceContext {
     /// The primary that was heard or was here last.
-    primary: Option<NodeId>,
+    pub(super) primary: Option<NodeId>,
     /// When that primary was last heard as one that serves.
-    heard_open: Option<Instant>,
+    pub(super) heard_open: Option<Instant>,
     /// L1: when this leader has sent its clients away because no majority answered, by both clocks, and why.
     suspended: Option<(Instant, u64, String)>,
     /// L6: why this leader could not serve.
@@ -41,23 +44,6 @@ pub(crate) struct TraceContext {
     pub(super) reported: Option<NodeId>,
     /// The old primary that a report says is away.
     pub(super) away: Option<NodeId>,
-}
-
-impl TraceContext {
-    /// The primary that was heard or was here last.
-    pub(crate) fn primary(&self) -> Option<&NodeId> {
-        self.primary.as_ref()
-    }
-
-    /// When a primary was last known to take writes. `began`: the start of this agent.
-    pub(super) fn last_writes(&self, here: Option<Instant>, began: Instant) -> LastWrites {
-        LastWrites { here, elsewhere: self.heard_open, began }
-    }
-
-    /// L6: this leader gives leadership away.
-    pub(crate) fn on_cannot_serve(&mut self, reason: &str, now: Instant) {
-        self.cannot_serve = Some((reason.to_owned(), now));
-    }
 }
 
 /// Why this node was told to campaign, as a sentence.
@@ -76,16 +62,18 @@ pub(crate) fn back_from(node: &NodeId) -> String {
     format!("{node} is away or its server is down: ")
 }
 
-impl Node {
-    fn ago_ms(&self, at: Instant) -> u64 {
-        u64::try_from(self.now.duration_since(at).as_millis()).unwrap_or(u64::MAX)
-    }
-
+impl Reports {
     /// The metadata that is sent with a message.
-    pub(crate) fn metadata_for(&self, message: &Message) -> Option<Box<TraceMetadata>> {
+    pub(crate) fn metadata_for(
+        &self,
+        cx: &Context,
+        out: &mut Out,
+        message: &Message,
+        is_stopping: bool,
+    ) -> Option<Box<TraceMetadata>> {
         let metadata = match message {
             Message::VoteReply { .. } => {
-                let received = self.core.received().or(self.server.frozen());
+                let received = cx.core.received().or(cx.server.frozen());
                 let short = |set: &&GtidSet| set.to_string().len() <= SET_MAX;
                 TraceMetadata {
                     received: received.filter(short).cloned(),
@@ -95,14 +83,14 @@ impl Node {
             }
             // T1: planned.
             Message::TimeoutNow { after: Some(_), .. } => {
-                let asked = self.out.asked_within(REQUEST_WINDOW);
-                let stops = self.stopping.is_some().then(|| "its agent was asked to stop".to_owned());
+                let asked = out.asked_within(REQUEST_WINDOW);
+                let stops = is_stopping.then(|| "its agent was asked to stop".to_owned());
                 // V8: by itself, and its own trace says why.
-                let own = || self.out.trace_cause().map(str::to_owned);
+                let own = || out.trace_cause().map(str::to_owned);
                 TraceMetadata {
                     why: asked.map(|asked| asked.what.clone()).or(stops).or_else(own),
                     by: asked.map(|asked| asked.by.clone()),
-                    served_ms_ago: self.server.handing_over_since().map(|at| self.ago_ms(at)),
+                    served_ms_ago: cx.server.handing_over_since().map(|at| ago_ms(cx, at)),
                     primary: self.trace_context.primary.clone(),
                     ..TraceMetadata::default()
                 }
@@ -112,29 +100,25 @@ impl Node {
                     .trace_context
                     .cannot_serve
                     .as_ref()
-                    .filter(|(_, at)| self.now.duration_since(*at) < RECENT_WINDOW);
+                    .filter(|(_, at)| cx.now.duration_since(*at) < RECENT_WINDOW);
                 if let Some((at, told)) = self
                     .trace_context
                     .told
                     .as_ref()
-                    .filter(|(at, _)| self.now.duration_since(*at) < RECENT_WINDOW)
+                    .filter(|(at, _)| cx.now.duration_since(*at) < RECENT_WINDOW)
                     && why.is_none()
                 {
-                    let served_ms_ago = told.served_ms_ago.map(|ago| ago.saturating_add(self.ago_ms(*at)));
+                    let served_ms_ago = told.served_ms_ago.map(|ago| ago.saturating_add(ago_ms(cx, *at)));
                     return Some(Box::new(TraceMetadata { served_ms_ago, ..told.clone() }));
                 }
-                let asked = self.out.asked_within(KILL_WINDOW).filter(|_| why.is_some());
+                let asked = out.asked_within(KILL_WINDOW).filter(|_| why.is_some());
                 TraceMetadata {
                     why: why.map(|(why, _)| match asked {
                         Some(asked) => format!("{why} ({})", asked.what),
                         None => why.clone(),
                     }),
                     by: asked.map(|asked| asked.by.clone()),
-                    served_ms_ago: self
-                        .server
-                        .served_at()
-                        .filter(|_| why.is_some())
-                        .map(|at| self.ago_ms(at)),
+                    served_ms_ago: cx.server.served_at().filter(|_| why.is_some()).map(|at| ago_ms(cx, at)),
                     primary: self.trace_context.primary.clone().filter(|_| why.is_some()),
                     ..TraceMetadata::default()
                 }
@@ -145,9 +129,9 @@ impl Node {
     }
 
     /// Takes from a message what reports need, before the core gets it.
-    pub(crate) fn hear(&mut self, envelope: &Envelope) {
+    pub(crate) fn hear(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
         let from = &envelope.from;
-        let record = self.core.record();
+        let record = cx.core.record();
         let Some(config) = record.config.as_ref().filter(|config| config.is_voter(from)) else { return };
         if config.cluster != envelope.cluster {
             return;
@@ -158,10 +142,10 @@ impl Node {
                 if self.trace_context.primary.as_ref() != Some(from) {
                     self.trace_context.primary = Some(from.clone());
                 }
-                self.trace_context.heard_open = Some(self.now);
+                self.trace_context.heard_open = Some(cx.now);
             }
             Message::TimeoutNow { term, after }
-                if *term == record.term && self.core.state() != State::Leader =>
+                if *term == record.term && cx.core.state() != State::Leader =>
             {
                 // One that has served for less than the time between two heartbeats was never heard as the primary.
                 if let Some(primary) = metadata.and_then(|metadata| metadata.primary.clone()) {
@@ -170,27 +154,27 @@ impl Node {
                 self.trace_context.told =
                     metadata.filter(|metadata| after.is_none() && metadata.why.is_some()).map(|metadata| {
                         let about = metadata.about.clone().or_else(|| Some(from.clone()));
-                        (self.now, TraceMetadata { about, ..metadata.clone() })
+                        (cx.now, TraceMetadata { about, ..metadata.clone() })
                     });
-                self.hear_timeout_now(from, after.is_some(), metadata);
+                hear_timeout_now(cx, out, from, after.is_some(), metadata);
             }
             Message::PreVoteReply { refusal, .. } => {
                 let said = match refusal {
                     None => format!("{from} hears no leader either"),
                     Some(refusal) => format!("pre-vote refused by {from}: {refusal}"),
                 };
-                self.out.trace(|trace| trace.evidence(said));
+                out.trace(|trace| trace.evidence(said));
             }
             // Once it is won, others refuse because they follow already: that says nothing of how they would have
             // voted.
-            Message::VoteReply { refusal: Some(_), .. } if self.core.state() == State::Leader => {}
+            Message::VoteReply { refusal: Some(_), .. } if cx.core.state() == State::Leader => {}
             Message::VoteReply { term, refusal } => {
                 let granted = matches!(refusal, None | Some(Refusal::Doubtful { .. }));
                 let why = refusal.as_ref().map(ToString::to_string).unwrap_or_default();
                 let received = metadata.and_then(|metadata| metadata.received.clone());
                 let vote = ReportVote { node: from.clone(), term: *term, granted, why, received };
                 let primary = metadata.and_then(|metadata| metadata.primary.clone());
-                self.out.trace(|trace| {
+                out.trace(|trace| {
                     trace.vote(vote);
                     if trace.primary_by_others.is_none() {
                         trace.primary_by_others = primary;
@@ -201,51 +185,27 @@ impl Node {
         }
     }
 
-    fn hear_timeout_now(&mut self, from: &NodeId, planned: bool, metadata: Option<&TraceMetadata>) {
-        let said = metadata.cloned().unwrap_or_default();
-        let cause = cause_of(from, planned, &said);
-        let gives_way = planned || said.why.is_some();
-        if gives_way {
-            self.out.trace_begins(&cause);
-        }
-        let now = self.unix_ms;
-        let served_unix_ms = said.served_ms_ago.map(|ago| now.saturating_sub(ago));
-        self.out.trace(|trace| {
-            if trace.told.is_some() || trace.stood.is_some() && !gives_way {
-                return;
-            }
-            match said.served_ms_ago {
-                Some(ago) if !planned => trace.evidence(format!(
-                    "{} reported that its server does not serve; it had answered last {ago} ms before",
-                    said.about.as_ref().unwrap_or(from)
-                )),
-                _ => trace.evidence(format!("{from} told this node to campaign")),
-            }
-            trace.told = Some(Told { planned, by: said.by, served_unix_ms });
-        });
-    }
-
     /// Takes a note of the core for the report, after it was logged.
-    pub(crate) fn note_for_report(&mut self, note: &Note) {
+    pub(crate) fn note_for_report(&mut self, cx: &Context, out: &mut Out, note: &Note) {
         match note {
-            Note::LeaderLost { .. } | Note::AskingPreVotes { .. } => self.gather_evidence(),
-            Note::Standing { term, .. } => self.out.trace(|trace| trace.stood = Some(*term)),
+            Note::LeaderLost { .. } | Note::AskingPreVotes { .. } => self.gather_evidence(cx, out),
+            Note::Standing { term, .. } => out.trace(|trace| trace.stood = Some(*term)),
             Note::Leading { term, resumed: false } => {
                 // It was asked of an earlier leadership, and explains nothing that comes of this one.
-                self.out.forget_asked();
-                let received = self.core.received().cloned();
-                let node = self.core.id().clone();
+                out.forget_asked();
+                let received = cx.core.received().cloned();
+                let node = cx.core.id().clone();
                 let why = String::new();
                 let vote = ReportVote { node, term: *term, granted: true, why, received };
-                self.out.trace(|trace| {
+                out.trace(|trace| {
                     trace.vote(vote);
                     // First, as the one that asked.
                     trace.votes.rotate_right(1);
                 });
             }
-            Note::Leading { resumed: true, .. } => self.trace_context.primary = Some(self.core.id().clone()),
+            Note::Leading { resumed: true, .. } => self.trace_context.primary = Some(cx.core.id().clone()),
             Note::SteppedDown { .. } => self.trace_context.suspended = None,
-            Note::Rescued { result, .. } => self.out.trace(|trace| match result {
+            Note::Rescued { result, .. } => out.trace(|trace| match result {
                 Ok(()) => {
                     trace.rescued = std::mem::take(&mut trace.rescuing);
                     // What an earlier attempt did not get is here now.
@@ -258,20 +218,20 @@ impl Node {
                     .trace_context
                     .cannot_serve
                     .as_ref()
-                    .is_some_and(|(_, at)| self.now.duration_since(*at) < RECENT_WINDOW)
+                    .is_some_and(|(_, at)| cx.now.duration_since(*at) < RECENT_WINDOW)
                 {
                     // Reported by the node that takes over.
                     return;
                 }
-                let by = self.out.asked_within(REQUEST_WINDOW).map(|asked| asked.by.clone());
-                self.out.trace(|trace| {
+                let by = out.asked_within(REQUEST_WINDOW).map(|asked| asked.by.clone());
+                out.trace(|trace| {
                     trace.evidence(what.clone());
                     trace.handover = Some(HandedOver { by, given_up: *given_up });
                 });
                 if *given_up {
-                    self.out.forget_asked();
-                    let trace = self.out.trace_ends();
-                    self.report_given_up(trace, what.clone());
+                    out.forget_asked();
+                    let trace = out.trace_ends();
+                    self.report_given_up(cx, out, trace, what.clone());
                 }
             }
             _ => {}
@@ -279,25 +239,25 @@ impl Node {
     }
 
     /// L1: this leader sends its clients away. The report is made when it serves again: there may be no election.
-    pub(crate) fn note_suspension(&mut self, why: &str) {
+    pub(crate) fn note_suspension(&mut self, cx: &Context, out: &mut Out, why: &str) {
         // It may be about to serve again, and lose its lease before it does.
         if self.trace_context.suspended.is_none() {
-            self.trace_context.suspended = Some((self.now, self.unix_ms, why.to_owned()));
-            self.out.act(Action::TraceBegins { began_unix_ms: self.unix_ms });
+            self.trace_context.suspended = Some((cx.now, cx.unix_ms, why.to_owned()));
+            out.act(Action::TraceBegins { began_unix_ms: cx.unix_ms });
         }
     }
 
-    fn gather_evidence(&mut self) {
+    fn gather_evidence(&mut self, cx: &Context, out: &mut Out) {
         let heard =
-            self.trace_context.heard_open.map(|at| self.ago_ms(at)).zip(self.trace_context.primary.clone());
-        let receiver = self
+            self.trace_context.heard_open.map(|at| ago_ms(cx, at)).zip(self.trace_context.primary.clone());
+        let receiver = cx
             .server
             .observed()
             .and_then(|server| server.replication.as_ref())
             .map(|replication| replication.receiver_error.clone())
             .filter(|error| !error.is_empty());
-        let is_paused = self.core.record().config.as_ref().is_some_and(|config| config.paused);
-        self.out.trace(|trace| {
+        let is_paused = cx.core.record().config.as_ref().is_some_and(|config| config.paused);
+        out.trace(|trace| {
             if !trace.evidence.is_empty() {
                 return;
             }
@@ -318,31 +278,31 @@ impl Node {
     }
 
     /// When the primary of before served last, as far as known here, milliseconds since 1970.
-    fn last_good(&self, old: Option<&NodeId>) -> Option<u64> {
+    fn last_good(&self, cx: &Context, old: Option<&NodeId>) -> Option<u64> {
         let at =
-            if old == Some(self.core.id()) { self.server.served_at() } else { self.trace_context.heard_open };
-        at.map(|at| self.unix_ms.saturating_sub(self.ago_ms(at)))
+            if old == Some(cx.core.id()) { cx.server.served_at() } else { self.trace_context.heard_open };
+        at.map(|at| cx.unix_ms.saturating_sub(ago_ms(cx, at)))
     }
 
     /// This node serves as the primary: makes the trace a report. A leader that was suspended goes on without an
     /// election, and clients had to wait all the same.
-    pub(crate) fn report_promotion(&mut self, term: u64) {
-        let trace = self.out.trace_ends();
+    pub(crate) fn report_promotion(&mut self, cx: &Context, out: &mut Out, term: u64) {
+        let trace = out.trace_ends();
         let took = trace.as_ref().map_or(String::new(), |trace| {
             let phases: Vec<_> = trace.phases.iter().map(|(name, ms)| format!("{name} {ms:.1}")).collect();
             format!("; milliseconds since the start: {}", phases.join(", "))
         });
-        self.out.log(EventKind::Election, format!("open for writes as the primary of term {term}{took}"));
+        out.log(EventKind::Election, format!("open for writes as the primary of term {term}{took}"));
         let suspended = self.trace_context.suspended.take();
         let trace =
             trace.or_else(|| suspended.map(|(at, unix_ms, why)| FailoverTrace::begin(at, unix_ms, &why)));
-        let me = self.core.id().clone();
+        let me = cx.core.id().clone();
         let before = self.trace_context.primary.replace(me.clone());
         self.trace_context.away = None;
         let Some(mut trace) = trace else { return };
         let old = before.or_else(|| trace.primary_by_others.clone());
-        let last_good_unix_ms = self.last_good(old.as_ref());
-        if let Some(config) = self.core.record().config.as_ref().filter(|_| !trace.votes.is_empty()) {
+        let last_good_unix_ms = self.last_good(cx, old.as_ref());
+        if let Some(config) = cx.core.record().config.as_ref().filter(|_| !trace.votes.is_empty()) {
             let silent: Vec<_> = config
                 .voters()
                 .filter(|id| !trace.votes.iter().any(|vote| vote.term == term && vote.node == **id))
@@ -361,7 +321,7 @@ impl Node {
         }
         // C6: one that was given up is not to come back.
         let is_member = |id: &NodeId| {
-            self.core.record().config.as_ref().is_some_and(|config| config.members.contains_key(id))
+            cx.core.record().config.as_ref().is_some_and(|config| config.members.contains_key(id))
         };
         let away = old.clone().filter(|old| *old != me && !planned && is_member(old));
         let mut todo = std::mem::take(&mut trace.todo);
@@ -377,42 +337,48 @@ impl Node {
                 trace.rescue_failed
             ));
         }
-        if let Some(why) = self.core.degraded() {
+        if let Some(why) = cx.core.degraded() {
             todo.push(format!("DEGRADED: {why}. Bring a replica back: this node's disk holds the only copy"));
         }
         let ending =
             Ending { outcome: ReportOutcome::Promoted, term, old_primary: old, last_good_unix_ms, todo };
-        let report = ending.report(trace, self.core.id(), self.now, self.unix_ms);
-        self.file(report);
+        let report = ending.report(trace, cx.core.id(), cx.now, cx.unix_ms);
+        self.file(out, report);
         self.trace_context.away.clone_from(&away);
         let Some(away) = away else { return };
-        self.trace_context.early.retain(|(at, ..)| self.now.duration_since(*at) < STARTUP_WINDOW);
+        self.trace_context.early.retain(|(at, ..)| cx.now.duration_since(*at) < STARTUP_WINDOW);
         let early: Vec<_> = self.trace_context.early.drain(..).collect();
         for (_, node, follow_up) in early.into_iter().filter(|(_, node, _)| *node == away) {
-            self.amend(&node, &follow_up);
+            out.act(follow_up.amend(&node, self.away()));
         }
     }
 
     /// The trace came to nothing here. Worth a report if this node had campaigned, or had begun to hand over.
-    pub(crate) fn report_given_up(&mut self, trace: Option<FailoverTrace>, how: String) {
+    pub(crate) fn report_given_up(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        trace: Option<FailoverTrace>,
+        how: String,
+    ) {
         let worth = |trace: &FailoverTrace| {
             trace.stood.is_some() || trace.handover.as_ref().is_some_and(|handover| handover.given_up)
         };
         let Some(trace) = trace.filter(worth) else { return };
         let old_primary = self.trace_context.primary.clone().or_else(|| trace.primary_by_others.clone());
         let mut todo = Vec::new();
-        if self.core.leader().is_none() {
+        if cx.core.leader().is_none() {
             todo.push("nobody leads: xenoncli status and xenoncli explain say what is missing".to_owned());
         }
-        let last_good_unix_ms = self.last_good(old_primary.as_ref());
-        let term = self.core.record().term;
+        let last_good_unix_ms = self.last_good(cx, old_primary.as_ref());
+        let term = cx.core.record().term;
         let ending = Ending { outcome: ReportOutcome::GivenUp, term, old_primary, last_good_unix_ms, todo };
-        let mut report = ending.report(trace, self.core.id(), self.now, self.unix_ms);
+        let mut report = ending.report(trace, cx.core.id(), cx.now, cx.unix_ms);
         report.follow_up.push(format!("given up: {how}"));
-        self.file(report);
+        self.file(out, report);
     }
 
-    fn file(&mut self, report: xenon_api::Report) {
+    fn file(&mut self, out: &mut Out, report: xenon_api::Report) {
         let word = match report.head.outcome {
             ReportOutcome::Promoted => "show",
             ReportOutcome::GivenUp => "list",
@@ -423,9 +389,79 @@ impl Node {
             self.last_promotion = timing.or(self.last_promotion.take());
             self.trace_context.reported.clone_from(&report.head.old_primary);
         }
-        self.out.act(Action::KeepReport(Box::new(report)));
-        self.out.log(EventKind::Election, format!("full report: xenoncli failover {word}"));
+        out.act(Action::KeepReport(Box::new(report)));
+        out.log(EventKind::Election, format!("full report: xenoncli failover {word}"));
     }
+
+    /// The report of the election that follows begins with who decided what, and on which grounds.
+    pub(crate) fn report_decision(&mut self, cx: &Context, out: &mut Out, decision: &Decision) {
+        let Decision { plan, lost, by } = decision;
+        let before = out.trace_ends();
+        self.report_given_up(cx, out, before, "an operator went on without the lost nodes".to_owned());
+
+        out.trace_begins(&format!("a majority is gone for good: {by} has given up {lost}"));
+        let nodes = plan.nodes.iter().map(|node| format!("{}: {}", node.node, node.text));
+        let losses = plan.losses.iter().map(|loss| format!("may be lost: {loss}"));
+        let sentences: Vec<String> = nodes.chain(losses).collect();
+        for sentence in &sentences {
+            out.log(EventKind::Operator, sentence.clone());
+        }
+        out.trace(|trace| {
+            trace.by = Some(by.to_owned());
+            sentences.into_iter().for_each(|sentence| trace.evidence(sentence));
+            trace.todo = vec![
+                format!(
+                    "keep {lost} switched off, or remove their data: where they run and do not reach this cluster, \
+                     clients may write there"
+                ),
+                "add new nodes: xenoncli cluster add NODE,NODE".to_owned(),
+            ];
+        });
+    }
+
+    /// The primary that was heard or was here last.
+    pub(crate) fn primary(&self) -> Option<&NodeId> {
+        self.trace_context.primary.as_ref()
+    }
+
+    /// L6: this leader gives leadership away.
+    pub(crate) fn on_cannot_serve(&mut self, reason: &str, now: Instant) {
+        self.trace_context.cannot_serve = Some((reason.to_owned(), now));
+    }
+}
+
+fn ago_ms(cx: &Context, at: Instant) -> u64 {
+    u64::try_from(cx.now.duration_since(at).as_millis()).unwrap_or(u64::MAX)
+}
+
+fn hear_timeout_now(
+    cx: &Context,
+    out: &mut Out,
+    from: &NodeId,
+    planned: bool,
+    metadata: Option<&TraceMetadata>,
+) {
+    let said = metadata.cloned().unwrap_or_default();
+    let cause = cause_of(from, planned, &said);
+    let gives_way = planned || said.why.is_some();
+    if gives_way {
+        out.trace_begins(&cause);
+    }
+    let now = cx.unix_ms;
+    let served_unix_ms = said.served_ms_ago.map(|ago| now.saturating_sub(ago));
+    out.trace(|trace| {
+        if trace.told.is_some() || trace.stood.is_some() && !gives_way {
+            return;
+        }
+        match said.served_ms_ago {
+            Some(ago) if !planned => trace.evidence(format!(
+                "{} reported that its server does not serve; it had answered last {ago} ms before",
+                said.about.as_ref().unwrap_or(from)
+            )),
+            _ => trace.evidence(format!("{from} told this node to campaign")),
+        }
+        trace.told = Some(Told { planned, by: said.by, served_unix_ms });
+    });
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The last hours of the server here, in samples at equal distances: what an observation shows anyway.
 
-use crate::Node;
+use super::Reports;
+use crate::context::Context;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::History;
@@ -103,9 +104,13 @@ impl Samples {
     }
 }
 
-impl Node {
-    pub(crate) fn history_of_server(&mut self) -> History {
-        self.samples.history(self.now, self.unix_ms)
+impl Reports {
+    pub(crate) fn history_of_server(&mut self, cx: &Context) -> History {
+        self.samples.history(cx.now, cx.unix_ms)
+    }
+
+    pub(crate) fn sample(&mut self, now: Instant, server: &ServerState) {
+        self.samples.take(now, server);
     }
 }
 

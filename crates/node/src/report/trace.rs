@@ -5,6 +5,8 @@ use xenon_api::{Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, Repo
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
+/// A trace to which nothing was added for so long is over.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most of each that a report holds.
 const PHASES_MAX: usize = 100;
 const EVIDENCE_MAX: usize = 50;
@@ -15,9 +17,9 @@ const VOTES_MAX: usize = 100;
 pub(crate) struct FailoverTrace {
     began: Instant,
     began_unix_ms: u64,
-    pub(crate) last: Instant,
-    pub(crate) cause: String,
-    pub(crate) phases: Vec<(String, f64)>,
+    last: Instant,
+    pub(super) cause: String,
+    pub(super) phases: Vec<(String, f64)>,
     pub(super) evidence: Vec<String>,
     pub(super) votes: Vec<ReportVote>,
     /// Who told this node to campaign, and why.
@@ -29,9 +31,9 @@ pub(crate) struct FailoverTrace {
     /// The primary before, as another one said.
     pub(super) primary_by_others: Option<NodeId>,
     /// Who decided that it happens, where it is neither a handover nor by itself (C6).
-    pub(crate) by: Option<String>,
+    pub(super) by: Option<String>,
     /// What that one should do afterwards.
-    pub(crate) todo: Vec<String>,
+    pub(super) todo: Vec<String>,
     /// W2: what is being fetched.
     pub(super) rescuing: GtidSet,
     pub(super) rescued: GtidSet,
@@ -81,8 +83,24 @@ impl FailoverTrace {
         }
     }
 
+    /// Why it began.
+    pub(crate) fn cause(&self) -> &str {
+        &self.cause
+    }
+
+    /// Nothing was added for so long that it is over.
+    pub(crate) fn is_idle(&self, now: Instant) -> bool {
+        now.duration_since(self.last) > IDLE_TIMEOUT
+    }
+
+    /// Something is logged while it goes on: gives the milliseconds since it began.
+    pub(crate) fn on_event(&mut self, now: Instant) -> f64 {
+        self.last = now;
+        self.since_ms(now)
+    }
+
     /// How long it has been going on, milliseconds.
-    pub(crate) fn since_ms(&self, now: Instant) -> f64 {
+    fn since_ms(&self, now: Instant) -> f64 {
         millis(now - self.began)
     }
 

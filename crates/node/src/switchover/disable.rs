@@ -1,7 +1,11 @@
 //! `raft disable` on the leader: it hands over first, and takes no part when its server follows whoever leads then.
 
+use super::Switchover;
+use crate::Caller;
 use crate::asker::Asker;
-use crate::{Caller, Node};
+use crate::asker::CoreRequest;
+use crate::context::Context;
+use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::Reply;
 use xenon_election::{Request as Ask, State};
@@ -27,13 +31,13 @@ impl Disabling {
     }
 }
 
-impl Node {
-    pub(crate) fn hand_over_and_disable(&mut self, caller: Caller) {
-        let (now, begun) = (self.now, false);
+impl Switchover {
+    pub(crate) fn hand_over_and_disable(&mut self, cx: &Context, out: &mut Out, caller: Caller) {
+        let (now, begun) = (cx.now, false);
         let before =
             self.disabling.replace(Disabling { caller, until: now + ANSWER_TIMEOUT, next: now, begun });
         if let Some(before) = before {
-            self.out.answer(
+            out.answer(
                 before.caller,
                 Reply::refused("it was asked for again meanwhile", "wait for the newer request"),
             );
@@ -41,11 +45,12 @@ impl Node {
     }
 
     /// Called in every turn.
-    pub(crate) fn go_on_disabling(&mut self) {
-        let Some(disabling) = &mut self.disabling else { return };
-        let leads = self.core.state() == State::Leader;
-        let is_late = self.now >= disabling.until;
-        let server = self.server.observed();
+    #[must_use]
+    pub(crate) fn go_on_disabling(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
+        let Some(disabling) = &mut self.disabling else { return None };
+        let leads = cx.core.state() == State::Leader;
+        let is_late = cx.now >= disabling.until;
+        let server = cx.server.observed();
         // Left alone before that, it would be a replica of nobody.
         let replication = server.and_then(|server| server.replication.as_ref());
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
@@ -53,40 +58,39 @@ impl Node {
         if !leads && !writable && (follows || is_late) {
             let caller = disabling.caller;
             self.disabling = None;
-            return self.ask_core(Ask::Disable, Asker::Caller(caller));
+            return Some((Ask::Disable, Asker::Caller(caller)));
         }
         if is_late {
             let refused = Reply::refused(
                 "this node still leads: leadership could not be handed over in time",
                 "see what keeps it: xenoncli cluster switchover --dry-run",
             );
-            return self.end_disabling(refused);
+            self.end_disabling(out, refused);
+            return None;
         }
-        if self.now < disabling.next {
-            return;
+        if cx.now < disabling.next {
+            return None;
         }
-        disabling.next = self.now + TRY_INTERVAL;
-        if leads && !disabling.begun {
-            self.ask_core(Ask::HandOver { target: None }, Asker::Disable);
-        }
+        disabling.next = cx.now + TRY_INTERVAL;
+        (leads && !disabling.begun).then_some((Ask::HandOver { target: None }, Asker::Disable))
     }
 
     /// The core's answer to the handover.
-    pub(crate) fn on_handover_to_disable(&mut self, reply: Reply) {
+    pub(crate) fn on_handover_to_disable(&mut self, out: &mut Out, reply: Reply) {
         let Some(disabling) = &mut self.disabling else { return };
         match reply {
             Reply::Ok(_) => disabling.begun = true,
             Reply::Refused(no) if no.is_for_the_moment() => {}
             Reply::Refused(mut no) => {
                 no.what = format!("this node leads, and leadership cannot be handed over: {}", no.what);
-                self.end_disabling(Reply::Refused(no));
+                self.end_disabling(out, Reply::Refused(no));
             }
         }
     }
 
-    fn end_disabling(&mut self, reply: Reply) {
+    fn end_disabling(&mut self, out: &mut Out, reply: Reply) {
         if let Some(disabling) = self.disabling.take() {
-            self.out.answer(disabling.caller, reply);
+            out.answer(disabling.caller, reply);
         }
     }
 }

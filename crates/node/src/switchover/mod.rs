@@ -5,13 +5,23 @@ pub(crate) mod pause;
 pub(crate) mod scheduled_switchover;
 pub(crate) mod stop;
 
+use crate::Caller;
 use crate::action::Action;
 use crate::asker::Asker;
-use crate::{Caller, Node};
+use crate::asker::CoreRequest;
+use crate::context::Context;
+use crate::out::Out;
+use crate::start::Notes;
+use disable::Disabling;
+use pause::PauseEnd;
+use pause::Pausing;
+use scheduled_switchover::ScheduledSwitchover;
 use std::time::{Duration, Instant};
+use stop::Stopping;
 use xenon_api::{Refusal, Reply, Response, SwitchoverPlan};
 use xenon_election::{HandoverPlan, NodeId, Refused, Request as Ask, Series, State, Term};
 use xenon_gtid::GtidSet;
+use xenon_plan::duties::Duties;
 use xenon_plan::{SqlError, Work, blockers};
 
 /// Between two checks while blockers are waited for.
@@ -22,7 +32,7 @@ const STALE_STATUS_WINDOW: Duration = Duration::from_millis(1_500);
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(3600);
 
 /// A switchover that was asked for and has not begun.
-pub(crate) struct Wanted {
+struct Wanted {
     target: Option<NodeId>,
     dry_run: bool,
     /// The term of the leadership that was asked. Whoever is elected after it is perhaps where it should be already.
@@ -33,11 +43,68 @@ pub(crate) struct Wanted {
     reply: Caller,
 }
 
-impl Node {
+/// Everything that moves the primary on purpose, or keeps it where it is.
+pub(crate) struct Switchover {
+    /// T1: a switchover that waits for its blockers.
+    wanted: Option<Wanted>,
+    /// The switchover that is to begin later.
+    scheduled: ScheduledSwitchover,
+    pausing: Option<Pausing>,
+    pause_end: PauseEnd,
+    disabling: Option<Disabling>,
+    /// SIGTERM came.
+    stopping: Option<Stopping>,
+}
+
+impl Switchover {
+    /// Takes its own notes from `notes`.
+    pub(crate) fn new(notes: &mut Notes) -> Switchover {
+        Switchover {
+            wanted: None,
+            scheduled: ScheduledSwitchover::new(notes.planned.take().transpose()),
+            pausing: None,
+            pause_end: PauseEnd::new(notes.pause_end.take()),
+            disabling: None,
+            stopping: None,
+        }
+    }
+
+    /// When the next turn is due though nothing has come in.
+    pub(crate) fn wake_at(&self, now: Instant, unix_ms: u64) -> Option<Instant> {
+        let disabling = self.disabling.as_ref().map(Disabling::wake_at);
+        let stopping = self.stopping.as_ref().and_then(|stopping| stopping.wake_at(now));
+        [disabling, self.pause_end.wake_at(now, unix_ms), stopping].into_iter().flatten().min()
+    }
+
+    pub(crate) fn scheduled(&self) -> &ScheduledSwitchover {
+        &self.scheduled
+    }
+
+    /// When the pause ends by itself, milliseconds since 1970.
+    pub(crate) fn pause_ends_unix_ms(&self) -> Option<u64> {
+        self.pause_end.until_unix_ms()
+    }
+
+    /// The agent was asked to stop.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.is_some()
+    }
+}
+
+impl Switchover {
     /// The answer comes when it has begun, or is refused.
-    pub(crate) fn switchover(&mut self, target: Option<NodeId>, dry_run: bool, wait_ms: u64, reply: Caller) {
-        if self.switchover.as_ref().is_some_and(|wanted| !self.out.has_left(wanted.reply)) {
-            self.out.answer(
+    pub(crate) fn begin(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        duties: Option<&Duties>,
+        target: Option<NodeId>,
+        dry_run: bool,
+        wait_ms: u64,
+        reply: Caller,
+    ) {
+        if self.wanted.as_ref().is_some_and(|wanted| !out.has_left(wanted.reply)) {
+            out.answer(
                 reply,
                 Reply::refused(
                     "another switchover waits for its blockers to go",
@@ -46,85 +113,89 @@ impl Node {
             );
             return;
         }
-        let asked = self.now;
+        let asked = cx.now;
         let until = asked + Duration::from_millis(wait_ms).min(WAIT_MAX);
-        let term = self.core.record().term;
-        self.switchover = Some(Wanted { target, dry_run, term, asked, until, reply });
-        self.list_blockers(Duration::ZERO);
+        let term = cx.core.record().term;
+        self.wanted = Some(Wanted { target, dry_run, term, asked, until, reply });
+        self.list_blockers(cx, out, duties, Duration::ZERO);
     }
 
     /// Lists the work of clients, after a pause, and what else blocks a switchover.
-    pub(crate) fn list_blockers(&mut self, pause: Duration) {
-        let wanted = self.switchover.as_ref();
-        let target = wanted.and_then(|wanted| self.server_to_follow(wanted.target.as_ref()));
+    pub(crate) fn list_blockers(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        duties: Option<&Duties>,
+        pause: Duration,
+    ) {
+        let wanted = self.wanted.as_ref();
+        let target = wanted.and_then(|wanted| server_to_follow(cx, wanted.target.as_ref()));
         // Only whoever reads the primary's binary log from outside has need of the target's.
-        let has_readers = !self.duties.answer().readers.is_empty();
+        let has_readers = duties.is_some_and(|duties| !duties.readers.is_empty());
         let history = wanted
             .filter(|wanted| wanted.dry_run && has_readers)
-            .and_then(|wanted| Some(self.core.plan_handover(wanted.target.as_ref()).ok()?.target));
-        self.out.act(Action::ListBlockers { pause, target, history });
-    }
-
-    /// The server that this node would replicate from. Not by a name: nothing here may wait for name servers.
-    fn server_to_follow(&self, target: Option<&NodeId>) -> Option<(String, u16)> {
-        let target = self.core.plan_handover(target).ok()?.target;
-        let (host, port) = self.core.server_of(&target)?;
-        Some((self.peers.find(&target, host)?.to_string(), port))
+            .and_then(|wanted| Some(cx.core.plan_handover(wanted.target.as_ref()).ok()?.target));
+        out.act(Action::ListBlockers { pause, target, history });
     }
 
     /// What clients are doing is known: begin, wait, or refuse.
     ///
     /// `purged`: what the target has purged, where outside readers may need it.
+    #[must_use]
     pub(crate) fn on_work(
         &mut self,
+        cx: &Context,
+        out: &mut Out,
+        duties: Option<&Duties>,
         work: Result<Vec<Work>, SqlError>,
         login: Option<SqlError>,
         purged: &GtidSet,
-    ) {
-        let Some(wanted) = self.switchover.take() else { return self.on_work_while_stopping(work) };
-        if self.out.has_left(wanted.reply) {
+    ) -> Option<CoreRequest> {
+        let Some(wanted) = self.wanted.take() else { return self.on_work_while_stopping(cx, work) };
+        if out.has_left(wanted.reply) {
             // Whoever asked has given up waiting, and is not to be surprised later.
-            return;
+            return None;
         }
-        if self.core.record().term != wanted.term {
-            self.out.answer(
+        if cx.core.record().term != wanted.term {
+            out.answer(
                 wanted.reply,
                 Reply::refused(
                     "there was an election while the switchover waited for its blockers to go",
                     "see who leads now (xenoncli status), and ask again if it is still wanted",
                 ),
             );
-            return;
+            return None;
         }
         let mut in_the_way = Vec::new();
-        match self.core.plan_handover(wanted.target.as_ref()) {
-            Err(no) if !self.may_pass(wanted.target.as_ref()) => {
-                self.out.answer(wanted.reply, Reply::Refused(told(no)));
-                return;
+        match cx.core.plan_handover(wanted.target.as_ref()) {
+            Err(no) if !may_pass(cx, wanted.target.as_ref()) => {
+                out.answer(wanted.reply, Reply::Refused(told(no)));
+                return None;
             }
             Err(no) => in_the_way.push(told(no)),
             // Nobody waits for an upgrade.
             Ok(HandoverPlan { too_old: Some(no), .. }) if !wanted.dry_run => {
-                self.out.answer(wanted.reply, Reply::Refused(told(no)));
-                return;
+                out.answer(wanted.reply, Reply::Refused(told(no)));
+                return None;
             }
             // An account that has just been made, or is being repaired, is not long in coming.
             Ok(plan)
                 if (plan.behind.is_some() || login.is_some())
-                    && self.now.duration_since(wanted.asked) < STALE_STATUS_WINDOW =>
+                    && cx.now.duration_since(wanted.asked) < STALE_STATUS_WINDOW =>
             {
-                self.switchover = Some(wanted);
-                return self.list_blockers(RETRY_INTERVAL);
+                self.wanted = Some(wanted);
+                self.list_blockers(cx, out, duties, RETRY_INTERVAL);
+                return None;
             }
             Ok(plan) if wanted.dry_run => {
                 let known = plan.too_old.iter().chain(&plan.behind);
                 let mut found: Vec<Refusal> = known.cloned().map(told).collect();
-                found.extend(login.map(|error| self.could_not_follow(&plan.target, &error)));
-                found.extend(self.in_the_way(work));
-                let own = self.server.observed().map(|server| &server.purged);
+                found.extend(login.map(|error| could_not_follow(cx, &plan.target, &error)));
+                found.extend(blockers_of(work));
+                let own = cx.server.observed().map(|server| &server.purged);
                 let lacks = own.map_or_else(GtidSet::new, |own| purged.subtract(own));
-                let mut notes = self.duties.answer().left_behind(plan.target.as_str(), &lacks);
-                notes.extend(self.is_upgraded_last(&plan));
+                let mut notes = duties.cloned().unwrap_or_default().left_behind(plan.target.as_str(), &lacks);
+                notes.extend(is_upgraded_last(cx, &plan));
                 notes.extend(plan.left_behind.iter().map(|id| {
                     format!(
                         "{id} may need a rebuild afterwards: the binary logs of {} do not have all that it may lack. Let \
@@ -132,123 +203,127 @@ impl Node {
                         plan.target
                     )
                 }));
-                self.out.answer(
+                out.answer(
                     wanted.reply,
                     Reply::Ok(Response::Switchover(SwitchoverPlan {
                         target: plan.target.clone(),
-                        steps: self.steps_of(&plan),
+                        steps: steps_of(cx, &plan),
                         blockers: found.iter().map(ToString::to_string).collect(),
                         notes,
                     })),
                 );
-                return;
+                return None;
             }
             Ok(plan) => {
-                in_the_way.extend(login.map(|error| self.could_not_follow(&plan.target, &error)));
+                in_the_way.extend(login.map(|error| could_not_follow(cx, &plan.target, &error)));
                 in_the_way.extend(plan.behind.map(told));
-                in_the_way.extend(self.in_the_way(work));
+                in_the_way.extend(blockers_of(work));
             }
         }
         if in_the_way.is_empty() {
-            self.ask_core(Ask::HandOver { target: wanted.target }, Asker::Caller(wanted.reply));
-            return;
+            return Some((Ask::HandOver { target: wanted.target }, Asker::Caller(wanted.reply)));
         }
-        if self.now + RETRY_INTERVAL < wanted.until && !wanted.dry_run {
-            self.switchover = Some(wanted);
-            self.list_blockers(RETRY_INTERVAL);
-            return;
+        if cx.now + RETRY_INTERVAL < wanted.until && !wanted.dry_run {
+            self.wanted = Some(wanted);
+            self.list_blockers(cx, out, duties, RETRY_INTERVAL);
+            return None;
         }
         let mut found = in_the_way.into_iter();
-        let Some(mut first) = found.next() else { return };
+        let mut first = found.next()?;
         for more in found {
             first.what = format!("{}; {}", first.what, more.what);
         }
-        self.out.answer(wanted.reply, Reply::Refused(first));
+        out.answer(wanted.reply, Reply::Refused(first));
+        None
     }
+}
 
-    /// Whether what blocks a switchover may go by itself: not so a name that is wrong, or a pause that somebody has to
-    /// end.
-    fn may_pass(&self, target: Option<&NodeId>) -> bool {
-        let config = self.core.record().config.as_ref();
-        let is_another =
-            |target: &NodeId| target != self.core.id() && config.is_some_and(|c| c.is_voter(target));
-        self.core.state() == State::Leader && !self.core.is_paused() && target.is_none_or(is_another)
-    }
+/// The server that this node would replicate from. Not by a name: nothing here may wait for name servers.
+fn server_to_follow(cx: &Context, target: Option<&NodeId>) -> Option<(String, u16)> {
+    let target = cx.core.plan_handover(target).ok()?.target;
+    let (host, port) = cx.core.server_of(&target)?;
+    Some((cx.peers.find(&target, host)?.to_string(), port))
+}
 
-    /// The old primary would be no replica of the target: of two nodes, nobody's commits would end.
-    fn could_not_follow(&self, target: &NodeId, error: &SqlError) -> Refusal {
-        let hint = match error {
-            SqlError::AccessDenied { .. } | SqlError::Server { .. } => format!(
-                "the agent of {target} repairs the account within seconds; if not, see why: xenoncli status"
-            ),
-            _ => format!(
-                "check firewalls, bind_address there, and name resolution, and try again; or switch over without this \
+/// Whether what blocks a switchover may go by itself: not so a name that is wrong, or a pause that somebody has to
+/// end.
+fn may_pass(cx: &Context, target: Option<&NodeId>) -> bool {
+    let config = cx.core.record().config.as_ref();
+    let is_another = |target: &NodeId| target != cx.core.id() && config.is_some_and(|c| c.is_voter(target));
+    cx.core.state() == State::Leader && !cx.core.is_paused() && target.is_none_or(is_another)
+}
+
+/// The old primary would be no replica of the target: of two nodes, nobody's commits would end.
+fn could_not_follow(cx: &Context, target: &NodeId, error: &SqlError) -> Refusal {
+    let hint = match error {
+        SqlError::AccessDenied { .. } | SqlError::Server { .. } => format!(
+            "the agent of {target} repairs the account within seconds; if not, see why: xenoncli status"
+        ),
+        _ => format!(
+            "check firewalls, bind_address there, and name resolution, and try again; or switch over without this \
                  check: xenoncli raft trytoleader on {target}"
-            ),
-        };
-        let why = match error {
-            // Its own words are about another account.
-            SqlError::AccessDenied { message, .. } => message.clone(),
-            other => other.to_string(),
-        };
-        let me = self.core.id();
-        let what = format!(
-            "{me} could not replicate from {target}: the replication account does not get in there: {why}"
-        );
-        Refusal::new(what, hint)
-    }
+        ),
+    };
+    let why = match error {
+        // Its own words are about another account.
+        SqlError::AccessDenied { message, .. } => message.clone(),
+        other => other.to_string(),
+    };
+    let me = cx.core.id();
+    let what = format!(
+        "{me} could not replicate from {target}: the replication account does not get in there: {why}"
+    );
+    Refusal::new(what, hint)
+}
 
-    fn in_the_way(&self, work: Result<Vec<Work>, SqlError>) -> Vec<Refusal> {
-        match work {
-            Ok(work) => {
-                let found = blockers(&work).into_iter();
-                found.map(|found| Refusal::new(found.what, found.hint)).collect()
+fn blockers_of(work: Result<Vec<Work>, SqlError>) -> Vec<Refusal> {
+    match work {
+        Ok(work) => {
+            let found = blockers(&work).into_iter();
+            found.map(|found| Refusal::new(found.what, found.hint)).collect()
+        }
+        Err(error) => vec![Refusal::new(
+            format!("what clients do on the primary cannot be seen: {error}"),
+            "to switch over without this check: xenoncli raft trytoleader on the target",
+        )],
+    }
+}
+
+/// What is left to be done when the other members run a newer series already.
+fn is_upgraded_last(cx: &Context, plan: &HandoverPlan) -> Option<String> {
+    let own = cx.server.observed().and_then(|server| Series::of(&server.version))?;
+    let next = plan.series.filter(|next| own.is_too_old_for(*next))?;
+    let me = cx.core.id();
+    Some(format!(
+        "{me} runs {own} and may be unable to replicate from {} afterwards: upgrade it then",
+        next.numbers()
+    ))
+}
+
+/// The steps of a switchover, for a dry run.
+fn steps_of(cx: &Context, plan: &HandoverPlan) -> Vec<String> {
+    let (me, target) = (cx.core.id(), &plan.target);
+    let mut steps = vec![format!(
+        "{target} becomes the primary; it lacks {} transaction(s) of {me}, and has {} to apply",
+        plan.lacks, plan.unapplied
+    )];
+    for id in &plan.below {
+        steps.push(format!("{id} replicates from {target} beforehand, while {me} goes on taking writes"));
+    }
+    for id in &plan.stay {
+        steps.push(match cx.core.is_followed_by(id) {
+            true => {
+                format!("{id} stays a replica of {me}, whose commits wait for it, and follows {target} later")
             }
-            Err(error) => vec![Refusal::new(
-                format!("what clients do on the primary cannot be seen: {error}"),
-                "to switch over without this check: xenoncli raft trytoleader on the target",
-            )],
-        }
+            false => format!("{id} does not follow {me} now; it follows {target} once it can"),
+        });
     }
-
-    /// What is left to be done when the other members run a newer series already.
-    fn is_upgraded_last(&self, plan: &HandoverPlan) -> Option<String> {
-        let own = self.server.observed().and_then(|server| Series::of(&server.version))?;
-        let next = plan.series.filter(|next| own.is_too_old_for(*next))?;
-        let me = self.core.id();
-        Some(format!(
-            "{me} runs {own} and may be unable to replicate from {} afterwards: upgrade it then",
-            next.numbers()
-        ))
-    }
-
-    /// The steps of a switchover, for a dry run.
-    fn steps_of(&self, plan: &HandoverPlan) -> Vec<String> {
-        let (me, target) = (self.core.id(), &plan.target);
-        let mut steps = vec![format!(
-            "{target} becomes the primary; it lacks {} transaction(s) of {me}, and has {} to apply",
-            plan.lacks, plan.unapplied
-        )];
-        for id in &plan.below {
-            steps.push(format!("{id} replicates from {target} beforehand, while {me} goes on taking writes"));
-        }
-        for id in &plan.stay {
-            steps.push(match self.core.is_followed_by(id) {
-                true => {
-                    format!(
-                        "{id} stays a replica of {me}, whose commits wait for it, and follows {target} later"
-                    )
-                }
-                false => format!("{id} does not follow {me} now; it follows {target} once it can"),
-            });
-        }
-        steps.push(format!(
-            "{me} closes writes (super_read_only), for at most 2 s; if that fails, it stays the primary"
-        ));
-        steps.push(format!("{target} applies the last transactions, is elected with {me}'s vote, and opens"));
-        steps.push(format!("clients of {me} are disconnected, and it follows {target}"));
-        steps
-    }
+    steps.push(format!(
+        "{me} closes writes (super_read_only), for at most 2 s; if that fails, it stays the primary"
+    ));
+    steps.push(format!("{target} applies the last transactions, is elected with {me}'s vote, and opens"));
+    steps.push(format!("clients of {me} are disconnected, and it follows {target}"));
+    steps
 }
 
 fn told(no: Refused) -> Refusal {

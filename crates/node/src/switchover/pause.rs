@@ -4,10 +4,14 @@
 //! A pause may have an end. The leader alone keeps it, and ends the pause as an operator would. Without a leader nobody
 //! does: one that is only cut off leads on during a pause, and by no clock can the others know when it has stopped.
 
+use super::Switchover;
+use crate::Caller;
 use crate::action::{self, Action, NoteFile};
 use crate::asker::Asker;
+use crate::asker::CoreRequest;
+use crate::context::Context;
 use crate::maintenance::until;
-use crate::{Caller, Node};
+use crate::out::Out;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Refusal, Reply, Response};
@@ -58,49 +62,42 @@ impl PauseEnd {
     }
 }
 
-impl Node {
-    /// Why a pause cannot end at this time.
-    pub(crate) fn cannot_end_then(&self, until_unix_ms: u64) -> Option<Reply> {
-        let now = self.unix_ms;
-        let at = (self.agent.calendar)(until_unix_ms);
-        if until_unix_ms <= now {
-            let what = format!("{at} has passed: it is {} here", (self.agent.calendar)(now));
-            return Some(Reply::refused(what, "give a later time"));
-        }
-        let is_far = until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS;
-        is_far.then(|| {
-            Reply::refused(format!("{at} is more than {} days away", Maintenance::DAYS_MAX), "pause for less")
-        })
-    }
-
+impl Switchover {
     /// The core's answer to a pause that was asked for. `until`: when it ends by itself.
-    pub(crate) fn on_pause_asked(&mut self, mut answer: Reply, reply: Caller, until: Option<u64>) {
+    pub(crate) fn on_pause_asked(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        mut answer: Reply,
+        reply: Caller,
+        until: Option<u64>,
+    ) {
         let Reply::Ok(response) = &mut answer else {
             // Whoever asked may be gone.
-            return self.out.answer(reply, answer);
+            return out.answer(reply, answer);
         };
-        let note = until.map(|until_unix_ms| Note { term: self.core.record().term, until_unix_ms });
-        self.set_pause_end(note);
+        let note = until.map(|until_unix_ms| Note { term: cx.core.record().term, until_unix_ms });
+        self.set_pause_end(out, note);
         if let (Some(until), Response::Done { message }) = (until, response) {
             message
-                .push_str(&format!("; it ends at {}, if a leader serves then", (self.agent.calendar)(until)));
+                .push_str(&format!("; it ends at {}, if a leader serves then", (cx.agent.calendar)(until)));
         }
-        let before = self.pausing.replace(Pausing { answer, reply, until: self.now + SETTLE_TIMEOUT });
+        let before = self.pausing.replace(Pausing { answer, reply, until: cx.now + SETTLE_TIMEOUT });
         if let Some(before) = before {
             let again = "a pause was asked for again meanwhile";
-            self.out.answer(before.reply, Reply::refused(again, Refusal::LATER));
+            out.answer(before.reply, Reply::refused(again, Refusal::LATER));
         }
     }
 
     /// Called in every turn: heartbeats bring the answers that a pause waits for.
-    pub(crate) fn answer_pause(&mut self) {
+    pub(crate) fn answer_pause(&mut self, cx: &Context, out: &mut Out) {
         let Some(pausing) = &self.pausing else { return };
-        let holds = self.core.pause_has_settled();
-        if !holds && self.now < pausing.until && self.core.leads_for_sure() {
+        let holds = cx.core.pause_has_settled();
+        if !holds && cx.now < pausing.until && cx.core.leads_for_sure() {
             return;
         }
         let Some(Pausing { answer, reply, .. }) = self.pausing.take() else { return };
-        self.out.answer(reply, match holds {
+        out.answer(reply, match holds {
             true => answer,
             false => Reply::refused(
                 "no majority has confirmed the pause yet, so an election may still be held; the pause is saved, \
@@ -111,39 +108,56 @@ impl Node {
     }
 
     /// Called in every turn.
-    pub(crate) fn keep_pause_end(&mut self) {
-        let Some(Note { term, until_unix_ms }) = self.pause_end.note.clone() else { return };
-        let leads = self.core.state() == State::Leader;
-        let is_over = self.core.record().term != term || leads && !self.core.is_paused();
+    #[must_use]
+    pub(crate) fn keep_pause_end(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
+        let Note { term, until_unix_ms } = self.pause_end.note.clone()?;
+        let leads = cx.core.state() == State::Leader;
+        let is_over = cx.core.record().term != term || leads && !cx.core.is_paused();
         if is_over {
             // An operator has ended it, here or by electing another leader.
-            return self.set_pause_end(None);
+            self.set_pause_end(out, None);
+            return None;
         }
-        let is_due = until_unix_ms <= self.unix_ms && self.pause_end.next_try.is_none_or(|at| at <= self.now);
-        if is_due && self.core.leads_for_sure() {
-            self.pause_end.next_try = Some(self.now + END_INTERVAL);
-            self.ask_core(Ask::Resume, Asker::PauseEnd);
+        let is_due = until_unix_ms <= cx.unix_ms && self.pause_end.next_try.is_none_or(|at| at <= cx.now);
+        if is_due && cx.core.leads_for_sure() {
+            self.pause_end.next_try = Some(cx.now + END_INTERVAL);
+            return Some((Ask::Resume, Asker::PauseEnd));
         }
+        None
     }
 
     /// The core's answer when the time of the pause has come. A refusal is asked again.
-    pub(crate) fn on_pause_ended(&mut self, answer: &Reply) {
+    pub(crate) fn on_pause_ended(&mut self, out: &mut Out, answer: &Reply) {
         if let Reply::Ok(_) = answer {
-            self.out.log(EventKind::Operator, "the pause is over: its time has come");
-            self.set_pause_end(None);
+            out.log(EventKind::Operator, "the pause is over: its time has come");
+            self.set_pause_end(out, None);
         }
     }
 
-    fn set_pause_end(&mut self, note: Option<Note>) {
+    fn set_pause_end(&mut self, out: &mut Out, note: Option<Note>) {
         self.pause_end.next_try = None;
         if self.pause_end.note == note {
             return;
         }
         let text = note.as_ref().map(|note| serde_json::to_vec(note).unwrap_or_default());
         self.pause_end.note = note;
-        self.out.act(Action::Note(match text {
+        out.act(Action::Note(match text {
             Some(text) => action::Note::new(NoteFile::PauseEnd, text),
             None => action::Note::removed(NoteFile::PauseEnd),
         }));
     }
+}
+
+/// Why a pause cannot end at this time.
+pub(crate) fn cannot_end_then(cx: &Context, until_unix_ms: u64) -> Option<Reply> {
+    let now = cx.unix_ms;
+    let at = (cx.agent.calendar)(until_unix_ms);
+    if until_unix_ms <= now {
+        let what = format!("{at} has passed: it is {} here", (cx.agent.calendar)(now));
+        return Some(Reply::refused(what, "give a later time"));
+    }
+    let is_far = until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS;
+    is_far.then(|| {
+        Reply::refused(format!("{at} is more than {} days away", Maintenance::DAYS_MAX), "pause for less")
+    })
 }

@@ -4,13 +4,17 @@
 //! it should be already, and whoever scheduled it has to decide again. It is noted on disk, so that a restart of the
 //! agent does not end it.
 
+use super::Switchover;
 use super::WAIT_MAX;
+use crate::Caller;
 use crate::action::{self, Action, NoteFile};
-use crate::{Caller, Node};
+use crate::context::Context;
+use crate::out::Out;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{NodeId, State, Term};
+use xenon_plan::duties::Duties;
 
 /// A switchover that is later than this is not made up for: operators count on the primary being where it is by then.
 /// Milliseconds.
@@ -119,25 +123,27 @@ impl ScheduledSwitchover {
     }
 }
 
-impl Node {
+impl Switchover {
     /// Gives the note, to be sent to the disk.
     fn set_scheduled_switchover(&mut self, note: Note) -> action::Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
-        self.scheduled_switchover.note = note;
+        self.scheduled.note = note;
         // An older note would begin what was cancelled.
         action::Note::new(NoteFile::Planned, text)
     }
 
     /// Forgets the scheduled switchover, which is over one way or the other.
     fn clear_scheduled_switchover(&mut self) -> action::Note {
-        self.scheduled_switchover.under_way = None;
-        self.scheduled_switchover.note = Note::default();
+        self.scheduled.under_way = None;
+        self.scheduled.note = Note::default();
         action::Note::removed(NoteFile::Planned)
     }
 
     /// Checks now what can be checked now; what clients do is checked at its time.
     pub(crate) fn plan_switchover(
         &mut self,
+        cx: &Context,
+        out: &mut Out,
         target: Option<NodeId>,
         at_unix_ms: u64,
         wait_ms: u64,
@@ -145,7 +151,7 @@ impl Node {
         reply: Caller,
     ) {
         let longest = u64::try_from(WAIT_MAX.as_millis()).unwrap_or(u64::MAX);
-        let at = (self.agent.calendar)(at_unix_ms);
+        let at = (cx.agent.calendar)(at_unix_ms);
         let planned = PlannedSwitchover {
             at_unix_ms,
             at: at.clone(),
@@ -154,10 +160,10 @@ impl Node {
             by,
             begun: false,
         };
-        let behind = match self.may_plan(&planned) {
+        let behind = match self.may_plan(cx, &planned) {
             Ok(behind) => behind,
             Err(no) => {
-                self.out.answer(reply, no);
+                out.answer(reply, no);
                 return;
             }
         };
@@ -168,28 +174,28 @@ impl Node {
         if let Some(behind) = behind {
             message = format!("{message} (blocked now: {behind})");
         }
-        self.scheduled_switchover.failed = None;
+        self.scheduled.failed = None;
         let note =
-            self.set_scheduled_switchover(Note { term: self.core.record().term, planned: Some(planned) });
+            self.set_scheduled_switchover(Note { term: cx.core.record().term, planned: Some(planned) });
         let if_not = "it is forgotten when this agent is restarted before then";
-        self.out.act(Action::Note(note.answering(reply, message, if_not)));
+        out.act(Action::Note(note.answering(reply, message, if_not)));
     }
 
     /// Whether it may be scheduled; gives what blocks it now and may be gone by then.
-    fn may_plan(&self, wanted: &PlannedSwitchover) -> Result<Option<String>, Reply> {
-        if let Some(planned) = self.scheduled_switchover.planned() {
+    fn may_plan(&self, cx: &Context, wanted: &PlannedSwitchover) -> Result<Option<String>, Reply> {
+        if let Some(planned) = self.scheduled.planned() {
             return Err(Reply::refused(
                 format!("there is one already: {planned}"),
                 "cancel that one first: xenoncli cluster switchover --cancel",
             ));
         }
-        let now = self.unix_ms;
+        let now = cx.unix_ms;
         if wanted.at_unix_ms <= now {
             return Err(Reply::refused(
                 format!(
                     "{} has passed: it is {} here",
-                    (self.agent.calendar)(wanted.at_unix_ms),
-                    (self.agent.calendar)(now)
+                    (cx.agent.calendar)(wanted.at_unix_ms),
+                    (cx.agent.calendar)(now)
                 ),
                 "give a later time, or none to do it now",
             ));
@@ -197,142 +203,152 @@ impl Node {
         if wanted.at_unix_ms - now > PlannedSwitchover::DAYS_MAX * DAY_MS {
             let what = format!(
                 "{} is more than {} days away",
-                (self.agent.calendar)(wanted.at_unix_ms),
+                (cx.agent.calendar)(wanted.at_unix_ms),
                 PlannedSwitchover::DAYS_MAX
             );
             return Err(Reply::refused(what, "schedule it when it is closer"));
         }
-        match self.core.plan_handover(wanted.target.as_ref()) {
+        match cx.core.plan_handover(wanted.target.as_ref()) {
             // It may be upgraded by then; at its time the switchover is refused otherwise.
             Ok(plan) => Ok(plan.too_old.or(plan.behind).map(|blocker| blocker.what)),
             Err(no) => Err(Reply::refused(no.what, no.hint)),
         }
     }
 
-    pub(crate) fn cancel_switchover(&mut self, reply: Caller) {
-        let failed = self.scheduled_switchover.failed.take();
-        let Some(planned) = self.scheduled_switchover.planned().cloned() else {
+    pub(crate) fn cancel_switchover(&mut self, cx: &Context, out: &mut Out, reply: Caller) {
+        let failed = self.scheduled.failed.take();
+        let Some(planned) = self.scheduled.planned().cloned() else {
             let answer = match failed {
                 Some((why, _)) => Reply::Ok(Response::Done { message: format!("dismissed: {why}") }),
                 None => Reply::refused("no switchover is scheduled", "see what goes on: xenoncli status"),
             };
-            self.out.answer(reply, answer);
+            out.answer(reply, answer);
             return;
         };
-        if self.scheduled_switchover.under_way.is_some() && self.core.is_handing_over() {
+        if self.scheduled.under_way.is_some() && cx.core.is_handing_over() {
             let hint = "wait until it has ended; to have the old primary back, switch over once more";
-            self.out.answer(reply, Reply::refused("leadership is being handed over already", hint));
+            out.answer(reply, Reply::refused("leadership is being handed over already", hint));
             return;
         }
         // A switchover that waits for its blockers finds nobody who wants its answer, and gives up.
         let note = self.clear_scheduled_switchover();
         let if_not = "restart no agent here before that time, or remove switchover.planned in that folder";
-        self.out.act(Action::Note(note.answering(reply, format!("cancelled: {planned}"), if_not)));
-    }
-
-    fn standing(&self) -> Standing {
-        let record = self.core.record();
-        let votes = record.config.as_ref().is_some_and(|config| config.is_voter(self.core.id()));
-        match self.core.state() {
-            _ if !votes => Standing::Gone,
-            State::Stopped => Standing::Gone,
-            State::Leader if self.core.is_open_leader() => Standing::Serves,
-            State::Leader => Standing::Unsure,
-            _ if self.core.leader().is_some_and(|leader| leader != self.core.id()) => Standing::Gone,
-            _ => Standing::Unsure,
-        }
+        out.act(Action::Note(note.answering(reply, format!("cancelled: {planned}"), if_not)));
     }
 
     /// Called in every turn: a leader's heartbeats bring several a second.
-    pub(crate) fn keep_scheduled_switchover(&mut self) {
-        if let Some(damaged) = self.scheduled_switchover.damaged.take() {
-            self.out.log(EventKind::Warning, damaged);
+    pub(crate) fn keep_scheduled_switchover(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
+        if let Some(damaged) = self.scheduled.damaged.take() {
+            out.log(EventKind::Warning, damaged);
         }
-        let (standing, term) = (self.standing(), self.core.record().term);
+        let (standing, term) = (standing(cx), cx.core.record().term);
         if standing == Standing::Gone {
             // Somebody else leads by now, whoever has seen to that.
-            self.scheduled_switchover.failed = None;
+            self.scheduled.failed = None;
         }
-        let Some(planned) = self.scheduled_switchover.planned().cloned() else { return };
-        if let Some(under_way) = self.scheduled_switchover.under_way.take() {
-            return self.go_on_with_appointed(&planned, under_way, standing, term);
+        let Some(planned) = self.scheduled.planned().cloned() else { return };
+        if let Some(under_way) = self.scheduled.under_way.take() {
+            return self.go_on_with_appointed(cx, out, &planned, under_way, standing, term);
         }
-        match due(&self.scheduled_switchover.note, &planned, self.unix_ms, standing, term) {
+        match due(&self.scheduled.note, &planned, cx.unix_ms, standing, term) {
             Due::Wait => {}
-            Due::Begin => self.begin_appointed(planned),
-            Due::Over => self.drop_appointed(&planned),
-            Due::Missed => self.fail_appointed(format!(
+            Due::Begin => self.begin_appointed(cx, out, duties, planned),
+            Due::Over => self.drop_appointed(out, &planned),
+            Due::Missed => self.fail_appointed(cx, out, format!(
                 "{planned} was missed: this agent did not run then, or its node did not serve; if it is still wanted: \
                  xenoncli cluster switchover"
             )),
-            Due::CutShort => self.fail_appointed(format!(
+            Due::CutShort => self.fail_appointed(cx, out, format!(
                 "{planned} was cut short by the end of this agent, and this node still leads; if it is still \
                  wanted: xenoncli cluster switchover"
             )),
         }
     }
 
-    fn begin_appointed(&mut self, mut planned: PlannedSwitchover) {
-        self.out.log(EventKind::Operator, format!("beginning {planned}"));
+    fn begin_appointed(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        duties: Option<&Duties>,
+        mut planned: PlannedSwitchover,
+    ) {
+        out.log(EventKind::Operator, format!("beginning {planned}"));
         let (target, wait_ms) = (planned.target.clone(), planned.wait_ms);
         let request = Request::Switchover { target: target.clone(), dry_run: false, wait_ms };
         let call = Call { version: PROTOCOL_VERSION, who: planned.by.clone(), request };
         planned.begun = true;
         // Not waited for: the disk may hang, and after an election it counts for nothing whatever it says.
-        let note = self.set_scheduled_switchover(Note {
-            term: self.scheduled_switchover.note.term,
-            planned: Some(planned),
-        });
-        self.out.act(Action::Note(note));
-        self.out.take_answer(Caller::SCHEDULED_SWITCHOVER);
-        self.out.audit(&call, Caller::SCHEDULED_SWITCHOVER);
-        self.scheduled_switchover.under_way = Some(UnderWay::Asked);
-        self.switchover(target, false, wait_ms.max(PATIENCE_MS), Caller::SCHEDULED_SWITCHOVER);
+        let note =
+            self.set_scheduled_switchover(Note { term: self.scheduled.note.term, planned: Some(planned) });
+        out.act(Action::Note(note));
+        out.take_answer(Caller::SCHEDULED_SWITCHOVER);
+        out.audit(&call, Caller::SCHEDULED_SWITCHOVER);
+        self.scheduled.under_way = Some(UnderWay::Asked);
+        self.begin(cx, out, duties, target, false, wait_ms.max(PATIENCE_MS), Caller::SCHEDULED_SWITCHOVER);
     }
 
     fn go_on_with_appointed(
         &mut self,
+        cx: &Context,
+        out: &mut Out,
         planned: &PlannedSwitchover,
         under_way: UnderWay,
         standing: Standing,
         term: Term,
     ) {
-        let is_over = self.scheduled_switchover.note.term != term || standing == Standing::Gone;
+        let is_over = self.scheduled.note.term != term || standing == Standing::Gone;
         match under_way {
-            UnderWay::Asked => match self.out.take_answer(Caller::SCHEDULED_SWITCHOVER) {
-                Some(Reply::Ok(_)) => self.scheduled_switchover.under_way = Some(UnderWay::HandingOver),
-                Some(Reply::Refused(no)) => self.fail_appointed(format!("{planned} was refused: {no}")),
+            UnderWay::Asked => match out.take_answer(Caller::SCHEDULED_SWITCHOVER) {
+                Some(Reply::Ok(_)) => self.scheduled.under_way = Some(UnderWay::HandingOver),
+                Some(Reply::Refused(no)) => {
+                    self.fail_appointed(cx, out, format!("{planned} was refused: {no}"))
+                }
                 // Without its receiver it is given up.
-                None if is_over && self.switchover.is_some() => self.drop_appointed(planned),
-                None => self.scheduled_switchover.under_way = Some(UnderWay::Asked),
+                None if is_over && self.wanted.is_some() => self.drop_appointed(out, planned),
+                None => self.scheduled.under_way = Some(UnderWay::Asked),
             },
             // The reports have it.
             UnderWay::HandingOver if is_over => {
                 let note = self.clear_scheduled_switchover();
-                self.out.act(Action::Note(note));
+                out.act(Action::Note(note));
             }
-            UnderWay::HandingOver if self.core.is_handing_over() || standing != Standing::Serves => {
-                self.scheduled_switchover.under_way = Some(UnderWay::HandingOver);
+            UnderWay::HandingOver if cx.core.is_handing_over() || standing != Standing::Serves => {
+                self.scheduled.under_way = Some(UnderWay::HandingOver);
             }
-            UnderWay::HandingOver => self.fail_appointed(format!(
-                "{planned} was given up, and this node still leads; why: xenoncli failover show"
-            )),
+            UnderWay::HandingOver => self.fail_appointed(
+                cx,
+                out,
+                format!("{planned} was given up, and this node still leads; why: xenoncli failover show"),
+            ),
         }
     }
 
-    fn drop_appointed(&mut self, planned: &PlannedSwitchover) {
+    fn drop_appointed(&mut self, out: &mut Out, planned: &PlannedSwitchover) {
         let note = self.clear_scheduled_switchover();
-        self.out.act(Action::Note(note));
+        out.act(Action::Note(note));
         let why = "leadership has changed since it was scheduled";
         let text = format!("{planned} is dropped: {why}; if it is still wanted, schedule it again");
-        self.out.log(EventKind::Operator, text);
+        out.log(EventKind::Operator, text);
     }
 
-    fn fail_appointed(&mut self, why: String) {
+    fn fail_appointed(&mut self, cx: &Context, out: &mut Out, why: String) {
         let note = self.clear_scheduled_switchover();
-        self.out.act(Action::Note(note));
-        self.out.log(EventKind::Warning, why.clone());
-        self.scheduled_switchover.failed = Some((why, self.now));
+        out.act(Action::Note(note));
+        out.log(EventKind::Warning, why.clone());
+        self.scheduled.failed = Some((why, cx.now));
+    }
+}
+
+fn standing(cx: &Context) -> Standing {
+    let record = cx.core.record();
+    let votes = record.config.as_ref().is_some_and(|config| config.is_voter(cx.core.id()));
+    match cx.core.state() {
+        _ if !votes => Standing::Gone,
+        State::Stopped => Standing::Gone,
+        State::Leader if cx.core.is_open_leader() => Standing::Serves,
+        State::Leader => Standing::Unsure,
+        _ if cx.core.leader().is_some_and(|leader| leader != cx.core.id()) => Standing::Gone,
+        _ => Standing::Unsure,
     }
 }
 

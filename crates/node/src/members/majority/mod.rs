@@ -3,10 +3,13 @@
 
 mod plan;
 
+use crate::Caller;
 use crate::action::Action;
 use crate::asker::Asker;
+use crate::asker::CoreRequest;
 use crate::context::Context;
-use crate::{Caller, Node};
+use crate::members::Members;
+use crate::out::Out;
 use plan::Left;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -32,6 +35,14 @@ pub struct SurvivorQuestion {
     /// Who asks.
     by: String,
     caller: Caller,
+}
+
+/// An operator goes on without the lost members.
+pub(crate) struct Decision {
+    pub(crate) plan: MajorityPlan,
+    /// Their names, for a sentence.
+    pub(crate) lost: String,
+    pub(crate) by: String,
 }
 
 /// What came of asking a member.
@@ -65,8 +76,8 @@ impl MajorityWatch {
         };
     }
 
-    /// Called with every message of another agent.
-    pub(crate) fn on_message(&mut self, envelope: &Envelope) {
+    /// Notes what an open primary has committed.
+    fn on_message(&mut self, envelope: &Envelope) {
         let Message::Heartbeat { info, .. } = &envelope.message else { return };
         let is_known = self
             .primary
@@ -78,139 +89,75 @@ impl MajorityWatch {
     }
 }
 
-impl Node {
+impl Members {
     /// What this node has, and knows of members that may be lost.
-    pub fn survivor_facts(&self) -> SurvivorFacts {
-        let record = self.core.record();
+    /// `primary`: the last one that is known of.
+    pub(crate) fn survivor_facts(&self, cx: &Context, primary: Option<&NodeId>) -> SurvivorFacts {
+        let record = cx.core.record();
         let config = record.config.as_ref();
-        let me = self.core.id();
+        let me = cx.core.id();
         let loss = record.possible_loss.as_ref();
-        let ago_ms =
-            |at: &Instant| u64::try_from(self.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX);
+        let ago_ms = |at: &Instant| u64::try_from(cx.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX);
         SurvivorFacts {
             cluster: config.map(|config| config.cluster),
             config: config.map(|config| config.id).unwrap_or_default(),
             term: record.term,
-            leader: self.core.leader().cloned(),
-            is_disabled: self.core.state() == xenon_election::State::Stopped,
-            is_witness: config.is_some_and(|config| config.is_witness(me)) || self.config.raft.witness,
-            position: self.core.position_hint(),
+            leader: cx.core.leader().cloned(),
+            is_disabled: cx.core.state() == xenon_election::State::Stopped,
+            is_witness: config.is_some_and(|config| config.is_witness(me)) || cx.config.raft.witness,
+            position: cx.core.position_hint(),
             is_in_doubt: loss.is_some(),
             incomplete: loss.filter(|loss| loss.rows || loss.holes).map(|loss| loss.reason.clone()),
-            unfit: self.core.unfit_server(),
-            primary: self.last_primary(),
-            heard_ms_ago: self.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
+            unfit: cx.core.unfit_server(),
+            primary: primary.map(|node| self.last_primary(cx, node.clone())),
+            heard_ms_ago: cx.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }
     }
 
-    /// Notes of duties outlive the agent, and have the name only.
-    fn last_primary(&self) -> Option<LastPrimary> {
-        let node = self.trace_context.primary().or_else(|| self.duties.primary()).cloned()?;
+    fn last_primary(&self, cx: &Context, node: NodeId) -> LastPrimary {
         let received = match &self.majority.primary {
-            _ if node == *self.core.id() => self.core.received().cloned(),
+            _ if node == *cx.core.id() => cx.core.received().cloned(),
             Some((primary, received)) if *primary == node => Some(received.clone()),
             _ => None,
         };
-        Some(LastPrimary { node, received })
+        LastPrimary { node, received }
     }
 
-    /// The others are asked first, and the answer comes then.
-    pub(crate) fn force_majority(&mut self, lost: Vec<NodeId>, dry_run: bool, by: String, caller: Caller) {
-        let config = self.core.record().config.as_ref();
-        let Some(config) = config.filter(|config| config.members.contains_key(self.core.id())) else {
-            let what = "this node is a member of no cluster";
-            return self.out.answer(caller, Reply::refused(what, "run the command on a member that is left"));
-        };
-        let others = config.members.keys().filter(|id| *id != self.core.id()).cloned().collect();
-        let question = SurvivorQuestion { lost, dry_run, by, caller };
-        self.out.act(Action::AskSurvivors { others, question });
-    }
-
-    pub(crate) fn on_survivors(
-        &mut self,
-        question: SurvivorQuestion,
-        answers: BTreeMap<NodeId, SurvivorAnswer>,
-    ) {
-        let SurvivorQuestion { mut lost, dry_run, by, caller } = question;
-        let Some(config) = self.core.record().config.clone() else { return };
-        let left = Left::of(&config, self.core.id(), self.survivor_facts(), answers);
-        let term = left.last_term().saturating_add(TERMS_AHEAD);
-        let plan = match left.plan((!dry_run).then_some(self.core.id())) {
-            Ok(plan) => plan,
-            Err(refusal) => return self.out.answer(caller, Reply::Refused(refusal)),
-        };
-        if dry_run {
-            return self.out.answer(caller, Reply::Ok(Response::Majority(plan)));
-        }
-        lost.sort();
-        if lost != plan.lost() {
-            let what = format!("not the same members as before answer: {} do not", names(&plan.lost()));
-            return self
-                .out
-                .answer(caller, Reply::Refused(Refusal::new(what, "look again, and decide again")));
-        }
-        self.report_decision(&plan, &by);
-        self.ask_core(Ask::ForceMajority { lost, term }, Asker::Caller(caller));
-    }
-
-    /// The report of the election that follows begins with who decided what, and on which grounds.
-    fn report_decision(&mut self, plan: &MajorityPlan, by: &str) {
-        let before = self.out.trace_ends();
-        self.report_given_up(before, "an operator went on without the lost nodes".to_owned());
-        let lost = names(&plan.lost());
-        self.out.trace_begins(&format!("a majority is gone for good: {by} has given up {lost}"));
-        let nodes = plan.nodes.iter().map(|node| format!("{}: {}", node.node, node.text));
-        let losses = plan.losses.iter().map(|loss| format!("may be lost: {loss}"));
-        let sentences: Vec<String> = nodes.chain(losses).collect();
-        for sentence in &sentences {
-            self.out.log(EventKind::Operator, sentence.clone());
-        }
-        self.out.trace(|trace| {
-            trace.by = Some(by.to_owned());
-            sentences.into_iter().for_each(|sentence| trace.evidence(sentence));
-            trace.todo = vec![
-                format!(
-                    "keep {lost} switched off, or remove their data: where they run and do not reach this cluster, \
-                     clients may write there"
-                ),
-                "add new nodes: xenoncli cluster add NODE,NODE".to_owned(),
-            ];
-        });
-    }
-
-    /// Notes a node that was given up and speaks all the same.
-    pub(crate) fn note_returned(&mut self, from: &NodeId) {
-        let config = self.core.record().config.as_ref();
+    /// Called with every message of another agent. Notes a node that was given up and speaks all the same.
+    pub(crate) fn on_message(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
+        self.majority.on_message(envelope);
+        let from = &envelope.from;
+        let config = cx.core.record().config.as_ref();
         if !config.is_some_and(|config| config.given_up().any(|id| id == from)) {
             return;
         }
-        let before = self.majority.returned.insert(from.clone(), self.now);
-        if before.is_none_or(|at| self.now.duration_since(at) > RETURNED_WINDOW) {
-            self.out.log(EventKind::Warning, returned(from));
+        let before = self.majority.returned.insert(from.clone(), cx.now);
+        if before.is_none_or(|at| cx.now.duration_since(at) > RETURNED_WINDOW) {
+            out.log(EventKind::Warning, returned(from));
         }
     }
 
     /// Lost members that run again, and members that are missing for long.
-    pub(crate) fn majority_warnings(&self) -> impl Iterator<Item = String> + '_ {
-        let config = self.core.record().config.as_ref();
+    pub(crate) fn majority_warnings(&self, cx: &Context) -> Vec<String> {
+        let config = cx.core.record().config.as_ref();
         let runs = move |(id, at): &(&NodeId, &Instant)| {
-            self.now.duration_since(**at) < RETURNED_WINDOW
+            cx.now.duration_since(**at) < RETURNED_WINDOW
                 && config.is_some_and(|config| config.given_up().any(|lost| lost == *id))
         };
         let back = self.majority.returned.iter().filter(runs).map(|(id, _)| returned(id));
-        back.chain(self.missing_majority())
+        back.chain(self.missing_majority(cx)).collect()
     }
 
     /// Only a node that asks for votes would hear the others if they were there.
-    pub(crate) fn missing_majority(&self) -> Option<String> {
-        let config = self.core.record().config.as_ref()?;
+    pub(crate) fn missing_majority(&self, cx: &Context) -> Option<String> {
+        let config = cx.core.record().config.as_ref()?;
         // Before that followers heard nobody but the leader.
-        let leaderless = self.majority.leaderless.filter(|_| self.core.unfit().is_none())?;
+        let leaderless = self.majority.leaderless.filter(|_| cx.core.unfit().is_none())?;
         let silent = |id: &NodeId| {
-            let heard = self.peers.heard().get(id).copied().unwrap_or(leaderless);
-            self.now.duration_since(heard.max(leaderless))
+            let heard = cx.peers.heard().get(id).copied().unwrap_or(leaderless);
+            cx.now.duration_since(heard.max(leaderless))
         };
-        let others = config.voters().filter(|id| *id != self.core.id());
+        let others = config.voters().filter(|id| *id != cx.core.id());
         let missing: Vec<NodeId> = others.filter(|id| silent(id) >= MISSING_TIMEOUT).cloned().collect();
         let voters = config.voters().count();
         let since =
@@ -223,6 +170,61 @@ impl Node {
             plan::span(since)
         ))
     }
+}
+
+/// The others are asked first, and the answer comes then.
+pub(crate) fn force_majority(
+    cx: &Context,
+    out: &mut Out,
+    lost: Vec<NodeId>,
+    dry_run: bool,
+    by: String,
+    caller: Caller,
+) {
+    let config = cx.core.record().config.as_ref();
+    let Some(config) = config.filter(|config| config.members.contains_key(cx.core.id())) else {
+        let what = "this node is a member of no cluster";
+        return out.answer(caller, Reply::refused(what, "run the command on a member that is left"));
+    };
+    let others = config.members.keys().filter(|id| *id != cx.core.id()).cloned().collect();
+    let question = SurvivorQuestion { lost, dry_run, by, caller };
+    out.act(Action::AskSurvivors { others, question });
+}
+
+/// `own`: the facts of this node.
+#[must_use]
+pub(crate) fn on_survivors(
+    cx: &Context,
+    out: &mut Out,
+    own: SurvivorFacts,
+    question: SurvivorQuestion,
+    answers: BTreeMap<NodeId, SurvivorAnswer>,
+) -> Option<(Decision, CoreRequest)> {
+    let SurvivorQuestion { mut lost, dry_run, by, caller } = question;
+    let config = cx.core.record().config.clone()?;
+    let left = Left::of(&config, cx.core.id(), own, answers);
+    let term = left.last_term().saturating_add(TERMS_AHEAD);
+    let plan = match left.plan((!dry_run).then_some(cx.core.id())) {
+        Ok(plan) => plan,
+        Err(refusal) => {
+            out.answer(caller, Reply::Refused(refusal));
+            return None;
+        }
+    };
+    if dry_run {
+        out.answer(caller, Reply::Ok(Response::Majority(plan)));
+        return None;
+    }
+    lost.sort();
+    if lost != plan.lost() {
+        let what = format!("not the same members as before answer: {} do not", names(&plan.lost()));
+        out.answer(caller, Reply::Refused(Refusal::new(what, "look again, and decide again")));
+        return None;
+    }
+    Some((
+        Decision { lost: names(&lost), plan, by },
+        (Ask::ForceMajority { lost, term }, Asker::Caller(caller)),
+    ))
 }
 
 fn returned(id: &NodeId) -> String {

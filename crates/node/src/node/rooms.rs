@@ -1,0 +1,173 @@
+//! What rooms need of the core, of the server and of each other: they say it, and here it is done.
+
+use super::Node;
+use crate::context::{context, server_context};
+use crate::maintenance::Change;
+use crate::members::majority::SurvivorAnswer;
+use crate::members::majority::SurvivorQuestion;
+use crate::members::majority::on_survivors;
+use crate::out::done;
+use crate::rebuild::ForRebuild;
+use crate::recovery::ForRecovery;
+use crate::recovery::numbers::NumbersOutcome;
+use crate::server::op::Op;
+use crate::switchover::stop::ToStop;
+use std::collections::BTreeMap;
+use xenon_api::Reply;
+use xenon_election::NodeId;
+use xenon_election::State;
+
+impl Node {
+    pub(super) fn keep_maintenance(&mut self) {
+        if let Some(change) = self.maintenance.check(&context!(self), &mut self.out) {
+            self.on_maintenance(change);
+        }
+        let request = self.maintenance.give_leadership_away(&context!(self), &mut self.out);
+        self.ask_core_if(request);
+    }
+
+    pub(super) fn end_maintenance(&mut self) -> Reply {
+        let Some(change) = self.maintenance.end(&context!(self), &mut self.out, "an operator has ended it")
+        else {
+            return Reply::refused("this node is not in maintenance", "nothing to end");
+        };
+        self.on_maintenance(change);
+        done("maintenance is over: this node is as any other again")
+    }
+
+    fn on_maintenance(&mut self, change: Change) {
+        if let Change::Over { starts_mysqld: true } = change {
+            self.server.set_monitor(&server_context!(self), true);
+        }
+        self.show_change();
+    }
+
+    pub(super) fn on_survivors(
+        &mut self,
+        question: SurvivorQuestion,
+        answers: BTreeMap<NodeId, SurvivorAnswer>,
+    ) {
+        let own = self.survivor_facts();
+        if let Some((decision, (ask, asker))) =
+            on_survivors(&context!(self), &mut self.out, own, question, answers)
+        {
+            self.reports.report_decision(&context!(self), &mut self.out, &decision);
+            self.ask_core(ask, asker);
+        }
+    }
+
+    pub(super) fn go_on_stopping(&mut self) {
+        match self.switchover.go_on_stopping(&context!(self), &mut self.out, self.duties.known()) {
+            Some(ToStop::HandOver((ask, asker))) => self.ask_core(ask, asker),
+            Some(ToStop::ClearTheWay(steps)) => {
+                self.server.start_steps(&server_context!(self), &mut self.out, steps)
+            }
+            Some(ToStop::GiveUp(event)) => self.step(event),
+            None => {}
+        }
+    }
+
+    /// Whether the agent, which was asked to stop, may end: leadership is handed over, or cannot be.
+    pub fn may_stop(&self) -> bool {
+        // A former primary is left following the new one, and not fenced and alone, nor with clients that take it for
+        // the primary: in the first moments after a handover nothing is done on it, which looks as if all were done.
+        let is_settled = || !self.address.is_moving() && self.server.is_settled(&server_context!(self));
+        self.switchover.must_stop(self.now)
+            || self.switchover.is_stopping() && self.core.state() != State::Leader && is_settled()
+    }
+
+    pub(super) fn come_back(&mut self) {
+        let wanted = self.recovery.come_back(
+            &context!(self),
+            &mut self.out,
+            &mut self.chance,
+            self.rebuild.holds_mysqld(),
+        );
+        self.do_for_recovery(wanted);
+    }
+
+    pub(super) fn on_numbers(&mut self, news: NumbersOutcome) {
+        if let NumbersOutcome::Renamed { server_uuid, result: Ok(()) } = news {
+            self.server.on_renamed(&mut self.out, server_uuid);
+        }
+        let wanted = self.recovery.on_numbers(&mut self.out, &mut self.chance, news);
+        self.do_for_recovery(wanted);
+    }
+
+    pub(super) fn do_for_recovery(&mut self, wanted: Option<ForRecovery>) {
+        match wanted {
+            Some(ForRecovery::ShowWork(what)) => self.server.show_work(what),
+            Some(ForRecovery::Step(event)) => self.step(event),
+            Some(ForRecovery::Cut(event)) => {
+                self.step_if(event);
+                // Else the check runs again when the record is on disk.
+                if !self.is_saving() {
+                    let wanted = self.recovery.cut_tail(&context!(self), &mut self.out);
+                    self.do_for_recovery(wanted);
+                }
+            }
+            Some(ForRecovery::Renamed(server_uuid)) => self.server.on_renamed(&mut self.out, server_uuid),
+            None => {}
+        }
+    }
+
+    pub(super) fn mend_relay_log(&mut self) {
+        if self.rebuild.holds_role() {
+            return;
+        }
+        let Some((reason, event)) = self.recovery.check_relay_log(&context!(self)) else { return };
+        self.step_if(event);
+        // Else the check runs again when the record is on disk.
+        if !self.is_saving() && self.recovery.refetch_relay_logs(&context!(self), &mut self.out, &reason) {
+            self.server.start_op(&server_context!(self), &mut self.out, Op::RefetchRelayLogs);
+        }
+    }
+
+    pub(super) fn drive_rebuild(&mut self) {
+        let wanted = self.rebuild.drive(
+            &context!(self),
+            &mut self.out,
+            self.maintenance.own(&context!(self)),
+            self.recovery.is_cutting(),
+        );
+        self.do_for_rebuild(wanted);
+    }
+
+    pub(super) fn do_for_rebuild(&mut self, wanted: Option<ForRebuild>) {
+        let Some(wanted) = wanted else { return };
+        match wanted {
+            ForRebuild::KillMysqld => {
+                self.server.kill_mysqld(&server_context!(self), &mut self.out, "a rebuild replaces its data")
+            }
+            ForRebuild::Start { by_agent } => {
+                self.server.reset_restarts();
+                if by_agent {
+                    self.server.start_mysqld(&server_context!(self), &mut self.out);
+                }
+            }
+            ForRebuild::StartMysqld => self.server.start_mysqld(&server_context!(self), &mut self.out),
+            ForRebuild::Swap(event) => {
+                self.step_if(event);
+                // Else the check runs again when the record is on disk.
+                if !self.is_saving() && self.rebuild.may_swap(&context!(self), &mut self.out) {
+                    self.server.forget_logs(&mut self.out);
+                    self.rebuild.swap(&context!(self), &mut self.out);
+                }
+            }
+            ForRebuild::PutBack => {
+                self.server.forget_logs(&mut self.out);
+                self.rebuild.put_back(&context!(self), &mut self.out);
+            }
+            ForRebuild::DataIsBack => self.server.data_is_back(),
+            ForRebuild::Prove(event) => {
+                self.step_if(event);
+                let is_saving = self.is_saving();
+                if self.rebuild.may_follow(&context!(self), &mut self.out, is_saving) {
+                    // The source that the cloned server had is forgotten, and the next observation must show it.
+                    self.server.on_change(&server_context!(self));
+                    self.recovery.on_rebuilt();
+                }
+            }
+        }
+    }
+}

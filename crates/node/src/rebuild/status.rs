@@ -1,0 +1,75 @@
+//! What others see of rebuilds, restores and backups.
+
+use super::Rebuild;
+use crate::context::Context;
+use xenon_api::{BackupStatus, JobKind, JobStatus};
+use xenon_plan::rebuild::Ended;
+
+/// How the last job of its kind stands, for counters.
+pub(crate) struct JobOutcome {
+    pub(crate) began_unix_ms: u64,
+    pub(crate) kind: JobKind,
+    /// How it has ended, as a word.
+    pub(crate) ended: Option<&'static str>,
+}
+
+impl Rebuild {
+    /// The last rebuild or restore, and the last backup.
+    pub(crate) fn outcomes(&self) -> [Option<JobOutcome>; 2] {
+        let rebuild = self.job.as_ref().map(|job| JobOutcome {
+            began_unix_ms: job.journal.started_unix_ms,
+            kind: if job.journal.backup.is_some() { JobKind::Restore } else { JobKind::Rebuild },
+            ended: job.journal.ended.map(|ended| match ended {
+                Ended::Done => "done",
+                Ended::Failed => "failed",
+                Ended::Cancelled => "cancelled",
+            }),
+        });
+        let backup = self.backups.outcome().map(|(began_unix_ms, state)| {
+            let ended = (!state.is_active()).then(|| state.word());
+            JobOutcome { began_unix_ms, kind: JobKind::Backup, ended }
+        });
+        [rebuild, backup]
+    }
+}
+
+impl Rebuild {
+    /// What this node does by itself to get sound data again, or is about to do: nobody is to do that by hand
+    /// meanwhile.
+    pub(crate) fn repair(&self, cx: &Context) -> Option<String> {
+        let job = self.job.as_ref().filter(|job| job.is_active()).map(|job| job.status(cx.now).sentence());
+        job.or_else(|| self.announced_rebuild(cx))
+    }
+
+    /// In the words of the Go tool's table.
+    pub(crate) fn backup_status(&self, cx: &Context) -> BackupStatus {
+        let Some(job) = self.job_status(cx) else {
+            return BackupStatus { state: "NONE".to_owned(), last_error: String::new() };
+        };
+        let state = match job.kind {
+            _ if !job.is_active() => "NONE",
+            JobKind::Backup => "BACKUPING",
+            JobKind::Rebuild => "REBUILDING",
+            JobKind::Restore => "RESTORING",
+        };
+        BackupStatus { state: state.to_owned(), last_error: job.last_error }
+    }
+
+    /// The one under way, else the one that began last.
+    pub(crate) fn job_status(&self, cx: &Context) -> Option<JobStatus> {
+        let jobs = [self.job.as_ref().map(|job| job.status(cx.now)), self.backups.status()];
+        jobs.into_iter().flatten().max_by_key(|job| (job.is_active(), job.started_unix_ms))
+    }
+
+    /// Why this node wants nobody's binlogs purged for the time being; the others read it in its status.
+    pub(crate) fn holds_binlogs(&self) -> Option<String> {
+        // A copy is as old as its beginning, and what came since then must come by replication.
+        let rebuild = self.phase().map(|phase| format!("it is being rebuilt, phase {phase}"));
+        rebuild.or_else(|| self.backups.is_active().then(|| "a backup of it is being made".to_owned()))
+    }
+
+    /// Why a rebuild that is needed does not begin.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.auto.warning()
+    }
+}
