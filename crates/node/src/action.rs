@@ -1,10 +1,10 @@
 //! Actions: what a node wants done outside of itself. The agent or the simulator carries them out in order and reports
 //! back with an [`Input`](crate::Input); it decides nothing.
 
+use crate::Caller;
 use crate::formation::{KnownCluster, Newcomers};
 use crate::members::majority::SurvivorQuestion;
 use crate::node::admin::{DonorRequest, Snapshot};
-use crate::out::Caller;
 use crate::rebuild::backup::BackupRequest;
 use crate::rebuild::work::{CheckRequest, PhaseRequest, Work};
 use crate::report::follow_up::FollowUp;

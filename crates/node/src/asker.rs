@@ -1,6 +1,6 @@
 //! Requests to the election core. Rooms say what they want asked; the node asks, and brings the answer back.
 
-use crate::out::Caller;
+use crate::Caller;
 use xenon_election::Request as Ask;
 
 /// What the core is to be asked, and for whom.

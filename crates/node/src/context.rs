@@ -66,7 +66,7 @@ impl Context<'_> {
 }
 
 /// The core leads, even if it serves nobody at the moment.
-pub(crate) fn leads(core: &Election) -> bool {
+fn leads(core: &Election) -> bool {
     core.state() == State::Leader
         || matches!(core.directive(), Directive::Lead { .. } | Directive::Suspend { .. })
 }

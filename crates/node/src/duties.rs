@@ -6,9 +6,8 @@
 //! leader cannot be asked. What is taken up is decided in `xenon_plan::duties`.
 
 use crate::action::{Action, Note, NoteFile};
-use crate::context::Context;
-use crate::out::Out;
 use crate::report::follow_up::FollowUp;
+use crate::{Context, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Refusal, Reply, Response};
@@ -144,9 +143,7 @@ impl DutiesWatch {
     fn answer(&self) -> Duties {
         self.known().cloned().unwrap_or_default()
     }
-}
 
-impl DutiesWatch {
     /// `away`: the old primary that the last report waits for.
     pub(crate) fn on_outcome(
         &mut self,

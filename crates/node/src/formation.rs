@@ -4,13 +4,9 @@
 //!
 //! `xenoncli` checks that first, too; callers of the HTTP API may not.
 
-use crate::Caller;
 use crate::action::Action;
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
 use crate::chance::Chance;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Asker, Caller, Context, CoreRequest, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::{NodeId, Request as Ask, Term};

@@ -1,11 +1,11 @@
 //! Inputs: everything that a node is told.
 
+use crate::Caller;
 use crate::action::TailFound;
 use crate::address::{AddressEvent, HookFailure};
 use crate::duties::DutiesOutcome;
 use crate::formation::{Entry, Newcomers};
 use crate::members::majority::{SurvivorAnswer, SurvivorQuestion};
-use crate::out::Caller;
 use crate::rebuild::backup::BackupEvent;
 use crate::rebuild::gaps::Lacked;
 use crate::rebuild::work::PhaseEvent;

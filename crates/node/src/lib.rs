@@ -30,6 +30,8 @@ mod switchover;
 
 pub use action::{Action, AddressRequest, Note, NoteFile, Question, ServedStream, TailFound};
 pub use address::{AddressEvent, AddressFound, HookFailure};
+pub(crate) use asker::{Asker, CoreRequest};
+pub(crate) use context::{Context, ServerContext};
 pub use duties::{DutiesOutcome, Known};
 pub use formation::{Entry, KnownCluster, Newcomers};
 pub use input::Input;
@@ -40,6 +42,7 @@ pub use node::routes::{ClientRoutes, ClientServer};
 pub use node::view::{Check, Checks, Measures};
 pub use node::{Node, Outside, is_primary_of};
 pub use out::Caller;
+pub(crate) use out::Out;
 pub use purge::purge_answer;
 pub use rebuild::backup::{BackupEvent, BackupOutcome, BackupRequest};
 pub use rebuild::gaps::Lacked;

@@ -5,13 +5,11 @@
 //! successor. Once that leader is gone it is as fit as ever, and comes last of all: what only this node has is not lost,
 //! and no cluster is without a primary because the others are down.
 
-use crate::Caller;
-use crate::action::{self, Action, NoteFile};
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::Context;
-use crate::out::Out;
+use crate::action::{
+    Action, NoteFile, {self},
+};
 use crate::out::done;
+use crate::{Asker, Caller, Context, CoreRequest, Out};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -5,8 +5,7 @@
 //! back; the server is reached by a connection of their own, so neither a failover nor an observation waits for them.
 
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Response};

@@ -2,20 +2,18 @@
 //! both: then the hook runs when the agent has moved it.
 
 mod event;
+mod hooks;
 
 pub use event::{AddressEvent, AddressFound, HookFailure};
 
 use crate::action::{Action, AddressRequest, Note, NoteFile};
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, EventKind, ServiceAddressStatus};
-use xenon_config::{Config, Hook};
+use xenon_config::Config;
 use xenon_election::NodeId;
-use xenon_plan::{Address, AfterFailure, DesiredRole, StartCommand};
+use xenon_plan::{Address, DesiredRole, StartCommand};
 
-/// Pause before a stop command that was not run to its end runs again.
-const HOOK_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause before the agent itself tries again to move the address, which costs next to nothing.
 const MOVE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the address outlives an agent without which nobody else can lead (T4, C5, a cluster of one): a restart.
@@ -155,7 +153,7 @@ fn has_stop_command(config: &Config) -> bool {
 
 impl ServiceAddress {
     /// The address may be wanted here soon: the worker finds out meanwhile who has it.
-    pub(crate) fn prepare(&mut self, out: &mut Out) {
+    fn prepare(&self, out: &mut Out) {
         if self.is_native() && !self.wanted {
             out.act(Action::Address(AddressRequest::Prepare));
         }
@@ -193,7 +191,7 @@ impl ServiceAddress {
     }
 
     /// D1: this node does not lead any more. Waits for nothing that is done at the server.
-    pub(crate) fn leave(&mut self, cx: &Context, out: &mut Out) {
+    fn leave(&mut self, cx: &Context, out: &mut Out) {
         // One that is on its way here counts as here, and so does one whose start command failed: it may have been
         // half done.
         let half_done = self.place == Address::Unknown && self.retry.is_some();
@@ -358,156 +356,9 @@ impl ServiceAddress {
         self.note_on_disk(out);
     }
 
-    fn run_hook(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {
-        // Over as soon as the address goes, whether or not a command undoes it: else a node without a stop command
-        // would run its start command for its first leadership only.
-        let was_hooked = !up && std::mem::take(&mut self.hooked);
-        if !up {
-            self.start_command = StartCommand::default();
-        }
-        let raft = &cx.config.raft;
-        let (word, hook) = match up {
-            true => ("leader-start-command", raft.leader_start_command.clone()),
-            false => ("leader-stop-command", raft.leader_stop_command.clone()),
-        };
-        if self.hook == Some(up) {
-            // The hook runs already.
-            self.place = Address::Moving;
-            return;
-        }
-        let before = self.hook.take();
-        if !up && before.is_some() {
-            out.log(EventKind::Hook, format!("leader-start-command killed while it ran: {why}"));
-        }
-        let Hook::Command(command) = hook else {
-            self.place = if up { Address::Here } else { Address::Away };
-            if was_hooked {
-                self.note_on_disk(out);
-            }
-            if before.is_some() {
-                out.act(Action::EndHook);
-            }
-            return;
-        };
-        self.place = Address::Moving;
-        out.log(EventKind::Hook, format!("running {word}: {why}"));
-        let bound = Duration::from_millis(cx.config.raft.hook_timeout_ms);
-        let environment = self.hook_environment(cx, up, why);
-        self.hook = Some(up);
-        out.act(Action::RunHook { command, environment, up, bound });
-    }
-
-    /// The environment of a hook (docs/clients.md, Hooks).
-    fn hook_environment(&self, cx: &Context, up: bool, why: &str) -> Vec<(&'static str, String)> {
-        let id = cx.core.id().to_string();
-        let other = self.other_leader.as_ref().map(ToString::to_string).unwrap_or_default();
-        let (role, event) = if up { ("primary", "start") } else { ("replica", "stop") };
-        let (old, new) = if up {
-            (other, id.clone())
-        } else {
-            let new = cx.core.leader().filter(|leader| *leader != cx.core.id());
-            (id.clone(), new.map(ToString::to_string).unwrap_or_default())
-        };
-        let interface = cx.config.address.service_interface.clone().unwrap_or_default();
-        vec![
-            ("XENON_EVENT", event.to_owned()),
-            ("XENON_ROLE", role.to_owned()),
-            ("XENON_NODE", id),
-            ("XENON_TERM", cx.core.record().term.to_string()),
-            ("XENON_ADDRESS", self.services.join(" ")),
-            ("XENON_INTERFACE", interface),
-            ("XENON_OLD_PRIMARY", old),
-            ("XENON_NEW_PRIMARY", new),
-            ("XENON_MYSQL", format!("{}:{}", cx.config.replication_host(), cx.config.mysql.port)),
-            ("XENON_WHY", why.to_owned()),
-        ]
-    }
-
-    pub(crate) fn on_hook(
-        &mut self,
-        cx: &Context,
-        out: &mut Out,
-        up: bool,
-        result: Result<String, HookFailure>,
-    ) {
-        if self.hook != Some(up) {
-            // The other hook runs since: this one had ended a moment before it was to be ended.
-            return;
-        }
-        self.hook = None;
-        self.retry = None;
-        match up {
-            true => self.on_start_command(cx, out, result),
-            false => self.on_stop_command(cx, out, result),
-        }
-        if up && self.is_native() && !self.wanted {
-            // It went while the hook ran, and the hook's doing is to be undone.
-            self.place = Address::Unknown;
-        }
-        self.note_on_disk(out);
-    }
-
-    fn on_start_command(&mut self, cx: &Context, out: &mut Out, result: Result<String, HookFailure>) {
-        let (kind, text) = match result {
-            Ok(output) => {
-                self.start_command = StartCommand::default();
-                (EventKind::Hook, format!("leader-start-command done {output}").trim_end().to_owned())
-            }
-            Err(failure) => {
-                let failure = failure.to_string();
-                if let AfterFailure::Again { pause_ms } = self.start_command.on_failure(&failure) {
-                    self.place = Address::Unknown;
-                    self.retry = Some(cx.now + Duration::from_millis(pause_ms));
-                    self.hooked = false;
-                    let seconds = pause_ms / 1000;
-                    let text = format!("leader-start-command failed: {failure}; tried again in {seconds} s");
-                    return out.log(EventKind::Warning, text);
-                }
-                match self.start_command.warning() {
-                    Some(warning) => (EventKind::Warning, warning),
-                    None => {
-                        let text = format!("leader-start-command found its address here already: {failure}");
-                        (EventKind::Hook, text)
-                    }
-                }
-            }
-        };
-        // Given up, too, it may have been half done: the stop command is to run.
-        self.place = Address::Here;
-        self.hooked = true;
-        out.log(kind, text);
-    }
-
-    fn on_stop_command(&mut self, cx: &Context, out: &mut Out, result: Result<String, HookFailure>) {
-        self.place = Address::Away;
-        self.hooked = false;
-        let (kind, text) = match result {
-            Ok(output) => {
-                (EventKind::Hook, format!("leader-stop-command done {output}").trim_end().to_owned())
-            }
-            // The usual stop command fails when the address is not there, which is what was wanted.
-            Err(failure @ HookFailure::Exited(_)) => (
-                EventKind::Hook,
-                format!(
-                    "leader-stop-command ended with an error (usual when the address was not here): {failure}"
-                ),
-            ),
-            Err(failure @ HookFailure::NotDone(_)) => {
-                self.place = Address::Unknown;
-                self.retry = Some(cx.now + HOOK_RETRY_INTERVAL);
-                let seconds = HOOK_RETRY_INTERVAL.as_secs();
-                (
-                    EventKind::Warning,
-                    format!("leader-stop-command failed: {failure}; tried again in {seconds} s"),
-                )
-            }
-        };
-        out.log(kind, text);
-    }
-
     /// Notes where the address was left, for the agent's next start (T3 must not guess). A missing note costs a run of
     /// the start hook.
-    fn note_on_disk(&mut self, out: &mut Out) {
+    fn note_on_disk(&self, out: &mut Out) {
         // A restart of the agent is one more try for a start command that was given up.
         let here = self.place == Address::Here && !self.start_command.is_given_up();
         let text = if here { "here\n" } else { "away\n" };

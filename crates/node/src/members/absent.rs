@@ -4,8 +4,7 @@
 //! server is asked.
 
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::AgentDown;
@@ -29,12 +28,12 @@ pub(crate) struct Absent {
 
 impl Absent {
     /// Members whose agents are down.
-    pub(crate) fn found(&self) -> &[AgentDown] {
+    pub(super) fn found(&self) -> &[AgentDown] {
         &self.found
     }
 
     /// Called every turn.
-    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
         let (Context { now, core, .. }, heard) = (*cx, cx.peers.heard());
         if self.asking || self.next.is_some_and(|next| next > now) {
             return;
@@ -71,7 +70,7 @@ impl Absent {
     }
 
     /// These have answered, with the `server_uuid` that each replicates from. `own`: that of the server here.
-    pub(crate) fn on_sources(&mut self, cx: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
+    pub(super) fn on_sources(&mut self, cx: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
         let (now, heard) = (cx.now, cx.peers.heard());
         self.asking = false;
         self.found = servers

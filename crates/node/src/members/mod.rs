@@ -1,12 +1,11 @@
 //! The other members: from where they speak, which of their agents are away, and what happens when most are lost.
 
-pub(crate) mod absent;
+mod absent;
 pub(crate) mod majority;
 pub(crate) mod peers;
 mod roster;
 
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use absent::Absent;
 use majority::MajorityWatch;
 use roster::Roster;

@@ -1,8 +1,7 @@
 //! The list of members in a file, for operators, and for xenoncli while this agent does not run.
 
 use crate::action::{Action, Note, NoteFile};
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use xenon_election::ConfigId;
 
 /// The members file.
@@ -15,7 +14,7 @@ pub(crate) struct Roster {
 
 impl Roster {
     /// Called every turn: the list is written when it is another one.
-    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(config) = &cx.core.record().config else { return };
         if self.noted == Some(config.id) {
             return;

@@ -1,10 +1,10 @@
 //! Requests of operators about a server and its host, and of other agents about a donor: the agent answers them, with
 //! what the node knows.
 
-use crate::Node;
+use super::Node;
+use crate::Caller;
 use crate::action::Action;
-use crate::context::server_context;
-use crate::out::Caller;
+use crate::context::{context, server_context};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use xenon_api::{DonorFacts, NodeStatus, Refusal, Reply, Request};
@@ -46,7 +46,7 @@ pub struct DonorRequest {
 }
 
 impl Node {
-    pub(crate) fn on_people_call(&mut self, request: Request, caller: Caller) {
+    pub(super) fn on_people_call(&mut self, request: Request, caller: Caller) {
         if let Some(refused) = self.cannot(&request) {
             return self.out.answer(caller, refused);
         }
@@ -68,7 +68,7 @@ impl Node {
         }
         // L2: nothing is written before the term's marker is.
         let is_closed = !self.core.is_open_leader() || self.core.is_handing_over();
-        self.must_lead().or_else(|| {
+        context!(self).must_lead().or_else(|| {
             let why = "this node leads, and its server is not open for writes";
             is_closed.then(|| Reply::refused(why, Refusal::LATER))
         })
@@ -98,7 +98,7 @@ impl Node {
     }
 
     /// Another agent wants to copy this node's data. `streams`: it could do so by stream, too.
-    pub(crate) fn on_donor_facts(&mut self, streams: bool, caller: Caller) {
+    pub(super) fn on_donor_facts(&mut self, streams: bool, caller: Caller) {
         let Some(server) = self.server.observed() else {
             return self
                 .out

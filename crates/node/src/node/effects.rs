@@ -1,22 +1,17 @@
 //! Carrying out what the core asks for.
 
-use crate::Node;
+use super::Node;
 use crate::action::Action;
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::context;
-use crate::context::server_context;
+use crate::context::{context, server_context};
 use crate::formation::on_formed;
 use crate::out::done;
 use crate::recovery::Rescue;
 use crate::server::op::Op;
+use crate::{Asker, CoreRequest};
 use std::collections::VecDeque;
 use std::net::IpAddr;
-use xenon_api::Reply;
-use xenon_api::{Envelope, PROTOCOL_VERSION};
-use xenon_election::Refused;
-use xenon_election::Request as Ask;
-use xenon_election::{Directive, Effect, Event, Message, NodeId};
+use xenon_api::{Envelope, PROTOCOL_VERSION, Reply};
+use xenon_election::{Directive, Effect, Event, Message, NodeId, Refused, Request as Ask};
 use xenon_gtid::GtidSet;
 
 /// Effects of the core that are not carried out yet, and events that it has not been given yet.
@@ -34,7 +29,7 @@ pub(crate) struct Pending {
 
 impl Node {
     /// One event through the core, and all that follows. While the record is being saved, it waits for that.
-    pub(crate) fn step(&mut self, event: Event) {
+    pub(super) fn step(&mut self, event: Event) {
         if let Event::CannotServe { reason, .. } = &event {
             self.reports.on_cannot_serve(reason, self.now);
         }
@@ -46,12 +41,12 @@ impl Node {
     }
 
     /// The record is on its way to the disk: nothing that depends on it may happen.
-    pub(crate) fn is_saving(&self) -> bool {
+    pub(super) fn is_saving(&self) -> bool {
         self.pending.saving.is_some()
     }
 
     /// The disk has answered.
-    pub(crate) fn on_saved(&mut self, result: Result<(), String>) {
+    pub(super) fn on_saved(&mut self, result: Result<(), String>) {
         let Some(then) = self.pending.saving.take() else { return };
         match result {
             Ok(()) => then.into_iter().rev().for_each(|effect| self.pending.effects.push_front(effect)),
@@ -70,7 +65,7 @@ impl Node {
     }
 
     /// What was begun before waits until all of this is done.
-    pub(crate) fn carry_out(&mut self, effects: Vec<Effect>) {
+    pub(super) fn carry_out(&mut self, effects: Vec<Effect>) {
         let rest = self.pending.effects.len();
         effects.into_iter().rev().for_each(|effect| self.pending.effects.push_front(effect));
         self.go_on_until(rest);
@@ -107,20 +102,12 @@ impl Node {
                         self.then(rest, Event::Frozen { ticket, result: Err(reason) });
                     }
                 }
-                Effect::Quiesce { ticket } => {
-                    self.server.start_op(&server_context!(self), &mut self.out, Op::Quiesce(ticket))
-                }
-                Effect::CatchUp { ticket, set } => {
-                    self.server.start_op(&server_context!(self), &mut self.out, Op::CatchUp(ticket, set))
-                }
+                Effect::Quiesce { ticket } => self.operate(Op::Quiesce(ticket)),
+                Effect::CatchUp { ticket, set } => self.operate(Op::CatchUp(ticket, set)),
                 Effect::Rescue { ticket, from, lacks } => {
                     self.out.trace(|trace| trace.on_rescue(&lacks));
                     match Rescue::new(&context!(self), from, lacks) {
-                        Ok(order) => self.server.start_op(
-                            &server_context!(self),
-                            &mut self.out,
-                            Op::Rescue(ticket, Box::new(order)),
-                        ),
+                        Ok(order) => self.operate(Op::Rescue(ticket, Box::new(order))),
                         Err(reason) => {
                             self.then(rest, Event::Rescued { ticket, result: Err(reason) });
                         }
@@ -155,23 +142,20 @@ impl Node {
         self.reports.count_sent(&message);
         let cluster = self.core.record().config.as_ref().map(|config| config.cluster);
         let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
-        let metadata = self.reports.metadata_for(
-            &context!(self),
-            &mut self.out,
-            &message,
-            self.switchover.is_stopping(),
-        );
+        let metadata =
+            self.reports.metadata_for(&context!(self), &self.out, &message, self.switchover.is_stopping());
         let from = self.core.id().clone();
         let envelope = Envelope { version: PROTOCOL_VERSION, from, cluster, message, metadata };
         self.out.act(Action::Send { to: to.clone(), envelope: Box::new(envelope) });
         self.peers.forget_non_members(&self.core);
     }
 
-    pub(crate) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
+    pub(super) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
         let is_member = self.peers.on_message(self.now, &self.core, &envelope, address);
-        self.reports.count_received(&context!(self), &envelope.message, is_member);
-        self.members.on_message(&context!(self), &mut self.out, &envelope);
-        self.reports.hear(&context!(self), &mut self.out, &envelope);
+        let (cx, out) = (&context!(self), &mut self.out);
+        self.reports.count_received(cx, &envelope.message, is_member);
+        self.members.on_message(cx, out, &envelope);
+        self.reports.hear(cx, out, &envelope);
         let Envelope { from, cluster, message, .. } = envelope;
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {
             self.server.note_candidate(&from, position, *server_uuid);
@@ -180,7 +164,7 @@ impl Node {
     }
 
     /// Asks the election core. Its answer goes to `asker` when the record that it depends on is on disk (S1).
-    pub(crate) fn ask_core(&mut self, ask: Ask, asker: Asker) {
+    pub(super) fn ask_core(&mut self, ask: Ask, asker: Asker) {
         self.pending.answer = None;
         self.pending.asker = Some(asker);
         self.step(Event::Request(ask));
@@ -188,7 +172,7 @@ impl Node {
     }
 
     /// Passes on the core's answer. Called again when a record was saved, or could not be.
-    pub(crate) fn pass_on_answer(&mut self) {
+    fn pass_on_answer(&mut self) {
         if self.is_saving() {
             return;
         }
@@ -201,29 +185,28 @@ impl Node {
                 "make room on the disk of raft.meta-datadir",
             ),
         };
+        let (cx, out) = (&context!(self), &mut self.out);
         match asker {
             Asker::Caller(caller) => self.out.answer(caller, reply),
-            Asker::Pause(caller, until) => {
-                self.switchover.on_pause_asked(&context!(self), &mut self.out, reply, caller, until)
-            }
-            Asker::PauseEnd => self.switchover.on_pause_ended(&mut self.out, &reply),
+            Asker::Pause(caller, until) => self.switchover.on_pause_asked(cx, out, reply, caller, until),
+            Asker::PauseEnd => self.switchover.on_pause_ended(out, &reply),
             Asker::Maintenance => {}
-            Asker::Form { caller, what } => on_formed(&mut self.out, reply, caller, what),
-            Asker::Shutdown(caller) => self.server.on_handover_to_shut_down(&mut self.out, reply, caller),
-            Asker::Stop => self.switchover.on_handover_to_stop(&context!(self), &mut self.out, &reply),
-            Asker::Disable => self.switchover.on_handover_to_disable(&mut self.out, reply),
+            Asker::Form { caller, what } => on_formed(out, reply, caller, what),
+            Asker::Shutdown(caller) => self.server.on_handover_to_shut_down(out, reply, caller),
+            Asker::Stop => self.switchover.on_handover_to_stop(cx, out, &reply),
+            Asker::Disable => self.switchover.on_handover_to_disable(out, reply),
         }
     }
 
     /// Asks the core what a room wants asked, if anything.
-    pub(crate) fn ask_core_if(&mut self, request: Option<CoreRequest>) {
+    pub(super) fn ask_core_if(&mut self, request: Option<CoreRequest>) {
         if let Some((ask, asker)) = request {
             self.ask_core(ask, asker);
         }
     }
 
     /// Gives the core the event that a room has for it, if any.
-    pub(crate) fn step_if(&mut self, event: Option<Event>) {
+    pub(super) fn step_if(&mut self, event: Option<Event>) {
         if let Some(event) = event {
             self.step(event);
         }

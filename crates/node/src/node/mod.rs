@@ -10,21 +10,18 @@ mod status;
 mod streams;
 pub(crate) mod view;
 
+use crate::Out;
 use crate::action::Action;
 use crate::address::ServiceAddress;
 use crate::chance::Chance;
 use crate::clock::Clock;
-use crate::context::Agent;
-use crate::context::server_context;
-use crate::context::{context, ms_between};
+use crate::context::{Agent, context, server_context};
 use crate::duties::DutiesWatch;
-use crate::formation::Formation;
-use crate::formation::on_newcomers;
+use crate::formation::{Formation, on_newcomers};
 use crate::input::Input;
 use crate::maintenance::MaintenanceWatch;
 use crate::members::Members;
 use crate::members::peers::Peers;
-use crate::out::Out;
 use crate::purge::Purge;
 use crate::rebuild::Rebuild;
 use crate::recovery::Recovery;
@@ -39,7 +36,6 @@ use effects::Pending;
 use std::sync::Arc;
 use std::time::Instant;
 use xenon_api::EventKind;
-use xenon_api::Reply;
 use xenon_config::Config;
 use xenon_election::{Election, Event, LocalView, Record};
 use xenon_plan::is_promoted;
@@ -56,37 +52,36 @@ pub struct Outside {
     pub not_reached: Option<String>,
 }
 
-/// One node of a cluster.
+/// One node of a cluster. Only this folder sees all of its rooms: a room sees its context, and no more.
 pub struct Node {
-    pub(crate) now: Instant,
+    now: Instant,
     /// The wall clock, milliseconds since 1970.
-    pub(crate) unix_ms: u64,
-    pub(crate) out: Out,
-    pub(crate) chance: Chance,
-    pub(crate) config: Arc<Config>,
-    pub(crate) outside: Outside,
-    pub(crate) core: Election,
-    pub(crate) pending: Pending,
+    unix_ms: u64,
+    agent: Agent,
+    config: Arc<Config>,
+    outside: Outside,
+    chance: Chance,
+    out: Out,
     /// The next of the checks that end a turn.
     next_check: usize,
     /// Timers that have run out wait for the record.
     timers_due: bool,
-    pub(crate) clock: Clock,
-    pub(crate) purge: Purge,
-    /// What the primary does beside taking writes.
-    pub(crate) duties: DutiesWatch,
-    pub(crate) rebuild: Rebuild,
-    /// The service address.
-    pub(crate) address: ServiceAddress,
-    pub(crate) maintenance: MaintenanceWatch,
-    pub(crate) agent: Agent,
-    pub(crate) peers: Peers,
-    pub(crate) server: Server,
-    pub(crate) formation: Formation,
-    pub(crate) members: Members,
-    pub(crate) switchover: Switchover,
-    pub(crate) reports: Reports,
-    pub(crate) recovery: Recovery,
+    core: Election,
+    pending: Pending,
+    clock: Clock,
+    // The rooms.
+    server: Server,
+    recovery: Recovery,
+    rebuild: Rebuild,
+    switchover: Switchover,
+    maintenance: MaintenanceWatch,
+    peers: Peers,
+    members: Members,
+    formation: Formation,
+    address: ServiceAddress,
+    purge: Purge,
+    duties: DutiesWatch,
+    reports: Reports,
 }
 
 /// The checks at the end of every turn: whatever came in, the same ones follow (level-triggered). If the record is
@@ -138,8 +133,7 @@ const CHECKS: &[fn(&mut Node)] = &[
 impl Node {
     /// A node that begins. Its first actions wait for [`Node::poll`].
     pub fn start(start: Start, now: Instant, unix_ms: u64) -> Node {
-        let Start { id, config, record, server, mysqld, mut notes, address, .. } = start;
-        let times = config.timers();
+        let Start { id, config, record, server, mysqld, notes, address, .. } = start;
         let witness = config.raft.witness;
         let server = server.filter(|_| !witness);
         let primary_of_term = is_primary_of(server.as_ref(), &record);
@@ -153,8 +147,6 @@ impl Node {
             wish: Some(Box::new(wish(&config))),
             ..LocalView::default()
         };
-        let server = Server::new(now, &config, server, primary_of_term, &mut notes);
-        let switchover = Switchover::new(&mut notes);
         let (core, first) = Election::start(xenon_election::Start {
             id,
             record,
@@ -163,39 +155,31 @@ impl Node {
             boot: start.boot.clone(),
             rules: start.rules,
         });
+        let Start { calendar, boot, pid, has_program, config_path, .. } = start;
         let mut node = Node {
             now,
             unix_ms,
-            out: Out::new(now, unix_ms),
-            chance: Chance::new(start.seed),
+            agent: Agent { began: now, calendar, boot, pid, has_program, config_path },
             outside: Outside::default(),
-            core,
-            pending: Pending::default(),
+            chance: Chance::new(start.seed),
+            out: Out::new(now, unix_ms),
             next_check: CHECKS.len(),
             timers_due: false,
-            clock: Clock::new(times),
+            core,
+            pending: Pending::default(),
+            clock: Clock::new(config.timers()),
+            server: Server::new(now, &config, server, primary_of_term, notes.logs, notes.history),
+            recovery: Recovery::new(notes.rewind),
+            rebuild: Rebuild::default(),
+            switchover: Switchover::new(notes.planned.transpose(), notes.pause_end),
+            maintenance: MaintenanceWatch::new(notes.maintenance),
+            peers: Peers::default(),
+            members: Members::default(),
+            formation: Formation::default(),
+            address: ServiceAddress::new(&address, primary_of_term),
             purge: Purge::new(now, &config),
             duties: DutiesWatch::new(now, notes.duties),
-            rebuild: Rebuild::new(),
-            address: ServiceAddress::new(&address, primary_of_term),
-            maintenance: MaintenanceWatch::new(notes.maintenance),
-            agent: Agent {
-                began: now,
-                calendar: start.calendar,
-                boot: start.boot,
-                pid: start.pid,
-                has_program: start.has_program,
-                config_path: start.config_path,
-            },
-            peers: Peers::default(),
-            server,
-
-            formation: Formation::default(),
-            members: Members::default(),
-            switchover,
             reports: Reports::new(now, notes.last_promotion),
-            recovery: Recovery::new(notes.rewind),
-
             config,
         };
         for text in address.told.into_iter().chain(notes.told) {
@@ -298,6 +282,7 @@ impl Node {
     }
 
     fn on_input(&mut self, input: Input) {
+        let (cx, server_cx, out) = (&context!(self), &server_context!(self), &mut self.out);
         match input {
             Input::Wake => self.timers_due = true,
             Input::Saved(_) => {}
@@ -308,71 +293,58 @@ impl Node {
             Input::Stream(request, caller) => self.on_stream_request(*request, caller),
             Input::Observed { began, result } => self.on_observed(began, *result),
             Input::Probed { began, probe, detail, ending } => {
-                if self.server.on_probed(&server_context!(self), &mut self.out, began, probe, &detail, ending)
-                {
+                if self.server.on_probed(server_cx, out, began, probe, &detail, ending) {
                     self.show_change();
                 }
             }
             Input::Started(mysqld) => self.on_started(mysqld),
-            Input::NotFound => self.server.on_not_found(&server_context!(self), &mut self.out),
+            Input::NotFound => self.server.on_not_found(server_cx, out),
             Input::StartFailed(why) => self.on_start_failed(&why),
             Input::NoData(folder) => self.on_no_data(folder),
-            Input::Exiting { pid } => self.server.on_exiting(&server_context!(self), &mut self.out, pid),
+            Input::Exiting { pid } => self.server.on_exiting(server_cx, out, pid),
             Input::Gone { pid, words } => self.on_gone(pid, words),
-            Input::NotKilled { pid, why } => on_not_killed(&mut self.out, pid, &why),
+            Input::NotKilled { pid, why } => on_not_killed(out, pid, &why),
             Input::HowItEnded { start, has_shut_down } => {
                 if self.server.on_how_it_ended(&start, has_shut_down) {
                     self.show_change();
                 }
             }
             Input::ServerPaths { places, disks, as_root } => {
-                self.server.on_paths(&server_context!(self), &mut self.out, *places, disks, as_root)
+                self.server.on_paths(server_cx, out, *places, disks, as_root)
             }
-            Input::Disk(news) => self.server.on_disk(&server_context!(self), *news),
+            Input::Disk(news) => self.server.on_disk(server_cx, *news),
             Input::DiskWaits { folder, stands_still } => self.server.on_disk_waits(&folder, stands_still),
-            Input::Committing { began, found } => {
-                self.server.on_committing(&server_context!(self), &mut self.out, began, &found)
-            }
-            Input::Locks(result) => self.server.on_locks(&mut self.out, result),
+            Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
+            Input::Locks(result) => self.server.on_locks(out, result),
             Input::NotEnded(why) => self.out.log(EventKind::Warning, not_ended(&why)),
-            Input::Connections(result) => {
-                self.server.on_connections(&server_context!(self), &mut self.out, result)
-            }
-            Input::Woken(result) => self.server.on_woken(&mut self.out, result),
+            Input::Connections(result) => self.server.on_connections(server_cx, out, result),
+            Input::Woken(result) => self.server.on_woken(out, result),
             Input::Enter(newcomers, entry) => {
-                let request =
-                    on_newcomers(&context!(self), &mut self.out, &mut self.chance, newcomers, entry);
+                let request = on_newcomers(cx, out, &mut self.chance, newcomers, entry);
                 self.ask_core_if(request);
             }
-            Input::Lacked(found) => self.rebuild.on_lacked(self.now, &mut self.out, found),
+            Input::Lacked(found) => self.rebuild.on_lacked(self.now, out, found),
             Input::Work { work, login, purged } => {
-                let request = self.switchover.on_work(
-                    &context!(self),
-                    &mut self.out,
-                    self.duties.known(),
-                    work,
-                    login,
-                    &purged,
-                );
+                let request = self.switchover.on_work(cx, out, self.duties.known(), work, login, &purged);
                 self.ask_core_if(request);
             }
-            Input::Logs(places) => self.server.on_logs(&mut self.out, *places),
+            Input::Logs(places) => self.server.on_logs(out, *places),
             Input::Judged { reading, judged } => self.on_judged(reading, judged),
             Input::Rewind(news) => {
-                let wanted = self.recovery.on_rewind_outcome(&context!(self), &mut self.out, news);
+                let wanted = self.recovery.on_rewind_outcome(cx, out, news);
                 self.do_for_recovery(wanted);
             }
             Input::Tail(found) => self.recovery.on_tail_found(found),
             Input::Numbers(news) => self.on_numbers(news),
-            Input::Compared(result) => self.recovery.on_compared(&context!(self), &mut self.out, result),
+            Input::Compared(result) => self.recovery.on_compared(cx, out, result),
             Input::PurgeAnswers(answers) => {
                 let own_hold = self.rebuild.holds_binlogs();
-                self.purge.on_answers(&context!(self), &mut self.out, answers, own_hold);
+                self.purge.on_answers(cx, out, answers, own_hold);
             }
-            Input::Purged(result) => self.purge.on_purged(self.now_ms(), &mut self.out, *result),
-            Input::ClosedStart(result) => self.server.on_closed_start(&mut self.out, result),
+            Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
+            Input::ClosedStart(result) => self.server.on_closed_start(out, result),
             Input::WhoAcknowledges { began, result } => {
-                if self.server.on_acknowledging(&server_context!(self), &mut self.out, began, result) {
+                if self.server.on_acknowledging(server_cx, out, began, result) {
                     // The plan that follows changes how commits wait.
                     self.show_change();
                 }
@@ -380,36 +352,21 @@ impl Node {
             Input::Awaited(what) => self.server.on_awaited(what),
             Input::Step(report) => self.on_step_report(*report),
             Input::Done(done) => self.on_done(*done),
-            Input::Served(result) => self.server.on_served(&server_context!(self), &mut self.out, result),
-            Input::Given { to, result } => self.rebuild.on_copy_served(&mut self.out, &to, result),
+            Input::Served(result) => self.server.on_served(server_cx, out, result),
+            Input::Given { to, result } => self.rebuild.on_copy_served(out, &to, result),
             Input::ChecksumsServed => self.recovery.on_checksums_served(),
             Input::Rebuild(news) => {
-                let wanted = self.rebuild.on_phase_event(&context!(self), &mut self.out, *news);
+                let wanted = self.rebuild.on_phase_event(cx, out, *news);
                 self.do_for_rebuild(wanted);
             }
-            Input::Backup(news) => self.rebuild.on_backup_event(&context!(self), &mut self.out, *news),
-            Input::Hook { up, result } => self.address.on_hook(&context!(self), &mut self.out, up, result),
-            Input::Address(news) => self.address.on_event(&context!(self), &mut self.out, *news),
-            Input::Duties(news) => {
-                self.duties.on_outcome(&context!(self), &mut self.out, self.reports.away(), *news)
-            }
-            Input::Sources { own, servers } => self.members.on_sources(&context!(self), own, servers),
+            Input::Backup(news) => self.rebuild.on_backup_event(cx, out, *news),
+            Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
+            Input::Address(news) => self.address.on_event(cx, out, *news),
+            Input::Duties(news) => self.duties.on_outcome(cx, out, self.reports.away(), *news),
+            Input::Sources { own, servers } => self.members.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
-            Input::Stop => self.switchover.on_stop(&context!(self), &mut self.out),
+            Input::Stop => self.switchover.on_stop(cx, out),
         }
-    }
-
-    /// Milliseconds since the node started.
-    pub(crate) fn now_ms(&self) -> u64 {
-        ms_between(self.agent.began, self.now)
-    }
-
-    pub(crate) fn leads(&self) -> bool {
-        context!(self).leads()
-    }
-
-    pub(crate) fn must_lead(&self) -> Option<Reply> {
-        context!(self).must_lead()
     }
 }
 

@@ -3,9 +3,7 @@
 use super::Node;
 use crate::context::{context, server_context};
 use crate::maintenance::Change;
-use crate::members::majority::SurvivorAnswer;
-use crate::members::majority::SurvivorQuestion;
-use crate::members::majority::on_survivors;
+use crate::members::majority::{SurvivorAnswer, SurvivorQuestion, on_survivors};
 use crate::out::done;
 use crate::rebuild::ForRebuild;
 use crate::recovery::ForRecovery;
@@ -14,8 +12,7 @@ use crate::server::op::Op;
 use crate::switchover::stop::ToStop;
 use std::collections::BTreeMap;
 use xenon_api::Reply;
-use xenon_election::NodeId;
-use xenon_election::State;
+use xenon_election::{NodeId, State};
 
 impl Node {
     pub(super) fn keep_maintenance(&mut self) {
@@ -119,7 +116,7 @@ impl Node {
         self.step_if(event);
         // Else the check runs again when the record is on disk.
         if !self.is_saving() && self.recovery.refetch_relay_logs(&context!(self), &mut self.out, &reason) {
-            self.server.start_op(&server_context!(self), &mut self.out, Op::RefetchRelayLogs);
+            self.operate(Op::RefetchRelayLogs);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Where clients are led that come to this node.
 
-use crate::Node;
+use super::Node;
 use std::time::Duration;
 use xenon_election::{Report, Term};
 

@@ -2,18 +2,16 @@
 //! for that.
 
 use super::Node;
-use crate::context::context;
-use crate::context::server_context;
+use crate::context::{context, server_context};
 use crate::server::harmless::Reading;
 use crate::server::local::Mysqld;
-use crate::server::op::{Done, OperationOutcome, StepReport};
+use crate::server::op::{Done, Op, OperationOutcome, StepReport};
 use crate::server::steps::AfterStep;
 use std::path::PathBuf;
 use std::time::Instant;
 use xenon_election::{Event, LocalView, State};
-use xenon_plan::Judged;
-use xenon_plan::SqlError;
 use xenon_plan::observation::ServerState;
+use xenon_plan::{Judged, SqlError};
 
 impl Node {
     pub(super) fn on_observed(&mut self, began: Instant, result: Result<ServerState, SqlError>) {
@@ -49,7 +47,7 @@ impl Node {
 
     /// Tells the core what has become known otherwise, if anything has. To the core it is an observation like any
     /// other, by which other members are measured (F2, S3): one that has failed must not count as one.
-    pub(crate) fn show_change(&mut self) {
+    pub(super) fn show_change(&mut self) {
         let view = self.local_view();
         if !self.server.has_shown(&view) {
             let event = self.server.show(view);
@@ -90,6 +88,10 @@ impl Node {
         self.step_if(event);
         let event = self.server.hand_over_if_stuck(&server_context!(self));
         self.step_if(event);
+    }
+
+    pub(super) fn operate(&mut self, op: Op) {
+        self.server.start_op(&server_context!(self), &mut self.out, op);
     }
 
     pub(super) fn on_step_report(&mut self, report: StepReport) {

@@ -1,13 +1,12 @@
 //! The status of this node.
 
-use crate::Node;
-use crate::context::context;
-use crate::context::server_context;
+use super::Node;
+use crate::context::{context, server_context};
 use std::fmt::Display;
 use std::path::Path;
-use xenon_api::SurvivorFacts;
 use xenon_api::{
     Explanation, MemberStatus, MysqlStatus, MysqldStatus, NodeExplanation, NodeStatus, ReplicationStatus,
+    SurvivorFacts,
 };
 use xenon_config::Config;
 use xenon_election::{Explained, ExplainedNode, NodeId, Rejoin};
@@ -75,7 +74,7 @@ impl Node {
     }
 
     /// Why each node leads, may lead, or may not.
-    pub(crate) fn explanation(&self) -> Explanation {
+    pub(super) fn explanation(&self) -> Explanation {
         let Explained { nodes, mut cluster, next } = self.core.explain();
         if let Some(config) = &self.core.record().config {
             let word = config.rejoin.word();
@@ -133,7 +132,7 @@ impl Node {
         // What keeps the new data from following is for an operator.
         let is_of_its_data = !repaired || self.rebuild.phase() == Some(Phase::Follow);
         let of_server = self.server.warnings().iter().filter(|_| is_of_its_data).cloned();
-        let of_server = of_server.chain(self.duties.warnings(self.now_ms()));
+        let of_server = of_server.chain(self.duties.warnings(context!(self).now_ms()));
         let lasting = of_server.chain(self.purge.warnings()).chain(self.address.warnings());
         let planned = self.switchover.scheduled().warning(self.now);
         let compared = self.recovery.warning(self.core.id());
@@ -163,7 +162,7 @@ impl Node {
     fn in_maintenance(&self, warnings: Vec<String>) -> (Vec<String>, Vec<String>) {
         let is_shown =
             |warning: &String| NodeStatus::is_mode(warning) || self.formation.warning() == Some(warning);
-        match self.maintenance.own(&context!(self)).is_some() && !self.leads() {
+        match self.maintenance.own(&context!(self)).is_some() && !context!(self).leads() {
             true => warnings.into_iter().partition(is_shown),
             false => (warnings, Vec::new()),
         }

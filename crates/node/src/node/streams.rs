@@ -1,17 +1,16 @@
 //! Streams for other agents: who may have which.
 
-use crate::Node;
+use super::Node;
+use crate::Caller;
 use crate::action::{Action, ServedStream};
-use crate::context::context;
-use crate::context::server_context;
-use crate::out::Caller;
+use crate::context::{context, server_context};
 use crate::server::tail;
 use std::path::PathBuf;
 use xenon_api::{EventKind, StreamRequest, Wanted};
 
 impl Node {
     /// Decides whether a member gets the stream that it asks for. Only members of this node's own config get anything.
-    pub(crate) fn on_stream_request(&mut self, request: StreamRequest, caller: Caller) {
+    pub(super) fn on_stream_request(&mut self, request: StreamRequest, caller: Caller) {
         let stream = self.stream(request);
         self.out.act(Action::Stream { caller, stream });
     }

@@ -1,6 +1,6 @@
 //! What health checks and metrics need to know, at one moment.
 
-use crate::Node;
+use super::Node;
 use crate::report::metric_counters::MetricCounters;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

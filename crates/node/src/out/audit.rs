@@ -3,8 +3,7 @@
 use super::{Caller, Out};
 use crate::action::Action;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, Reply, Request, Response};
 
 /// The longest text of a request, or of its answer, in an event, characters.

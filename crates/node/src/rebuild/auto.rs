@@ -1,13 +1,10 @@
 //! Automatic rebuilds (the policy: `cluster set --rejoin`).
 
-use super::Rebuild;
-use super::{FLICKER_GRACE, Job, journal_of};
-use crate::context::Context;
-use crate::out::Out;
+use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
 use crate::rebuild::follow::follows_well;
+use crate::{Context, Out};
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
-use xenon_api::Maintenance;
+use xenon_api::{EventKind, Maintenance};
 use xenon_election::{Rejoin, State};
 use xenon_plan::rebuild::{Ended, Need, Phase};
 
@@ -30,13 +27,13 @@ pub(crate) struct Auto {
 }
 
 impl Auto {
-    pub(crate) fn refused(&mut self, now: Instant, why: String) {
+    pub(super) fn refused(&mut self, now: Instant, why: String) {
         self.waits = Some(why);
         self.next_check = Some(now + RETRY_INTERVAL);
     }
 
     /// The warning for the status.
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<String> {
         let (need, ..) = self.need.as_ref()?;
         let waits = self.waits.as_ref()?;
         Some(format!("this node must be rebuilt ({need}): {waits}"))
@@ -45,7 +42,7 @@ impl Auto {
 
 impl Rebuild {
     /// A rebuild that begins by itself when its need has lasted long enough.
-    pub(crate) fn announced_rebuild(&self, cx: &Context) -> Option<String> {
+    pub(super) fn announced_rebuild(&self, cx: &Context) -> Option<String> {
         let auto = &self.auto;
         let (need, since, _) = auto.need.as_ref().filter(|_| auto.waits.is_none())?;
         let policy = cx.core.record().config.as_ref()?.rejoin;
@@ -54,7 +51,7 @@ impl Rebuild {
         (policy == Rejoin::Auto).then(|| format!("rebuild begins in {left} s: {need}"))
     }
 
-    pub(crate) fn consider_rebuild(&mut self, cx: &Context, out: &mut Out, maintenance: Option<Maintenance>) {
+    pub(super) fn consider_rebuild(&mut self, cx: &Context, out: &mut Out, maintenance: Option<Maintenance>) {
         let now = cx.now;
         if self.auto.next_check.is_some_and(|at| at > now) || cx.config.raft.witness {
             return;
@@ -116,7 +113,7 @@ impl Rebuild {
     }
 
     /// Why this node cannot come back as it is.
-    pub(crate) fn need_of_rebuild(&self, cx: &Context) -> Option<Need> {
+    pub(super) fn need_of_rebuild(&self, cx: &Context) -> Option<Need> {
         let record = cx.core.record();
         let lost_rows = record
             .possible_loss

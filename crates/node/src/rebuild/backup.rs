@@ -3,12 +3,9 @@
 //! A note in the agent's folder says where one is being made, so that an agent that was killed in the middle removes
 //! what is there of it when it is started again.
 
-use super::Rebuild;
-use super::{Progress, bytes};
-use crate::Caller;
+use super::{Progress, Rebuild, bytes};
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Caller, Context, Out};
 use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::{BackupOptions, EventKind, JobKind, JobState, JobStatus, Reply, Response};
@@ -71,6 +68,7 @@ pub enum BackupOutcome {
 }
 
 /// What the node knows of its backups.
+#[derive(Default)]
 pub(crate) struct Backups {
     job: Option<Job>,
     last: u64,
@@ -87,20 +85,16 @@ struct Job {
 }
 
 impl Backups {
-    pub(crate) fn new() -> Self {
-        Self { job: None, last: 0 }
-    }
-
-    pub(crate) fn is_active(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         self.job.as_ref().is_some_and(|job| job.status.is_active())
     }
 
     /// When the last one began, milliseconds since 1970, and how it stands.
-    pub(crate) fn outcome(&self) -> Option<(u64, JobState)> {
+    pub(super) fn outcome(&self) -> Option<(u64, JobState)> {
         self.job.as_ref().map(|job| (job.status.started_unix_ms, job.status.state))
     }
 
-    pub(crate) fn status(&self) -> Option<JobStatus> {
+    pub(super) fn status(&self) -> Option<JobStatus> {
         let job = self.job.as_ref()?;
         let mut status = job.status.clone();
         if status.is_active() {
@@ -296,7 +290,7 @@ impl Rebuild {
     }
 
     /// The refusal while another long job runs: one at a time.
-    pub(crate) fn other_job(&self) -> Option<Reply> {
+    pub(super) fn other_job(&self) -> Option<Reply> {
         if let Some(job) = self.job.as_ref().filter(|job| job.is_active()) {
             let (word, phase) = (job.journal.word(), job.journal.phase);
             return Some(Reply::refused(

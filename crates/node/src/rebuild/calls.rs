@@ -1,17 +1,13 @@
 //! Requests of operators and other agents about rebuilds.
 
-use super::Rebuild;
 use super::work::{CheckRequest, Dropped, PhaseRequest, Refused, Work};
-use super::{FLICKER_GRACE, Job, journal_of};
-use crate::Caller;
+use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
 use crate::rebuild::follow::follows_well;
 use crate::rebuild::restore::is_counted_on;
+use crate::{Caller, Context, Out};
 use std::time::Duration;
-use xenon_api::Maintenance;
-use xenon_api::{EventKind, RebuildOptions, Reply, Response};
+use xenon_api::{EventKind, Maintenance, RebuildOptions, Reply, Response};
 use xenon_election::{LeaderInfo, State};
 use xenon_gtid::GtidSet;
 use xenon_plan::rebuild::{Ended, Journal, Phase, Recipient};
@@ -150,13 +146,13 @@ impl Rebuild {
     }
 
     /// Cancels the copy in the server, and removes its files.
-    pub(crate) fn end_copy(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn end_copy(&mut self, cx: &Context, out: &mut Out) {
         if self.job.is_some() {
             self.work(cx, out, Work::GiveUp);
         }
     }
 
-    pub(crate) fn check_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn check_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
         if cx.leads() {
             let what = "this node leads now, and a leader is never rebuilt";
             return self.on_check_refused(cx, out, Refused::new(what, "hand over first"));
@@ -201,7 +197,7 @@ impl Rebuild {
 
     /// The copy is there, and this node's own data is about to be given up for it: is there still a reason? What the
     /// leader lacked it may have by now, and a disk may have been mounted.
-    pub(crate) fn is_needless(&mut self, cx: &Context, out: &mut Out) -> bool {
+    pub(super) fn is_needless(&mut self, cx: &Context, out: &mut Out) -> bool {
         let need = self.need_of_rebuild(cx);
         let Some(job) = self.job.as_mut().filter(|job| job.journal.automatic) else { return false };
         if need.is_some() {
@@ -232,7 +228,7 @@ impl Rebuild {
     }
 
     /// Answers an operator who waits; a rebuild that was begun before, or by the agent itself, is tried again.
-    pub(crate) fn on_check_refused(&mut self, cx: &Context, out: &mut Out, refused: Refused) {
+    pub(super) fn on_check_refused(&mut self, cx: &Context, out: &mut Out, refused: Refused) {
         let Some(job) = &mut self.job else { return };
         let begun = !job.journal.automatic || job.journal.tries > 0;
         if refused.in_line && begun {
@@ -280,7 +276,7 @@ impl Rebuild {
         self.note_journal(cx, out);
     }
 
-    pub(crate) fn check_order(
+    pub(super) fn check_order(
         &self,
         cx: &Context,
         from: Option<String>,
@@ -326,7 +322,7 @@ impl Rebuild {
     }
 
     /// What every phase needs to know.
-    pub(crate) fn copy_order(&self, cx: &Context) -> PhaseRequest {
+    pub(super) fn copy_order(&self, cx: &Context) -> PhaseRequest {
         let journal = self.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
         PhaseRequest {
             data_dir: cx.server.data_dir(),

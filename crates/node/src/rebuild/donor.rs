@@ -1,9 +1,7 @@
 //! W4, the donor's side: this node's data as a stream for a node that is being rebuilt.
 
-use super::Rebuild;
-use super::bytes;
-use crate::context::Context;
-use crate::out::Out;
+use super::{Rebuild, bytes};
+use crate::{Context, Out};
 use xenon_api::{CopyMethod, EventKind};
 use xenon_election::NodeId;
 use xenon_plan::health::Verdict;

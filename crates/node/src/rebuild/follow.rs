@@ -1,16 +1,14 @@
 //! The copy is in its place: does the node replicate with it, or will it never?
 
-use super::FLICKER_GRACE;
-use super::Rebuild;
-use crate::context::Context;
-use crate::out::Out;
+use super::{FLICKER_GRACE, Rebuild};
+use crate::{Context, Out};
 use std::time::Duration;
 use xenon_election::State;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Need, Phase, Stuck};
 
 impl Rebuild {
-    pub(crate) fn check_whether_it_follows(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn check_whether_it_follows(&mut self, cx: &Context, out: &mut Out) {
         if cx.core.record().config.is_none() {
             let line = "mysqld serves the backup's data, read-only; this node belongs to no cluster yet (add it, or \
                         form one: xenoncli cluster add)";
@@ -69,7 +67,7 @@ impl Rebuild {
     }
 
     /// Where the old data is kept: an operator may want to look at it.
-    pub(crate) fn where_the_old_data_is(&self) -> String {
+    pub(super) fn where_the_old_data_is(&self) -> String {
         let old = self.job.as_ref().and_then(|job| job.old_data.as_ref());
         match old {
             Some(old) => format!(
@@ -83,7 +81,7 @@ impl Rebuild {
 
 /// This node replicates from the leader, has nothing that the leader lacks, and has not possibly lost
 /// transactions.
-pub(crate) fn follows_well(cx: &Context) -> bool {
+pub(super) fn follows_well(cx: &Context) -> bool {
     let follows =
         cx.server.observed().and_then(|server| server.replication.as_ref()).is_some_and(|replication| {
             replication.receiver == ReceiverState::Running && replication.applier_running

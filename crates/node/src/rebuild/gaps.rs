@@ -4,8 +4,7 @@
 //! judge, since it may be there on purpose.
 
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
@@ -69,7 +68,7 @@ impl Gaps {
         self.missing.iter().filter(|(_, times)| **times >= CONFIRMATIONS).map(|(name, _)| name.as_str())
     }
 
-    pub(crate) fn lacks_something(&self) -> bool {
+    pub(super) fn lacks_something(&self) -> bool {
         self.lacked().next().is_some()
     }
 
@@ -99,7 +98,7 @@ impl Gaps {
     }
 
     /// Called at the end of every turn.
-    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(server) = cx.server.observed() else { return };
         if self.server != Some(server.server_uuid) {
             let (due, is_newcomer) = (self.lacks_something(), self.is_newcomer);
@@ -133,7 +132,7 @@ impl Gaps {
     }
 
     /// What this server lacks of the leader's data; `None`: one of the two does not say.
-    pub(crate) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
+    pub(super) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
         self.asking = false;
         let ended = match found {
             Some(found) => self.note(found),

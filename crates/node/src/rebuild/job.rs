@@ -12,7 +12,7 @@ use xenon_plan::rebuild::{Ended, Journal, Phase, Stuck, pause_before_try_s};
 
 /// A copy whose start takes longer is taken for one that does not start. Redo of what changed during a long copy is
 /// applied then, so it is generous.
-pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(1800);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The window over which the speed is measured.
 const SPEED_WINDOW: Duration = Duration::from_secs(10);
 
@@ -33,7 +33,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn on_bytes(&mut self, now: Instant, done: u64, total: u64) {
+    pub(super) fn on_bytes(&mut self, now: Instant, done: u64, total: u64) {
         self.done = done;
         // The donor's own number is a guess of what its files hold; the servers know better once they have counted.
         self.total = self.total.max(total).max(done);
@@ -43,7 +43,7 @@ impl Progress {
         }
     }
 
-    pub(crate) fn bytes_per_s(&self) -> u64 {
+    pub(super) fn bytes_per_s(&self) -> u64 {
         let (Some((from, before)), Some((to, after))) = (self.seen.front(), self.seen.back()) else {
             return 0;
         };
@@ -100,7 +100,7 @@ pub(crate) struct Job {
 }
 
 impl Job {
-    pub(crate) fn new(now: Instant, journal: Journal, old_data: Option<PathBuf>) -> Self {
+    pub(super) fn new(now: Instant, journal: Journal, old_data: Option<PathBuf>) -> Self {
         Self {
             journal,
             old_data,
@@ -130,22 +130,22 @@ impl Job {
         }
     }
 
-    pub(crate) fn is_active(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         self.journal.ended.is_none()
     }
 
     /// The copy is complete, and it is not known yet that the others can do without this node's own data.
-    pub(crate) fn waits_for_leave(&self) -> bool {
+    pub(super) fn waits_for_leave(&self) -> bool {
         self.is_active() && self.journal.phase == Phase::Stop && !self.may_stop && self.killed.is_none()
     }
 
     /// The rebuild lock is held from the choice of the donor on, but not between two attempts.
-    pub(crate) fn holds_lock(&self) -> bool {
+    pub(super) fn holds_lock(&self) -> bool {
         self.is_active() && self.journal.donor.is_some() && self.journal.phase != Phase::Check
     }
 
     /// This attempt has failed: the next one begins after a pause, or the rebuild is given up. Says which.
-    pub(crate) fn fail(&mut self, now: Instant, why: &str, may_repeat: bool) -> String {
+    pub(super) fn fail(&mut self, now: Instant, why: &str, may_repeat: bool) -> String {
         why.clone_into(&mut self.journal.last_error);
         let number = self.journal.tries + 1;
         // A backup that is damaged or does not start will not be better the next time.
@@ -165,7 +165,7 @@ impl Job {
         }
     }
 
-    pub(crate) fn line(&mut self, text: String) {
+    pub(super) fn line(&mut self, text: String) {
         if self.lines.len() == JobStatus::LINES {
             self.lines.pop_front();
             self.lines_before += 1;
@@ -174,7 +174,7 @@ impl Job {
     }
 
     /// Takes the progress of a piece of work; gives the line that is worth an event.
-    pub(crate) fn told(&mut self, now: Instant, told: Told) -> Option<String> {
+    pub(super) fn told(&mut self, now: Instant, told: Told) -> Option<String> {
         match told {
             Told::Bytes { done, total } => {
                 self.progress.on_bytes(now, done, total);
@@ -187,7 +187,7 @@ impl Job {
         }
     }
 
-    pub(crate) fn status(&self, now: Instant) -> JobStatus {
+    pub(super) fn status(&self, now: Instant) -> JobStatus {
         let Progress { done, total, .. } = self.progress;
         let bytes_per_s = if self.is_active() { self.progress.bytes_per_s() } else { 0 };
         let percent = match self.journal.ended {

@@ -2,8 +2,7 @@
 
 use super::Rebuild;
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};
 use xenon_election::{NodeId, State};
@@ -31,7 +30,7 @@ impl Rebuild {
     }
 
     /// Renews the lock while a rebuild needs it.
-    pub(crate) fn renew_lock(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn renew_lock(&mut self, cx: &Context, out: &mut Out) {
         let now = cx.now;
         let lets_voters_go = matches!(cx.core.state(), State::Idle | State::Learner)
             && cx.core.followed().is_some_and(|(_, leader)| !leader.open);
@@ -46,14 +45,14 @@ impl Rebuild {
     }
 
     /// Releases the lock when the rebuild is over, and also while it waits for its next attempt.
-    pub(crate) fn release_lock_if_over(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn release_lock_if_over(&self, cx: &Context, out: &mut Out) {
         if self.job.as_ref().is_some_and(|job| !job.holds_lock()) {
             report_lock(cx, out, true);
         }
     }
 }
 
-pub(crate) fn report_lock(cx: &Context, out: &mut Out, over: bool) {
+pub(super) fn report_lock(cx: &Context, out: &mut Out, over: bool) {
     let Some(leader) = cx.core.leader().cloned() else { return };
     // A leader that does not hear it lets the lock expire.
     let request = Request::MayRebuild { node: cx.core.id().clone(), over };

@@ -5,10 +5,10 @@
 //! is next. Every phase is in the journal before it begins, so a killed agent continues
 //! (`xenon_plan::rebuild::resume`).
 
-pub(crate) mod auto;
+mod auto;
 pub(crate) mod backup;
 mod calls;
-pub(crate) mod donor;
+mod donor;
 mod follow;
 pub(crate) mod gaps;
 mod job;
@@ -24,18 +24,15 @@ pub use job::bytes;
 pub(crate) use job::{Job, Progress};
 
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
 use crate::rebuild::restore::is_counted_on;
+use crate::{Context, Out};
 use backup::Backups;
-use gaps::Gaps;
-use gaps::Lacked;
+use gaps::{Gaps, Lacked};
 use job::{Attempt, START_TIMEOUT};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use work::Work;
-use xenon_api::Maintenance;
-use xenon_api::{EventKind, GivenCopy};
+use xenon_api::{EventKind, GivenCopy, Maintenance};
 use xenon_election::{Event, NodeId, Replaced, State};
 use xenon_plan::health::Verdict;
 use xenon_plan::rebuild::{Ended, Journal, OnDisk, Phase, Resume};
@@ -49,6 +46,7 @@ const DENIED_TIMEOUT: Duration = Duration::from_secs(5);
 const OTHER_STARTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What the node knows of rebuilds: of its own, and as the leader of others'.
+#[derive(Default)]
 pub(crate) struct Rebuild {
     job: Option<Job>,
     /// As the leader: who holds the rebuild lock, and until when unless it is renewed.
@@ -96,20 +94,6 @@ pub struct LeftRebuild {
 }
 
 impl Rebuild {
-    pub(crate) fn new() -> Self {
-        Self {
-            job: None,
-            turn: None,
-            given: None,
-            auto: auto::Auto::default(),
-            last_work: 0,
-            held_at: Vec::new(),
-            backups: Backups::new(),
-            serves_copy: false,
-            gaps: Gaps::default(),
-        }
-    }
-
     /// Phases at which a test makes a rebuild wait.
     pub(crate) fn hold_at(&mut self, phases: Vec<String>) {
         self.held_at = phases;
@@ -154,9 +138,7 @@ impl Rebuild {
     fn changing(&self) -> Option<Phase> {
         self.phase().filter(|_| !self.job.as_ref().is_some_and(Job::waits_for_leave))
     }
-}
 
-impl Rebuild {
     /// Continues, repeats or ends a rebuild that an earlier agent has left. Called at the start.
     pub(crate) fn take_up_rebuild(&mut self, cx: &Context, out: &mut Out, left: LeftRebuild) {
         let LeftRebuild { mut journal, on_disk, old_data } = left;
@@ -428,7 +410,7 @@ impl Rebuild {
     }
 
     /// The next phase; the journal has it before anything is done for it.
-    pub(crate) fn enter(&mut self, cx: &Context, out: &mut Out, phase: Phase, line: String) {
+    fn enter(&mut self, cx: &Context, out: &mut Out, phase: Phase, line: String) {
         let Some(job) = &mut self.job else { return };
         job.journal.phase = phase;
         job.attempt = Attempt::NotYet;
@@ -439,7 +421,7 @@ impl Rebuild {
     }
 
     /// This attempt has failed: the next one begins after a pause, or the rebuild is given up.
-    pub(crate) fn attempt_failed(&mut self, cx: &Context, out: &mut Out, why: &str, may_repeat: bool) {
+    fn attempt_failed(&mut self, cx: &Context, out: &mut Out, why: &str, may_repeat: bool) {
         let Some(job) = &mut self.job else { return };
         let text = job.fail(cx.now, why, may_repeat);
         job.line(text.clone());
@@ -450,12 +432,12 @@ impl Rebuild {
     }
 
     /// Writes the journal; what follows waits for it, since a journal under way is work.
-    pub(crate) fn note_journal(&mut self, cx: &Context, out: &mut Out) {
+    fn note_journal(&mut self, cx: &Context, out: &mut Out) {
         self.work(cx, out, Work::Note);
     }
 
     /// Begins a piece of work; one at a time.
-    pub(crate) fn work(&mut self, cx: &Context, out: &mut Out, work: Work) {
+    fn work(&mut self, cx: &Context, out: &mut Out, work: Work) {
         self.last_work += 1;
         let id = self.last_work;
         let order = Box::new(self.copy_order(cx));
@@ -471,6 +453,6 @@ fn is_mysqld_there(cx: &Context) -> bool {
 }
 
 /// A journal for a rebuild that begins.
-pub(crate) fn journal_of(started_unix_ms: u64, by: String, reason: String, automatic: bool) -> Journal {
+fn journal_of(started_unix_ms: u64, by: String, reason: String, automatic: bool) -> Journal {
     Journal { by, reason, automatic, started_unix_ms, ..Journal::default() }
 }

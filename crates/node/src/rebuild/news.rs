@@ -1,13 +1,10 @@
 //! Reports about the work of a rebuild, and what follows from them.
 
-use super::ForRebuild;
-use super::Rebuild;
-use super::job;
 use super::work::{Checked, PhaseEvent, PhaseOutcome, Refused};
-use crate::context::Context;
-use crate::out::Out;
+use super::{ForRebuild, Rebuild, job};
 use crate::rebuild::lock::report_lock;
 use crate::report::follow_up::FollowUp;
+use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::Event;
@@ -193,7 +190,7 @@ impl Rebuild {
 
     /// A try that cannot be noted is not begun, and costs none; and an end that is not on disk is not known to the
     /// next agent. Says whether the job waits for that.
-    pub(crate) fn note_journal_again(&mut self, cx: &Context, out: &mut Out, now: Instant) -> bool {
+    pub(super) fn note_journal_again(&mut self, cx: &Context, out: &mut Out, now: Instant) -> bool {
         let Some(job) = &mut self.job else { return false };
         let is_wanted = !job.is_active() || job.journal.phase == Phase::Check;
         let Some(at) = job.unwritten.filter(|_| is_wanted) else { return false };

@@ -1,10 +1,7 @@
 //! A restore: a rebuild whose data comes from a backup. The same phases, the same journal, the same way back.
 
-use super::Rebuild;
-use super::{Job, journal_of};
-use crate::Caller;
-use crate::context::Context;
-use crate::out::Out;
+use super::{Job, Rebuild, journal_of};
+use crate::{Caller, Context, Out};
 use xenon_api::{Reply, RestoreOptions};
 use xenon_election::State;
 use xenon_plan::rebuild::Journal;
@@ -57,7 +54,7 @@ impl Rebuild {
 
 /// Whether the cluster counts on the data that a restore gives up. A fresh server has none, and that of a node
 /// that takes no part is for an operator to judge.
-pub(crate) fn is_counted_on(cx: &Context, journal: &Journal) -> bool {
+pub(super) fn is_counted_on(cx: &Context, journal: &Journal) -> bool {
     let fresh = cx.server.observed().is_some_and(|server| server.executed.is_empty());
     let takes_part = cx.core.record().config.is_some() && cx.core.state() != State::Stopped;
     journal.force && !fresh && takes_part

@@ -3,8 +3,7 @@
 
 use super::{Job, Rebuild};
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{GivenCopy, Reply, Request, Response};
 use xenon_election::NodeId;
@@ -31,7 +30,7 @@ impl Job {
 
 impl Rebuild {
     /// Reports to the donor how far this node's copy is.
-    pub(crate) fn tell_donor(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn tell_donor(&mut self, cx: &Context, out: &mut Out) {
         let (me, now) = (cx.core.id().clone(), cx.now);
         let Some(job) = &mut self.job else { return };
         let over = !job.copies();

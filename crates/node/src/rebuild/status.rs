@@ -1,7 +1,7 @@
 //! What others see of rebuilds, restores and backups.
 
 use super::Rebuild;
-use crate::context::Context;
+use crate::Context;
 use xenon_api::{BackupStatus, JobKind, JobStatus};
 use xenon_plan::rebuild::Ended;
 
@@ -31,9 +31,7 @@ impl Rebuild {
         });
         [rebuild, backup]
     }
-}
 
-impl Rebuild {
     /// What this node does by itself to get sound data again, or is about to do: nobody is to do that by hand
     /// meanwhile.
     pub(crate) fn repair(&self, cx: &Context) -> Option<String> {

@@ -5,9 +5,8 @@
 //! Nothing waits for that. Comparisons that are still to be made are forgotten when the agent ends.
 
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
 use crate::report::follow_up::FollowUp;
+use crate::{Context, Out};
 use std::borrow::Borrow;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -43,6 +42,7 @@ pub struct Comparison {
 }
 
 /// The comparisons that this node has to make, and those that it serves.
+#[derive(Default)]
 pub(crate) struct Comparisons {
     /// The quarantine's folders.
     waiting: VecDeque<PathBuf>,
@@ -60,40 +60,27 @@ pub(crate) struct Comparisons {
 }
 
 impl Comparisons {
-    pub(crate) fn new() -> Comparisons {
-        Comparisons {
-            waiting: VecDeque::new(),
-            tries: 0,
-            rounds: 0,
-            other: Vec::new(),
-            at: None,
-            running: false,
-            differing: BTreeSet::new(),
-            serves: false,
-        }
-    }
-
     /// The warning about tables that differ.
-    pub(crate) fn warning(&self, me: &NodeId) -> Option<String> {
+    pub(super) fn warning(&self, me: &NodeId) -> Option<String> {
         let tables: Vec<_> = self.differing.iter().map(String::as_str).collect();
         (!tables.is_empty()).then(|| differ(me, &tables))
     }
 
     /// Other data has taken the place of what was rewound.
-    pub(crate) fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         self.waiting.clear();
         self.differing.clear();
         self.next_one();
     }
 
     /// Asks for a comparison, after a successful rewind.
-    pub(crate) fn want(&mut self, quarantine: PathBuf) {
+    pub(super) fn want(&mut self, quarantine: PathBuf) {
         self.waiting.truncate(WAITING_MAX - 1);
         self.waiting.push_back(quarantine);
     }
 
     /// Another node has its checksums.
-    pub(crate) fn on_served(&mut self) {
+    pub(super) fn on_served(&mut self) {
         self.serves = false;
     }
 
@@ -131,7 +118,7 @@ impl Comparisons {
     }
 
     /// Called at the end of every turn.
-    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(quarantine) = self.waiting.front() else { return };
         let replication = cx.server.observed().and_then(|server| server.replication.as_ref());
         let caught_up = replication.and_then(|it| it.lag_us).is_some_and(|lag| lag < LAG_MAX_US);
@@ -156,7 +143,7 @@ impl Comparisons {
         self.running = true;
     }
 
-    pub(crate) fn on_compared(
+    pub(super) fn on_compared(
         &mut self,
         cx: &Context,
         out: &mut Out,
@@ -207,7 +194,7 @@ impl Comparisons {
     }
 
     /// Whether checksums may be computed for another node, as the leader.
-    pub(crate) fn serve(&mut self, core: &Election) -> Result<(), String> {
+    pub(super) fn serve(&mut self, core: &Election) -> Result<(), String> {
         if !core.is_open_leader() {
             return Err("this node does not serve as the primary".to_owned());
         }
@@ -237,7 +224,7 @@ mod tests {
 
     #[test]
     fn only_what_differs_at_every_look_differs() {
-        let mut it = Comparisons::new();
+        let mut it = Comparisons::default();
         assert!(it.judge(&mut compared(&["c"], &["a", "b"], false)));
         let mut second = compared(&["a"], &["b", "c"], false);
         assert!(!it.judge(&mut second));
@@ -254,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_difference_during_a_commit_is_none() {
-        let mut it = Comparisons::new();
+        let mut it = Comparisons::default();
         for _ in 1..TRIES_MAX {
             assert!(it.judge(&mut compared(&[], &["a"], true)));
         }

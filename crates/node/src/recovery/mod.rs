@@ -2,20 +2,19 @@
 //! compared.
 
 pub(crate) mod compared;
+mod cut;
 pub(crate) mod numbers;
 pub(crate) mod rewind;
-pub(crate) mod torn_relay;
+mod torn_relay;
 
-use xenon_api::StreamRequest;
+use xenon_api::{PROTOCOL_VERSION, StreamRequest, Wanted};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use compared::{Comparison, Comparisons};
-use rewind::{CrashRecovery, Rewind};
+use rewind::CrashRecovery;
 use torn_relay::TornRelayLog;
-use xenon_api::{PROTOCOL_VERSION, Wanted};
 use xenon_election::{Election, Event};
 use xenon_gtid::Uuid;
 
@@ -23,6 +22,7 @@ use xenon_gtid::Uuid;
 const RESCUE_BYTES_MAX: u64 = 256 << 20;
 
 /// What is done about the data of a server that has died.
+#[derive(Default)]
 pub(crate) struct Recovery {
     crash: CrashRecovery,
     torn_relay_log: TornRelayLog,
@@ -42,15 +42,6 @@ pub(crate) enum ForRecovery {
 }
 
 impl Recovery {
-    /// Takes up the rewind that was under way when the agent ended.
-    pub(crate) fn new(rewind: Option<Rewind>) -> Recovery {
-        Recovery {
-            crash: CrashRecovery::new(rewind),
-            torn_relay_log: TornRelayLog::default(),
-            comparisons: Comparisons::new(),
-        }
-    }
-
     /// Compares tables with the leader's when that is due. Called in every turn.
     pub(crate) fn compare_tables(&mut self, cx: &Context, out: &mut Out) {
         self.comparisons.check(cx, out);

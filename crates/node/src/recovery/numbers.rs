@@ -6,12 +6,10 @@
 //! on, under a `server_uuid` that has given out nothing yet; what others have of the old one beyond that is errant
 //! then, as it is.
 
-use super::ForRecovery;
-use super::Recovery;
+use super::{ForRecovery, Recovery};
 use crate::action::Action;
 use crate::chance::Chance;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};
 use xenon_gtid::{Uuid, mariadb};
@@ -47,7 +45,7 @@ pub enum NumbersOutcome {
 
 impl Recovery {
     /// Whether the dead server may be started, as far as its GTIDs are concerned.
-    pub(crate) fn has_own_numbers(&mut self, cx: &Context, out: &mut Out, places: &LogPaths) -> bool {
+    pub(super) fn has_own_numbers(&mut self, cx: &Context, out: &mut Out, places: &LogPaths) -> bool {
         if self.crash.numbers == Numbers::Unasked {
             let (history, boot) = (cx.server.history().last_run(), cx.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.

@@ -6,8 +6,7 @@
 //! that.
 
 use super::Recovery;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced, State};
@@ -27,8 +26,8 @@ pub(crate) struct TornRelayLog {
 }
 
 impl Recovery {
-    /// Gives why the relay logs are to be thrown away, and what the core is to hear before. Called in every turn, before
-    /// the plan, which would start the applier once more.
+    /// Gives why the relay logs are to be thrown away, and what the core is to hear before. Called in every turn,
+    /// before the plan, which would start the applier once more.
     #[must_use]
     pub(crate) fn check_relay_log(&mut self, cx: &Context) -> Option<(String, Option<Event>)> {
         if cx.server.is_changing()

@@ -1,8 +1,7 @@
 //! Notes of the election core as sentences of the log.
 
 use super::Reports;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use xenon_api::EventKind;
 use xenon_election::Note;
 

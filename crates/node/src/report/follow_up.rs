@@ -3,8 +3,7 @@
 use super::Reports;
 use super::recorder::back_from;
 use crate::action::Action;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 use xenon_api::{Reply, Report, ReportHead, ReportOutcome, Response};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;

@@ -1,7 +1,7 @@
 //! What has happened since the agent started, in numbers: the counters of `/metrics`.
 
 use super::Reports;
-use crate::context::Context;
+use crate::Context;
 use crate::rebuild::status::JobOutcome;
 use std::collections::BTreeMap;
 use xenon_api::JobKind;
@@ -62,7 +62,7 @@ struct Before {
 
 impl MetricCounters {
     /// Counts a note of the core.
-    pub(crate) fn on_note(&mut self, note: &Note) {
+    pub(super) fn on_note(&mut self, note: &Note) {
         match note {
             Note::AskingPreVotes { .. } => self.pre_votes_asked += 1,
             Note::Standing { .. } => {
@@ -85,12 +85,12 @@ impl MetricCounters {
     }
 
     /// A message goes out.
-    pub(crate) fn on_sent(&mut self, message: &Message) {
+    fn on_sent(&mut self, message: &Message) {
         count_refusal(&mut self.votes_refused, message);
     }
 
     /// A message of a member came in.
-    pub(crate) fn on_received(&mut self, message: &Message) {
+    fn on_received(&mut self, message: &Message) {
         count_refusal(&mut self.refusals_received, message);
     }
 

@@ -3,9 +3,9 @@
 mod core_log;
 pub(crate) mod follow_up;
 pub(crate) mod metric_counters;
-pub(crate) mod outage;
-pub(crate) mod recorder;
-pub(crate) mod samples;
+mod outage;
+mod recorder;
+mod samples;
 pub(crate) mod trace;
 pub(crate) mod warnings;
 

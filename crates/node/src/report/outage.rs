@@ -1,7 +1,7 @@
 //! The outage clock: for how long no primary has taken writes, as far as this node knows.
 
 use super::Reports;
-use crate::context::Context;
+use crate::Context;
 use crate::context::ms_between;
 use std::time::{Duration, Instant};
 use xenon_api::Outage;

@@ -2,8 +2,7 @@
 
 use super::Reports;
 use super::follow_up::FollowUp;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Context, Out};
 
 use super::trace::{Ending, FailoverTrace, HandedOver, Told, timing_of};
 use crate::action::Action;
@@ -58,7 +57,7 @@ fn cause_of(from: &NodeId, planned: bool, said: &TraceMetadata) -> String {
     }
 }
 
-pub(crate) fn back_from(node: &NodeId) -> String {
+pub(super) fn back_from(node: &NodeId) -> String {
     format!("{node} is away or its server is down: ")
 }
 
@@ -67,7 +66,7 @@ impl Reports {
     pub(crate) fn metadata_for(
         &self,
         cx: &Context,
-        out: &mut Out,
+        out: &Out,
         message: &Message,
         is_stopping: bool,
     ) -> Option<Box<TraceMetadata>> {
@@ -186,7 +185,7 @@ impl Reports {
     }
 
     /// Takes a note of the core for the report, after it was logged.
-    pub(crate) fn note_for_report(&mut self, cx: &Context, out: &mut Out, note: &Note) {
+    pub(super) fn note_for_report(&mut self, cx: &Context, out: &mut Out, note: &Note) {
         match note {
             Note::LeaderLost { .. } | Note::AskingPreVotes { .. } => self.gather_evidence(cx, out),
             Note::Standing { term, .. } => out.trace(|trace| trace.stood = Some(*term)),
@@ -239,7 +238,7 @@ impl Reports {
     }
 
     /// L1: this leader sends its clients away. The report is made when it serves again: there may be no election.
-    pub(crate) fn note_suspension(&mut self, cx: &Context, out: &mut Out, why: &str) {
+    pub(super) fn note_suspension(&mut self, cx: &Context, out: &mut Out, why: &str) {
         // It may be about to serve again, and lose its lease before it does.
         if self.trace_context.suspended.is_none() {
             self.trace_context.suspended = Some((cx.now, cx.unix_ms, why.to_owned()));
@@ -247,7 +246,7 @@ impl Reports {
         }
     }
 
-    fn gather_evidence(&mut self, cx: &Context, out: &mut Out) {
+    fn gather_evidence(&self, cx: &Context, out: &mut Out) {
         let heard =
             self.trace_context.heard_open.map(|at| ago_ms(cx, at)).zip(self.trace_context.primary.clone());
         let receiver = cx
@@ -354,7 +353,7 @@ impl Reports {
     }
 
     /// The trace came to nothing here. Worth a report if this node had campaigned, or had begun to hand over.
-    pub(crate) fn report_given_up(
+    pub(super) fn report_given_up(
         &mut self,
         cx: &Context,
         out: &mut Out,
@@ -398,7 +397,6 @@ impl Reports {
         let Decision { plan, lost, by } = decision;
         let before = out.trace_ends();
         self.report_given_up(cx, out, before, "an operator went on without the lost nodes".to_owned());
-
         out.trace_begins(&format!("a majority is gone for good: {by} has given up {lost}"));
         let nodes = plan.nodes.iter().map(|node| format!("{}: {}", node.node, node.text));
         let losses = plan.losses.iter().map(|loss| format!("may be lost: {loss}"));

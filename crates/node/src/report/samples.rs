@@ -1,7 +1,7 @@
 //! The last hours of the server here, in samples at equal distances: what an observation shows anyway.
 
 use super::Reports;
-use crate::context::Context;
+use crate::Context;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::History;
@@ -43,12 +43,12 @@ pub(crate) struct Samples {
 }
 
 impl Samples {
-    pub(crate) fn new(now: Instant) -> Samples {
+    pub(super) fn new(now: Instant) -> Samples {
         Samples { done: VecDeque::new(), current: Sample::default(), began: now, before: None, last: None }
     }
 
     /// Takes an observation.
-    pub(crate) fn take(&mut self, now: Instant, server: &ServerState) {
+    fn take(&mut self, now: Instant, server: &ServerState) {
         self.advance(now);
         let executed = server.executed.count();
         let count = Count { server: server.server_uuid, executed, at: now };
@@ -87,7 +87,7 @@ impl Samples {
     }
 
     /// All of them. `unix_ms`: the time of `now`.
-    pub(crate) fn history(&mut self, now: Instant, unix_ms: u64) -> History {
+    fn history(&mut self, now: Instant, unix_ms: u64) -> History {
         self.advance(now);
         let age = now.saturating_duration_since(self.began);
         let current = Sample { commits_per_s: self.speed(), ..self.current };

@@ -112,7 +112,7 @@ impl FailoverTrace {
     }
 
     /// Adds a sentence that speaks for the cause, once.
-    pub(crate) fn evidence(&mut self, sentence: impl Into<String>) {
+    pub(super) fn evidence(&mut self, sentence: impl Into<String>) {
         let sentence = sentence.into();
         if self.evidence.len() < EVIDENCE_MAX && !self.evidence.contains(&sentence) {
             self.evidence.push(sentence);
@@ -120,7 +120,7 @@ impl FailoverTrace {
     }
 
     /// Adds a vote; what the same node said before in this term counts no more.
-    pub(crate) fn vote(&mut self, vote: ReportVote) {
+    pub(super) fn vote(&mut self, vote: ReportVote) {
         self.votes.retain(|other| other.node != vote.node || other.term != vote.term);
         if self.votes.len() < VOTES_MAX {
             self.votes.push(vote);
@@ -153,7 +153,7 @@ pub fn timing_of(report: &Report) -> TimingStatus {
 
 impl Ending {
     /// The report of a trace that has ended; the agent adds its events.
-    pub(crate) fn report(self, trace: FailoverTrace, node: &NodeId, now: Instant, unix_ms: u64) -> Report {
+    pub(super) fn report(self, trace: FailoverTrace, node: &NodeId, now: Instant, unix_ms: u64) -> Report {
         let Ending { outcome, term, old_primary, last_good_unix_ms, todo } = self;
         let node = node.clone();
         let took_ms = match outcome {

@@ -1,8 +1,7 @@
 //! Lasting warnings, logged once when they begin and once when they are over.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// A warning that was not seen for so long is over. One that comes back sooner (an applier that is tried again every
 /// few seconds) was never gone.

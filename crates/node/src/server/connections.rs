@@ -3,8 +3,7 @@
 
 use super::Server;
 use crate::action::{Action, Question};
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_plan::{Connections, Room, SqlError, finds_none_free};
@@ -22,7 +21,7 @@ pub(crate) struct ConnectionWatch {
 }
 
 impl Server {
-    pub(crate) fn check_connections(&mut self, cx: &ServerContext, out: &mut Out) {
+    pub(super) fn check_connections(&mut self, cx: &ServerContext, out: &mut Out) {
         let every = match (kept_out(cx), self.history.room()) {
             (1.., _) => KEPT_OUT_INTERVAL,
             (0, Some(_)) => RAISED_INTERVAL,

@@ -51,18 +51,18 @@ pub(crate) struct WatchedDisk {
 }
 
 impl WatchedDisk {
-    pub(crate) fn new(target: Target, now: Instant) -> Self {
+    pub(super) fn new(target: Target, now: Instant) -> Self {
         Self { target, watch: DiskWatch::default(), next: now, stands_still: false }
     }
 
-    pub(crate) fn on_news(&mut self, now: Instant, report: DiskReport) {
+    pub(super) fn on_news(&mut self, now: Instant, report: DiskReport) {
         self.watch.on_report(report);
         self.next = now + if self.watch.is_suspicious() { CONFIRM_INTERVAL } else { ATTEMPT_INTERVAL };
         self.stands_still = false;
     }
 
     /// Time goes by.
-    pub(crate) fn on_tick(&mut self, now: Instant, now_ms: u64) {
+    pub(super) fn on_tick(&mut self, now: Instant, now_ms: u64) {
         if now >= self.next {
             self.watch.on_waiting(now_ms, self.stands_still);
         }

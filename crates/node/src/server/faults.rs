@@ -4,9 +4,8 @@ use super::Server;
 use super::disk::{DiskAttempt, Target, WatchedDisk};
 use super::space_waiters::SpaceWaiters;
 use crate::action::{Action, Question};
-use crate::context::ServerContext;
-use crate::out::Out;
 use crate::report::warnings::{LastingWarnings, WarningChange};
+use crate::{Out, ServerContext};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
@@ -61,19 +60,19 @@ pub(crate) struct FaultWatch {
 
 impl FaultWatch {
     /// The data folder, once the server has said it.
-    pub(crate) fn data_dir(&self) -> Option<PathBuf> {
+    pub(super) fn data_dir(&self) -> Option<PathBuf> {
         self.data.is_absolute().then(|| self.data.clone())
     }
 
     /// mysqld could not be started for want of it.
-    pub(crate) fn on_no_data(&mut self, folder: PathBuf) {
+    pub(super) fn on_no_data(&mut self, folder: PathBuf) {
         self.data = folder;
         self.folder = Folder::Missing;
     }
 
     /// The warning about a server that answers probes and cannot be observed: nothing can be decided about it
     /// meanwhile.
-    pub(crate) fn blind(&self, now: Instant, error: &str) -> Option<String> {
+    pub(super) fn blind(&self, now: Instant, error: &str) -> Option<String> {
         let since = self.blind.filter(|at| now.duration_since(*at) >= BLIND_TIMEOUT)?;
         Some(format!(
             "mysqld answers, but could not be observed for {} s ({error}), so nothing is changed there; see SHOW \
@@ -83,7 +82,7 @@ impl FaultWatch {
     }
 
     /// F3: the warning about a server that was found open, for some time after it was closed again.
-    pub(crate) fn found_open(&self, now: Instant) -> Option<String> {
+    pub(super) fn found_open(&self, now: Instant) -> Option<String> {
         let ago = self.found_open.map(|at| now.duration_since(at)).filter(|ago| *ago < FOUND_OPEN_WINDOW)?;
         Some(format!(
             "somebody opened this server for writes {} s ago; it was closed again. What was written meanwhile is \
@@ -95,7 +94,7 @@ impl FaultWatch {
 
 impl Server {
     /// F3: the plan closes the server again; this logs that it was found open.
-    pub(crate) fn on_found_open(&mut self, cx: &ServerContext, out: &mut Out) {
+    pub(super) fn on_found_open(&mut self, cx: &ServerContext, out: &mut Out) {
         self.watch.found_open = Some(cx.now);
         out.log(
             EventKind::Warning,
@@ -168,7 +167,7 @@ impl Server {
     }
 
     /// Takes an observation of the server.
-    pub(crate) fn watch_state(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
+    pub(super) fn watch_state(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
         let held = match state.semi_sync_source {
             Some(source) if source.waiting_sessions > 0 => cx.core.held_by_enough(),
             _ => GtidSet::new(),
@@ -194,7 +193,7 @@ impl Server {
     }
 
     /// Takes the failure of an observation.
-    pub(crate) fn watch_error(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
+    pub(super) fn watch_error(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
         match error {
             SqlError::Timeout { .. } => {
                 self.watch.blind.get_or_insert(cx.now);
@@ -246,7 +245,7 @@ impl Server {
     }
 
     /// Another process, or none: what its predecessor's commits did says nothing of it.
-    pub(crate) fn reset_watch(&mut self, cx: &ServerContext, out: &mut Out) {
+    pub(super) fn reset_watch(&mut self, cx: &ServerContext, out: &mut Out) {
         let watch = &mut self.watch;
         watch.commits = Commits::default();
         (watch.turned_away, watch.blind) = (None, None);
@@ -351,6 +350,6 @@ impl Server {
 }
 
 /// A server answers: asks it where its files are.
-pub(crate) fn ask_paths(out: &mut Out) {
+pub(super) fn ask_paths(out: &mut Out) {
     out.act(Action::Ask(Question::ServerPaths));
 }

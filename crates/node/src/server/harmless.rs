@@ -4,8 +4,7 @@
 
 use super::Server;
 use crate::action::Action;
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
@@ -85,7 +84,7 @@ pub enum Reading {
 
 impl Harmless {
     /// The harmless transactions, for the core.
-    pub(crate) fn known(&self) -> GtidSet {
+    pub(super) fn known(&self) -> GtidSet {
         match self.found.intervals().count() > INTERVALS_MAX {
             true => GtidSet::new(),
             false => self.found.clone(),
@@ -93,7 +92,7 @@ impl Harmless {
     }
 
     /// An observation is not shown to the core before it is known what is new in it; half a second at most.
-    pub(crate) fn is_reading_soon(&self) -> bool {
+    pub(super) fn is_reading_soon(&self) -> bool {
         self.reads_soon > 0
     }
 
@@ -125,7 +124,7 @@ impl Harmless {
 
 impl Server {
     /// F2: what this server has written itself, changes no rows, and is nobody else's.
-    pub(crate) fn harmless_here(&self, cx: &ServerContext) -> GtidSet {
+    pub(super) fn harmless_here(&self, cx: &ServerContext) -> GtidSet {
         let known = self.known_to_the_last();
         if let Some((_, leader)) = cx.core.followed() {
             let lacked = known.subtract(&leader.received);
@@ -169,7 +168,7 @@ impl Server {
     }
 
     /// Called with every observation, as it came from the server.
-    pub(crate) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
+    pub(super) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
         self.note_source(cx, state);
         let grown = self.harmless.grown(&state.executed).filter(|_| state.super_read_only);
         self.harmless.note(state);
@@ -216,7 +215,7 @@ impl Server {
     }
 
     /// V8: why this node does not campaign yet when its group elects its first leader.
-    pub(crate) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
+    pub(super) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
         let is_early =
             cx.now.duration_since(cx.agent.began) < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
         self.local.server.as_deref().filter(|_| is_early).and_then(lets_its_source_lead)

@@ -6,9 +6,10 @@
 
 use super::Server;
 use super::local::CLIENTS_FIRST_WINDOW;
-use crate::action::{self, Action, NoteFile, Question};
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::action::{
+    Action, NoteFile, Question, {self},
+};
+use crate::{Out, ServerContext};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
@@ -68,7 +69,7 @@ pub(crate) struct HistoryNote {
 
 impl HistoryNote {
     /// Takes what is known from before this agent started: nothing, if the note is damaged or of another version.
-    pub(crate) fn new(noted: Option<Vec<u8>>) -> HistoryNote {
+    pub(super) fn new(noted: Option<Vec<u8>>) -> HistoryNote {
         let note: Note = noted.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
         HistoryNote { sent: note.clone(), note }
     }
@@ -83,26 +84,26 @@ impl HistoryNote {
     }
 
     /// The `max_connections` that the agent has set, if it has.
-    pub(crate) fn room(&self) -> Option<Room> {
+    pub(super) fn room(&self) -> Option<Room> {
         self.note.room
     }
 
-    pub(crate) fn set_room(&mut self, room: Option<Room>) {
+    pub(super) fn set_room(&mut self, room: Option<Room>) {
         self.note.room = room;
     }
 
     /// An agent has observed this server.
-    pub(crate) fn has_answered(&self) -> bool {
+    pub(super) fn has_answered(&self) -> bool {
         self.known().is_some_and(|history| history.commits.is_some())
     }
 
     /// L5: the server was read-only once since its start, so only an agent has opened it since, as the primary.
-    pub(crate) fn was_kept_closed(&self) -> bool {
+    pub(super) fn was_kept_closed(&self) -> bool {
         self.note.kept_closed
     }
 
     /// Another process than before begins another run. `is_ours`: this agent has started it.
-    pub(crate) fn begins(&mut self, start: String, boot: Option<String>, is_ours: bool) {
+    pub(super) fn begins(&mut self, start: String, boot: Option<String>, is_ours: bool) {
         if self.note.start != start {
             let history = RunHistory { boot, ..RunHistory::default() };
             let before = self.run_before();
@@ -112,7 +113,7 @@ impl HistoryNote {
     }
 
     /// The server is being started, or others may have started it: the history of its last run is over.
-    pub(crate) fn is_over(&mut self) {
+    pub(super) fn is_over(&mut self) {
         self.note = Note { before: self.run_before(), holes: self.note.holes.take(), ..Note::default() };
     }
 
@@ -138,7 +139,7 @@ impl HistoryNote {
     /// S3, of the server with this `server_uuid`: whether the host's restart has taken nothing from it, and why its
     /// tables may lack what its GTID set has. A copy of another one's data has another `server_uuid`, and lacks
     /// nothing.
-    pub(crate) fn what_the_end_took(&self, server_uuid: Uuid) -> (bool, Option<String>) {
+    pub(super) fn what_the_end_took(&self, server_uuid: Uuid) -> (bool, Option<String>) {
         let Some(Before { history, has_shut_down }) = &self.note.before else { return (false, None) };
         let boot = self.note.history.boot.as_deref();
         let is_crash = *has_shut_down == Some(false) && history.server_uuid == Some(server_uuid);
@@ -146,7 +147,7 @@ impl HistoryNote {
     }
 
     /// S3: why this data lacks rows, once the setting is gone by which it came to. Until then a rebuild would be in vain.
-    pub(crate) fn holes(&self, server: &ServerState) -> Option<String> {
+    pub(super) fn holes(&self, server: &ServerState) -> Option<String> {
         let is_it = |holes: &&Holes| (holes.server_uuid, holes.folder) == (server.server_uuid, server.folder);
         let holes = self.note.holes.as_ref().filter(is_it).filter(|_| lacks_rows(server).is_none())?;
         Some(format!("until lately {}", holes.why))
@@ -162,7 +163,7 @@ impl HistoryNote {
     }
 
     /// D2: the server's orderly shutdown has begun. Written down before the plan ends the server.
-    pub(crate) fn shuts_down(&mut self) {
+    pub(super) fn shuts_down(&mut self) {
         if self.note.history.primary_in.is_some() {
             self.degrade(SHUT_DOWN);
         }
@@ -180,13 +181,13 @@ impl HistoryNote {
 
 impl Server {
     /// Why this node does not campaign yet: it may have everything by its GTID set, and lack rows.
-    pub(crate) fn unknown_end(&self) -> Option<String> {
+    pub(super) fn unknown_end(&self) -> Option<String> {
         let is_unknown = self.history.wants_to_know_the_end().is_some();
         is_unknown.then(|| "it is not known yet how its mysqld ended".to_owned())
     }
 
     /// A server runs: asks what the end of its last run took.
-    pub(crate) fn ask_how_it_ended(&mut self, out: &mut Out) {
+    pub(super) fn ask_how_it_ended(&self, out: &mut Out) {
         let Some(history) = self.history.wants_to_know_the_end() else { return };
         let (binlog, places) = (history.binlog_file.clone(), self.logs.places().cloned().map(Box::new));
         let start = self.history.note.start.clone();
@@ -201,7 +202,7 @@ impl Server {
     }
 
     /// The role has changed: called before anything is done for it.
-    pub(crate) fn note_role(&mut self) {
+    pub(super) fn note_role(&mut self) {
         if let DesiredRole::Primary { term, acknowledgements, only_while_connected, .. } = self.local.role {
             self.history.leads(term);
             if only_while_connected || acknowledgements == 0 {
@@ -212,7 +213,7 @@ impl Server {
     }
 
     /// Takes an observation of the server.
-    pub(crate) fn note_run(&mut self, state: &ServerState) {
+    pub(super) fn note_run(&mut self, state: &ServerState) {
         let history = &mut self.history.note.history;
         history.synced = state.synced;
         history.commits = Some(state.commits);
@@ -254,7 +255,7 @@ impl Server {
 
     /// L2: the marker is acknowledged, and so is all that was before it; from here on commits wait as the role says.
     /// Not so when the same term is taken up again (T3).
-    pub(crate) fn note_promoted(&mut self, promoted: u64) {
+    pub(super) fn note_promoted(&mut self, promoted: u64) {
         let first = self.history.note.promoted_in < promoted;
         self.history.note.promoted_in = promoted;
         if let DesiredRole::Primary { only_while_connected: false, acknowledgements: 1.., .. } =

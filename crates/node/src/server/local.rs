@@ -21,7 +21,7 @@ const WAITS_MAX: u32 = 10;
 pub(super) const SESSIONS_GRACE: Duration = Duration::from_secs(2);
 /// How long the first clients of a new primary come before what can wait; counted from the closing of writes, that is
 /// the handover and its first commits.
-pub(crate) const CLIENTS_FIRST_WINDOW: Duration = Duration::from_millis(100);
+pub(super) const CLIENTS_FIRST_WINDOW: Duration = Duration::from_millis(100);
 /// D3: a server that has taken no change for so long, for whatever reason, cannot be closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -185,7 +185,7 @@ impl MarkerPatience {
 
 impl Local {
     /// `primary`: the server was found as the primary of the last term.
-    pub(crate) fn new(
+    pub(super) fn new(
         now: Instant,
         misses_to_hang: u32,
         monitor: bool,
@@ -257,7 +257,7 @@ impl Local {
 
     /// D1: what is left of the bound for closing writes, which began with the first attempt since the server was open
     /// by right.
-    pub(crate) fn drain_left(&mut self, now: Instant) -> Duration {
+    pub(super) fn drain_left(&mut self, now: Instant) -> Duration {
         if self.server.as_ref().is_none_or(|server| server.super_read_only) || self.role_is_primary() {
             return DRAIN_TIMEOUT;
         }
@@ -273,19 +273,19 @@ impl Local {
     }
 
     /// How often this server failed as the primary lately.
-    pub(crate) fn recent_failures(&self, now: Instant) -> u32 {
+    pub(super) fn recent_failures(&self, now: Instant) -> u32 {
         let recent = self.failed_at.iter().filter(|at| now.duration_since(**at) < RECENT_FAILURE_WINDOW);
         u32::try_from(recent.count()).unwrap_or(u32::MAX)
     }
 
     /// Notes that the server died or hung as the primary.
-    pub(crate) fn note_failure(&mut self, now: Instant) {
+    pub(super) fn note_failure(&mut self, now: Instant) {
         self.failed_at.push_front(now);
         self.failed_at.truncate(FAILURES_MAX);
     }
 
     /// When the next turn is due though nothing has come in.
-    pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
+    pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let start = self.start_at.filter(|_| self.mysqld.is_none() && !self.in_transit && self.monitor);
         let held = self.start_held.filter(|_| start.is_some_and(|at| at <= now) || self.start_at.is_some());
         let needed = self.start_if_needed_at.filter(|_| start.is_some());
@@ -303,11 +303,11 @@ impl Local {
     }
 
     /// It is to be opened as the primary, and is not yet.
-    pub(crate) fn is_promoting(&self) -> bool {
+    pub(super) fn is_promoting(&self) -> bool {
         matches!(self.role, DesiredRole::Primary { closed: false, .. }) && self.promoted.is_none()
     }
 
-    pub(crate) fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         self.mysqld.is_some() || self.server.is_some()
     }
 
@@ -333,7 +333,7 @@ impl Local {
         self.server.as_mut().map(Arc::make_mut)
     }
 
-    pub(crate) fn role_is_primary(&self) -> bool {
+    pub(super) fn role_is_primary(&self) -> bool {
         matches!(self.role, DesiredRole::Primary { .. })
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::action::{Action, Question};
 
-use crate::out::Out;
+use crate::Out;
 use crate::server::local::Local;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
@@ -25,14 +25,14 @@ pub(crate) struct LockWatch {
 
 impl LockWatch {
     /// When the locks are to be examined next.
-    pub(crate) fn wake_at(&self, local: &Local) -> Option<Instant> {
+    pub(super) fn wake_at(&self, local: &Local) -> Option<Instant> {
         let since = self.asked.map_or(local.stuck_since, |at| at.max(local.stuck_since));
         (local.is_promoting() && local.server.is_some() && !self.asking).then(|| since + CHECK_INTERVAL)
     }
 
     /// Ends whoever holds up a promotion, for somebody must serve. On a replica that nobody has elected, clients may
     /// lock what they like.
-    pub(crate) fn check(&mut self, now: Instant, local: &Local, out: &mut Out) {
+    pub(super) fn check(&mut self, now: Instant, local: &Local, out: &mut Out) {
         if !local.is_promoting() {
             self.held_up = HeldUp::default();
         } else if self.wake_at(local).is_some_and(|at| at <= now) {
@@ -41,7 +41,7 @@ impl LockWatch {
     }
 
     /// The sessions that write on the primary wait for a lock, or do not.
-    pub(crate) fn on_locked_out(&mut self, now: Instant, local: &Local, out: &mut Out, locked_out: bool) {
+    pub(super) fn on_locked_out(&mut self, now: Instant, local: &Local, out: &mut Out, locked_out: bool) {
         if !locked_out {
             self.all_writes = None;
         } else if local.promoted.is_some() && !self.asking {
@@ -54,7 +54,7 @@ impl LockWatch {
         out.act(Action::Ask(Question::Locks));
     }
 
-    pub(crate) fn on_locks(&mut self, local: &Local, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
+    pub(super) fn on_locks(&mut self, local: &Local, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
         self.asking = false;
         // A server without performance schema does not tell.
         let waits = result.unwrap_or_default();
@@ -76,7 +76,7 @@ impl LockWatch {
     }
 
     /// The warning that somebody keeps all writes of the primary waiting.
-    pub(crate) fn warning(&self, local: &Local) -> Option<String> {
+    pub(super) fn warning(&self, local: &Local) -> Option<String> {
         let (then, told) = self.all_writes.as_ref()?;
         let stands_still = local.server.as_deref().is_some_and(|server| server.executed == *then);
         (stands_still && local.promoted.is_some()).then(|| told.clone())

@@ -2,8 +2,7 @@
 
 use super::Server;
 use crate::action::{Action, Note, NoteFile, Question};
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;
@@ -18,25 +17,25 @@ pub(crate) struct Logs {
 }
 
 impl Logs {
-    /// Takes what is known from before this agent started. A damaged note, or one of another version, counts as none:
-    /// then a dead server's position is not known.
     /// Where mysqld keeps its logs, as far as that is known.
-    pub(crate) fn places(&self) -> Option<&LogPaths> {
+    pub(super) fn places(&self) -> Option<&LogPaths> {
         self.places.as_ref()
     }
 
-    pub(crate) fn new(noted: Option<Vec<u8>>) -> Logs {
+    /// Takes what is known from before this agent started. A damaged note, or one of another version, counts as none:
+    /// then a dead server's position is not known.
+    pub(super) fn new(noted: Option<Vec<u8>>) -> Logs {
         Logs { places: noted.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
     }
 
     /// Forgets the paths: they are about other data.
-    pub(crate) fn forget(&mut self) {
+    fn forget(&mut self) {
         self.places = None;
         self.asked = None;
     }
 
     /// The paths may have changed: they are asked for soon.
-    pub(crate) fn expire(&mut self) {
+    pub(super) fn expire(&mut self) {
         self.asked = None;
     }
 }

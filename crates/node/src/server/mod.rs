@@ -1,28 +1,26 @@
 //! The local server: what it is to be, what is seen of it, and what is done to it.
 
-pub(crate) mod connections;
+mod connections;
 pub(crate) mod disk;
-pub(crate) mod faults;
+mod faults;
 pub(crate) mod harmless;
 pub(crate) mod history;
 pub(crate) mod local;
 pub(crate) mod locks;
-pub(crate) mod logs;
-pub(crate) mod names;
-pub(crate) mod non_members;
+mod logs;
+mod names;
+mod non_members;
 pub(crate) mod observation;
 pub(crate) mod op;
 pub(crate) mod process;
-pub(crate) mod requests;
-pub(crate) mod space_waiters;
-pub(crate) mod startup;
+mod requests;
+mod space_waiters;
+mod startup;
 pub(crate) mod steps;
 pub(crate) mod tail;
 mod work;
 
-use crate::context::ServerContext;
-use crate::out::Out;
-use crate::start::Notes;
+use crate::{Out, ServerContext};
 use connections::ConnectionWatch;
 use faults::FaultWatch;
 use harmless::Harmless;
@@ -36,15 +34,9 @@ use std::path::PathBuf;
 use std::time::Instant;
 use xenon_config::Config;
 use xenon_gtid::GtidSet;
-use xenon_plan::AcknowledgingList;
-use xenon_plan::Faults;
-use xenon_plan::LockWait;
-use xenon_plan::LogPaths;
-use xenon_plan::SqlError;
-use xenon_plan::ToPersist;
 use xenon_plan::health::Health;
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Danger, DesiredRole};
+use xenon_plan::{AcknowledgingList, Danger, DesiredRole, Faults, LockWait, LogPaths, SqlError, ToPersist};
 
 /// The local server.
 pub(crate) struct Server {
@@ -60,19 +52,20 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// `primary`: the server was found as the primary of the last term. Takes its own notes from `notes`.
+    /// `primary`: the server was found as the primary of the last term. The notes are those of an earlier agent.
     pub(crate) fn new(
         now: Instant,
         config: &Config,
         state: Option<ServerState>,
         primary: bool,
-        notes: &mut Notes,
+        logs: Option<Vec<u8>>,
+        history: Option<Vec<u8>>,
     ) -> Server {
         let monitor = !config.mysql.monitor_disabled && !config.raft.witness;
         Server {
             local: Local::new(now, config.timers().probe_misses, monitor, state, primary),
-            logs: Logs::new(notes.logs.take()),
-            history: HistoryNote::new(notes.history.take()),
+            logs: Logs::new(logs),
+            history: HistoryNote::new(history),
             harmless: Harmless::default(),
             watch: FaultWatch::default(),
             startup: Startup::new(now),

@@ -2,14 +2,14 @@
 
 use super::Server;
 use super::op::Surroundings;
-use crate::context::ServerContext;
+use crate::ServerContext;
 use crate::report::warnings::without_numbers;
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;
 
 impl Server {
     /// What steps need to know beside what they say.
-    pub(crate) fn surroundings(&mut self, cx: &ServerContext) -> Surroundings {
+    pub(super) fn surroundings(&mut self, cx: &ServerContext) -> Surroundings {
         Surroundings {
             drain: self.local.drain_left(cx.now),
             members: cx.peers.account_members(cx.core),

@@ -2,8 +2,7 @@
 
 use super::local::Local;
 use crate::action::{Action, Question};
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::time::Instant;
 use xenon_api::EventKind;
 use xenon_plan::observation::ServerState;
@@ -20,21 +19,21 @@ pub(crate) struct NonMemberWatch {
 
 impl NonMemberWatch {
     /// How many replicas acknowledge beside the voters.
-    pub(crate) fn extra(&self) -> u32 {
+    pub(super) fn extra(&self) -> u32 {
         if self.waits_for_one { 0 } else { self.watch.extra() }
     }
 
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<String> {
         self.danger().map(|danger| danger.to_string()).or_else(|| self.watch.warning())
     }
 
     /// Where commits cannot wait for more acknowledgements, such a replica stands in for a voter.
-    pub(crate) fn danger(&self) -> Option<xenon_plan::Danger> {
+    pub(super) fn danger(&self) -> Option<xenon_plan::Danger> {
         self.watch.danger_of_one().filter(|_| self.waits_for_one)
     }
 
     /// Takes an observation: asks who acknowledges, when that is due.
-    pub(crate) fn on_observation(
+    pub(super) fn on_observation(
         &mut self,
         cx: &ServerContext,
         local: &Local,
@@ -57,7 +56,7 @@ impl NonMemberWatch {
     }
 
     /// Gives whether commits are to wait in another way from now on.
-    pub(crate) fn on_list(
+    pub(super) fn on_list(
         &mut self,
         cx: &ServerContext,
         local: &Local,

@@ -2,8 +2,7 @@
 
 use super::Server;
 use crate::action::Action;
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_config::Config;

@@ -9,7 +9,7 @@ use xenon_plan::observation::ServerState;
 use xenon_plan::{Ensured, LogPaths, Planned};
 
 /// D1: how long writes may take to drain at a deposition, before D3.
-pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
+pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// What steps need to know beside what they say.
 #[derive(Debug, Clone)]

@@ -4,15 +4,13 @@ use super::Server;
 use super::faults::ask_paths;
 use super::local::Mysqld;
 use crate::action::Action;
-use crate::context::ServerContext;
-use crate::out::Out;
 use crate::report::follow_up::FollowUp;
 use crate::server::tail;
+use crate::{Out, ServerContext};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
-use xenon_election::Election;
-use xenon_election::{LeaderInfo, Reserves};
+use xenon_election::{Election, LeaderInfo, Reserves};
 use xenon_plan::RestartDecision;
 use xenon_plan::health::{Probe, Verdict};
 use xenon_plan::observation::ServerState;
@@ -41,7 +39,7 @@ impl Server {
     }
 
     /// A server answers whose process is not known (started by hand, or by systemd).
-    pub(crate) fn find_mysqld(&mut self, out: &mut Out) {
+    pub(super) fn find_mysqld(&mut self, out: &mut Out) {
         self.local.in_transit = true;
         out.act(Action::FindMysqld { data_dir: self.watch.data_dir() });
     }
@@ -85,7 +83,7 @@ impl Server {
     }
 
     /// Watches a primary closely and a replica cheaply.
-    pub(crate) fn watch_process(&mut self, out: &mut Out) {
+    pub(super) fn watch_process(&self, out: &mut Out) {
         let every =
             if self.local.role_is_primary() { PRIMARY_WATCH_INTERVAL } else { REPLICA_WATCH_INTERVAL };
         if self.local.mysqld.is_some() {
@@ -136,8 +134,8 @@ impl Server {
         }
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) has died or is ending"));
         let local = &mut self.local;
-        // During maintenance one that was shut down stays down, whoever has done that; after a crash it is started again
-        // as ever.
+        // During maintenance one that was shut down stays down, whoever has done that; after a crash it is started
+        // again as ever.
         let restarts = local.restart.take().is_some();
         if cx.in_maintenance && local.health.verdict() == Verdict::Dying && !restarts {
             local.monitor = false;
@@ -183,7 +181,7 @@ impl Server {
     }
 
     /// Starts mysqld at once: what kept it from starting may be gone, for the disk takes writes again.
-    pub(crate) fn start_now(&mut self, cx: &ServerContext) {
+    pub(super) fn start_now(&mut self, cx: &ServerContext) {
         if self.local.mysqld.is_none() && self.local.start_at.is_some() {
             self.local.restarts.reset();
             self.local.start_at = Some(cx.now);
@@ -207,7 +205,7 @@ impl Server {
     }
 
     /// When a server that is down is to be started.
-    pub(crate) fn next_start(&self, core: &Election) -> Option<Instant> {
+    pub(super) fn next_start(&self, core: &Election) -> Option<Instant> {
         // An open primary whose commits wait for want of replicas serves nobody either.
         let serves = |leader: &LeaderInfo| leader.open && leader.reserves != Reserves::All;
         let is_needed = !core.followed().is_some_and(|(_, leader)| serves(leader));

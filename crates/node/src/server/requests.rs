@@ -1,14 +1,10 @@
 //! `xenoncli mysql start`, `shutdown`, `kill`, `startmonitor` and `stopmonitor`.
 
 use super::Server;
-use crate::Caller;
 use crate::action::Action;
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::ServerContext;
-use crate::out::Out;
 use crate::out::done;
 use crate::server::local::Restart;
+use crate::{Asker, Caller, CoreRequest, Out, ServerContext};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Request as Ask, State};
 
@@ -154,7 +150,7 @@ impl Server {
         }
     }
 
-    pub(crate) fn mysql_kill(&mut self, out: &mut Out) -> Reply {
+    pub(crate) fn mysql_kill(&self, out: &mut Out) -> Reply {
         let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid) else {
             return Reply::refused("mysqld does not run", "nothing to kill");
         };

@@ -4,7 +4,7 @@
 //! Not by a plan: one that sleeps in its relay log holds what every observation of replication wants, so there is no
 //! observation, and without one no plan. Nothing is started by it, so it can be done whatever this node's role is.
 
-use crate::out::Out;
+use crate::Out;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_plan::SqlError;
@@ -31,14 +31,14 @@ pub(crate) struct SpaceWaiters {
 impl SpaceWaiters {
     /// A single report is enough, even one that is not confirmed: a thread goes to sleep at its first write without
     /// room.
-    pub(crate) fn on_report(&mut self, report: &DiskReport) {
+    pub(super) fn on_report(&mut self, report: &DiskReport) {
         if report.is_full() {
             (self.was_full, self.nobody) = (true, 0);
         }
     }
 
     /// Says whether to try now; a yes counts as an attempt.
-    pub(crate) fn may_be_woken(&mut self, now: Instant, disk: &Disk) -> bool {
+    pub(super) fn may_be_woken(&mut self, now: Instant, disk: &Disk) -> bool {
         self.has_room = disk.is_quick();
         let due = self.asked.is_none_or(|at| now - at >= WAKE_INTERVAL);
         let wakes = self.was_full && self.has_room && due && !self.asking;
@@ -58,11 +58,11 @@ impl SpaceWaiters {
     }
 
     /// When the next attempt is due.
-    pub(crate) fn wake_at(&self) -> Option<Instant> {
+    pub(super) fn wake_at(&self) -> Option<Instant> {
         self.asked.filter(|_| self.was_full && self.has_room && !self.asking).map(|at| at + WAKE_INTERVAL)
     }
 
-    pub(crate) fn on_woken(&mut self, out: &mut Out, result: Result<usize, SqlError>) {
+    pub(super) fn on_woken(&mut self, out: &mut Out, result: Result<usize, SqlError>) {
         let woken = match result {
             Ok(woken) => Some(woken),
             // A server without performance schema: they wake up by themselves.

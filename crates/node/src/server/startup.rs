@@ -2,8 +2,8 @@
 //! without replication, and with its relay logs.
 
 use super::local::Local;
+use crate::Out;
 use crate::action::{Action, Question};
-use crate::out::Out;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_config::Config;
@@ -24,22 +24,22 @@ pub(crate) struct Startup {
 }
 
 impl Startup {
-    pub(crate) fn new(now: Instant) -> Startup {
+    pub(super) fn new(now: Instant) -> Startup {
         Startup { next: now + FIRST_CHECK_DELAY, running: false, error: String::new() }
     }
 
     /// Another server, or one that was opened: checked without waiting for the next round.
-    pub(crate) fn observe_early(&mut self, now: Instant) {
+    pub(super) fn observe_early(&mut self, now: Instant) {
         self.next = self.next.min(now + FIRST_CHECK_DELAY);
     }
 
     /// When the next check is due.
-    pub(crate) fn wake_at(&self) -> Option<Instant> {
+    pub(super) fn wake_at(&self) -> Option<Instant> {
         (!self.running).then_some(self.next)
     }
 
     /// Checks how the server would start. Only for a member, and on a disk that writes: the server keeps it in a file.
-    pub(crate) fn check(&mut self, now: Instant, local: &Local, disk: &Disk, out: &mut Out) {
+    pub(super) fn check(&mut self, now: Instant, local: &Local, disk: &Disk, out: &mut Out) {
         if self.running || self.next > now {
             return;
         }
@@ -57,7 +57,7 @@ impl Startup {
         out.act(Action::Ask(Question::ClosedStart));
     }
 
-    pub(crate) fn on_answer(&mut self, out: &mut Out, result: Result<Vec<ToPersist>, SqlError>) {
+    pub(super) fn on_answer(&mut self, out: &mut Out, result: Result<Vec<ToPersist>, SqlError>) {
         self.running = false;
         let persisted = match result {
             Ok(persisted) => persisted,
@@ -90,7 +90,7 @@ impl Startup {
     }
 
     /// Where something else starts mysqld, nothing else keeps the server closed until the agent has seen it.
-    pub(crate) fn warning(&self, config: &Config) -> Option<String> {
+    pub(super) fn warning(&self, config: &Config) -> Option<String> {
         let is_concerned = config.mysql.monitor_disabled && !self.error.is_empty();
         is_concerned.then(|| {
             format!(

@@ -3,8 +3,7 @@
 use super::Server;
 use super::local::{CLIENTS_FIRST_WINDOW, MarkerPatience};
 use super::op::{Done, OperationOutcome, StepOutcome, StepReport};
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::Event;
@@ -233,7 +232,7 @@ impl Server {
     }
 
     /// What keeps this node from opening, or has kept it, until somebody is open.
-    pub(crate) fn not_promoted(&mut self, cx: &ServerContext) -> Option<String> {
+    pub(super) fn not_promoted(&mut self, cx: &ServerContext) -> Option<String> {
         if cx.core.followed().is_some_and(|(_, leader)| leader.open) {
             self.local.not_promoted = None;
             self.local.marker = MarkerPatience::default();

@@ -1,8 +1,7 @@
 //! W2, the side of the dead server: the end of its binary log that another node lacks.
 
 use super::Server;
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::{Message, Refusal};
@@ -17,7 +16,7 @@ const VOTE_GRACE: Duration = Duration::from_secs(10);
 /// make that needless, and for the request.
 const REQUEST_GRACE: Duration = Duration::from_secs(1);
 /// How long after its death a server is held back for that. Then it is started, whoever asks.
-pub(crate) const HOLD_WINDOW: Duration = Duration::from_secs(15);
+pub(super) const HOLD_WINDOW: Duration = Duration::from_secs(15);
 impl Server {
     /// Where the log of the dead server is; or why nobody may read it.
     pub(crate) fn may_serve_tail(&self, cx: &ServerContext) -> Result<LogPaths, String> {

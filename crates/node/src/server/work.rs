@@ -4,20 +4,13 @@ use super::Server;
 use super::local::{Kind, Running, SESSIONS_GRACE};
 use super::op::Op;
 use crate::action::Action;
-use crate::context::ServerContext;
-use crate::out::Out;
+use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
-use xenon_election::Directive;
-use xenon_election::Election;
-use xenon_election::Event;
-use xenon_election::Ticket;
+use xenon_election::{Directive, Election, Event, Ticket};
 use xenon_gtid::Uuid;
-use xenon_plan::Planned;
-use xenon_plan::freezable;
 use xenon_plan::health::Verdict;
-use xenon_plan::looks_like_primary;
 use xenon_plan::observation::SourceAddress;
-use xenon_plan::{DesiredRole, Plan, Process, Seen, Step, plan};
+use xenon_plan::{DesiredRole, Plan, Planned, Process, Seen, Step, freezable, looks_like_primary, plan};
 
 /// How long a promotion may stand still (one huge transaction being applied looks like that) before this node gives
 /// leadership away instead of sitting on the lease.
@@ -374,7 +367,8 @@ impl Server {
     }
 }
 
-/// `markers`: the UUID of the markers, which is that of the cluster.
+/// Two types, so that neither pure crate needs the other. The term and the leader of a replica are left out: work at a
+/// server that keeps its source goes on. `markers`: the UUID of the markers, which is that of the cluster.
 fn role_of(directive: Directive, markers: Uuid) -> DesiredRole {
     match directive {
         Directive::Unmanaged => DesiredRole::Unmanaged,

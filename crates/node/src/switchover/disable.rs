@@ -1,11 +1,7 @@
 //! `raft disable` on the leader: it hands over first, and takes no part when its server follows whoever leads then.
 
 use super::Switchover;
-use crate::Caller;
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Asker, Caller, Context, CoreRequest, Out};
 use std::time::{Duration, Instant};
 use xenon_api::Reply;
 use xenon_election::{Request as Ask, State};
@@ -26,7 +22,7 @@ pub(crate) struct Disabling {
 }
 
 impl Disabling {
-    pub(crate) fn wake_at(&self) -> Instant {
+    pub(super) fn wake_at(&self) -> Instant {
         self.next.min(self.until)
     }
 }

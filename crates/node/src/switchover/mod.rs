@@ -1,20 +1,14 @@
 //! `cluster switchover`: a planned handover (T1), after a check for what blocks it.
 
-pub(crate) mod disable;
+mod disable;
 pub(crate) mod pause;
-pub(crate) mod scheduled_switchover;
+mod scheduled_switchover;
 pub(crate) mod stop;
 
-use crate::Caller;
 use crate::action::Action;
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::Context;
-use crate::out::Out;
-use crate::start::Notes;
+use crate::{Asker, Caller, Context, CoreRequest, Out};
 use disable::Disabling;
-use pause::PauseEnd;
-use pause::Pausing;
+use pause::{PauseEnd, Pausing};
 use scheduled_switchover::ScheduledSwitchover;
 use std::time::{Duration, Instant};
 use stop::Stopping;
@@ -29,10 +23,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// What a replica says of its lag is up to a second old: one that has just caught up is not refused for that.
 const STALE_STATUS_WINDOW: Duration = Duration::from_millis(1_500);
 /// The longest that an operator may have it wait.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(3600);
+const WAIT_MAX: Duration = Duration::from_secs(3600);
 
 /// A switchover that was asked for and has not begun.
-struct Wanted {
+pub(crate) struct Wanted {
     target: Option<NodeId>,
     dry_run: bool,
     /// The term of the leadership that was asked. Whoever is elected after it is perhaps where it should be already.
@@ -41,6 +35,19 @@ struct Wanted {
     /// The blockers are checked again until then.
     until: Instant,
     reply: Caller,
+}
+
+impl Wanted {
+    pub(crate) fn new(
+        cx: &Context,
+        target: Option<NodeId>,
+        dry_run: bool,
+        wait_ms: u64,
+        reply: Caller,
+    ) -> Wanted {
+        let until = cx.now + Duration::from_millis(wait_ms).min(WAIT_MAX);
+        Wanted { target, dry_run, term: cx.core.record().term, asked: cx.now, until, reply }
+    }
 }
 
 /// Everything that moves the primary on purpose, or keeps it where it is.
@@ -57,13 +64,13 @@ pub(crate) struct Switchover {
 }
 
 impl Switchover {
-    /// Takes its own notes from `notes`.
-    pub(crate) fn new(notes: &mut Notes) -> Switchover {
+    /// Takes what an earlier agent has noted.
+    pub(crate) fn new(scheduled: Result<Option<Vec<u8>>, String>, pause_end: Option<Vec<u8>>) -> Switchover {
         Switchover {
             wanted: None,
-            scheduled: ScheduledSwitchover::new(notes.planned.take().transpose()),
+            scheduled: ScheduledSwitchover::new(scheduled),
             pausing: None,
-            pause_end: PauseEnd::new(notes.pause_end.take()),
+            pause_end: PauseEnd::new(pause_end),
             disabling: None,
             stopping: None,
         }
@@ -89,23 +96,12 @@ impl Switchover {
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.is_some()
     }
-}
 
-impl Switchover {
     /// The answer comes when it has begun, or is refused.
-    pub(crate) fn begin(
-        &mut self,
-        cx: &Context,
-        out: &mut Out,
-        duties: Option<&Duties>,
-        target: Option<NodeId>,
-        dry_run: bool,
-        wait_ms: u64,
-        reply: Caller,
-    ) {
-        if self.wanted.as_ref().is_some_and(|wanted| !out.has_left(wanted.reply)) {
+    pub(crate) fn begin(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>, wanted: Wanted) {
+        if self.wanted.as_ref().is_some_and(|other| !out.has_left(other.reply)) {
             out.answer(
-                reply,
+                wanted.reply,
                 Reply::refused(
                     "another switchover waits for its blockers to go",
                     "wait until it has begun or given up",
@@ -113,21 +109,12 @@ impl Switchover {
             );
             return;
         }
-        let asked = cx.now;
-        let until = asked + Duration::from_millis(wait_ms).min(WAIT_MAX);
-        let term = cx.core.record().term;
-        self.wanted = Some(Wanted { target, dry_run, term, asked, until, reply });
+        self.wanted = Some(wanted);
         self.list_blockers(cx, out, duties, Duration::ZERO);
     }
 
     /// Lists the work of clients, after a pause, and what else blocks a switchover.
-    pub(crate) fn list_blockers(
-        &mut self,
-        cx: &Context,
-        out: &mut Out,
-        duties: Option<&Duties>,
-        pause: Duration,
-    ) {
+    fn list_blockers(&self, cx: &Context, out: &mut Out, duties: Option<&Duties>, pause: Duration) {
         let wanted = self.wanted.as_ref();
         let target = wanted.and_then(|wanted| server_to_follow(cx, wanted.target.as_ref()));
         // Only whoever reads the primary's binary log from outside has need of the target's.
@@ -261,7 +248,7 @@ fn could_not_follow(cx: &Context, target: &NodeId, error: &SqlError) -> Refusal 
         ),
         _ => format!(
             "check firewalls, bind_address there, and name resolution, and try again; or switch over without this \
-                 check: xenoncli raft trytoleader on {target}"
+             check: xenoncli raft trytoleader on {target}"
         ),
     };
     let why = match error {

@@ -5,13 +5,11 @@
 //! does: one that is only cut off leads on during a pause, and by no clock can the others know when it has stopped.
 
 use super::Switchover;
-use crate::Caller;
-use crate::action::{self, Action, NoteFile};
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::Context;
+use crate::action::{
+    Action, NoteFile, {self},
+};
 use crate::maintenance::until;
-use crate::out::Out;
+use crate::{Asker, Caller, Context, CoreRequest, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Refusal, Reply, Response};
@@ -47,17 +45,17 @@ pub(crate) struct PauseEnd {
 
 impl PauseEnd {
     /// Takes what an earlier agent has noted.
-    pub(crate) fn new(noted: Option<Vec<u8>>) -> PauseEnd {
+    pub(super) fn new(noted: Option<Vec<u8>>) -> PauseEnd {
         PauseEnd { note: noted.and_then(|text| serde_json::from_slice(&text).ok()), next_try: None }
     }
 
     /// Milliseconds since 1970.
-    pub(crate) fn until_unix_ms(&self) -> Option<u64> {
+    pub(super) fn until_unix_ms(&self) -> Option<u64> {
         self.note.as_ref().map(|note| note.until_unix_ms)
     }
 
     /// When it is due. What comes after that is seen to when heartbeats are sent.
-    pub(crate) fn wake_at(&self, now: Instant, unix_ms: u64) -> Option<Instant> {
+    pub(super) fn wake_at(&self, now: Instant, unix_ms: u64) -> Option<Instant> {
         until(now, unix_ms, self.until_unix_ms()?)
     }
 }

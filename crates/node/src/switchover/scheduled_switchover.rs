@@ -4,16 +4,15 @@
 //! it should be already, and whoever scheduled it has to decide again. It is noted on disk, so that a restart of the
 //! agent does not end it.
 
-use super::Switchover;
-use super::WAIT_MAX;
-use crate::Caller;
-use crate::action::{self, Action, NoteFile};
-use crate::context::Context;
-use crate::out::Out;
+use super::{Switchover, WAIT_MAX, Wanted};
+use crate::action::{
+    Action, NoteFile, {self},
+};
+use crate::{Caller, Context, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Reply, Request, Response};
-use xenon_election::{NodeId, State, Term};
+use xenon_election::{State, Term};
 use xenon_plan::duties::Duties;
 
 /// A switchover that is later than this is not made up for: operators count on the primary being where it is by then.
@@ -99,7 +98,7 @@ fn due(note: &Note, planned: &PlannedSwitchover, now_ms: u64, standing: Standing
 
 impl ScheduledSwitchover {
     /// Takes the switchover that an earlier agent has noted; `Err`: what is wrong with the note.
-    pub(crate) fn new(noted: Result<Option<Vec<u8>>, String>) -> ScheduledSwitchover {
+    pub(super) fn new(noted: Result<Option<Vec<u8>>, String>) -> ScheduledSwitchover {
         let (note, damaged) = match noted.map(|text| text.map(|text| serde_json::from_slice(&text))) {
             Ok(None) => (None, None),
             Ok(Some(Ok(note))) => (Some(note), None),
@@ -144,22 +143,11 @@ impl Switchover {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        target: Option<NodeId>,
-        at_unix_ms: u64,
-        wait_ms: u64,
-        by: String,
+        mut planned: PlannedSwitchover,
         reply: Caller,
     ) {
-        let longest = u64::try_from(WAIT_MAX.as_millis()).unwrap_or(u64::MAX);
-        let at = (cx.agent.calendar)(at_unix_ms);
-        let planned = PlannedSwitchover {
-            at_unix_ms,
-            at: at.clone(),
-            target,
-            wait_ms: wait_ms.min(longest),
-            by,
-            begun: false,
-        };
+        planned.wait_ms = planned.wait_ms.min(u64::try_from(WAIT_MAX.as_millis()).unwrap_or(u64::MAX));
+        let at = planned.at.clone();
         let behind = match self.may_plan(cx, &planned) {
             Ok(behind) => behind,
             Err(no) => {
@@ -284,7 +272,8 @@ impl Switchover {
         out.take_answer(Caller::SCHEDULED_SWITCHOVER);
         out.audit(&call, Caller::SCHEDULED_SWITCHOVER);
         self.scheduled.under_way = Some(UnderWay::Asked);
-        self.begin(cx, out, duties, target, false, wait_ms.max(PATIENCE_MS), Caller::SCHEDULED_SWITCHOVER);
+        let wanted = Wanted::new(cx, target, false, wait_ms.max(PATIENCE_MS), Caller::SCHEDULED_SWITCHOVER);
+        self.begin(cx, out, duties, wanted);
     }
 
     fn go_on_with_appointed(

@@ -1,10 +1,7 @@
 //! SIGTERM: a leader hands over before its agent ends, and its server is left following whoever leads then.
 
 use super::Switchover;
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::Context;
-use crate::out::Out;
+use crate::{Asker, Context, CoreRequest, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Event, Request as Ask, State};
@@ -40,7 +37,7 @@ pub(crate) struct Stopping {
 
 impl Stopping {
     /// When the next turn is due though nothing has come in.
-    pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
+    pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         [self.next, self.wait_until, self.until].into_iter().filter(|at| *at > now).min()
     }
 }
@@ -114,8 +111,8 @@ impl Switchover {
 
     /// What clients were doing after an attempt that had failed.
     #[must_use]
-    pub(crate) fn on_work_while_stopping(
-        &mut self,
+    pub(super) fn on_work_while_stopping(
+        &self,
         cx: &Context,
         work: Result<Vec<Work>, SqlError>,
     ) -> Option<CoreRequest> {

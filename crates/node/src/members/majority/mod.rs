@@ -3,13 +3,9 @@
 
 mod plan;
 
-use crate::Caller;
 use crate::action::Action;
-use crate::asker::Asker;
-use crate::asker::CoreRequest;
-use crate::context::Context;
 use crate::members::Members;
-use crate::out::Out;
+use crate::{Asker, Caller, Context, CoreRequest, Out};
 use plan::Left;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -69,7 +65,7 @@ pub(crate) struct MajorityWatch {
 
 impl MajorityWatch {
     /// Called every turn.
-    pub(crate) fn check(&mut self, cx: &Context) {
+    pub(super) fn check(&mut self, cx: &Context) {
         self.leaderless = match cx.core.leader() {
             Some(_) => None,
             None => self.leaderless.or(Some(cx.now)),

@@ -1,0 +1,188 @@
+//! W1, W3: a rewind that is decided on. The tail is quarantined, then cut off, and the result verified when the server
+//! answers.
+
+use super::rewind::{Job, NotCut, Rewind};
+use super::{ForRecovery, Recovery};
+use crate::action::Action;
+use crate::chance::Chance;
+use crate::report::follow_up::FollowUp;
+use crate::{Context, Out};
+use std::time::Duration;
+use xenon_api::EventKind;
+use xenon_election::{Event, Replaced};
+use xenon_gtid::{GtidSet, Uuid, mariadb};
+use xenon_plan::LogPaths;
+use xenon_plan::observation::ServerState;
+use xenon_plan::rewind::HINT;
+
+/// Attempts at a cut that the disk refuses.
+const TRIES_MAX: u32 = 5;
+/// Between two tries.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A quarantine that holds more is warned of at each rewind: agents never remove anything from it.
+const QUARANTINE_BYTES_WARN: u64 = 1 << 30;
+const QUARANTINE_FOLDERS_WARN: usize = 50;
+
+impl Recovery {
+    /// W3: quarantines the tail, before anything is changed.
+    pub(super) fn keep(
+        &mut self,
+        out: &mut Out,
+        chance: &mut Chance,
+        places: LogPaths,
+        old: Uuid,
+        why: String,
+    ) -> Option<ForRecovery> {
+        self.crash.job = Some(Job::Keeping);
+        let new = match mariadb::server_of(&old) {
+            Some((domain, _)) => mariadb::uuid_of(domain, chance.server_id()),
+            None => chance.uuid(),
+        };
+        out.act(Action::KeepTail { places: Box::new(places), why, old, new });
+        Some(ForRecovery::ShowWork("quarantine the tail of the binlog".to_owned()))
+    }
+
+    pub(super) fn cut(&mut self, cx: &Context, out: &mut Out, rewind: Box<Rewind>) -> Option<ForRecovery> {
+        // Meanwhile the term may have become another one, or this node a candidate: what was compared holds all the
+        // same, for whoever leads later has what that leader was elected with (I2).
+        let quarantine = rewind.quarantine.display();
+        out.log(EventKind::Mysqld, format!("tail of the binlog quarantined in {quarantine}"));
+        let what = format!(
+            "{} transaction(s) that nobody had acknowledged are quarantined in {quarantine} on {}",
+            rewind.gtids.count(),
+            cx.core.id()
+        );
+        let quarantined = rewind.gtids.clone();
+        out.tell_leader(FollowUp { what, quarantined, decide: true });
+        let (bytes, folders) = rewind.kept;
+        if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_FOLDERS_WARN {
+            out.log(
+                EventKind::Warning,
+                format!(
+                    "the quarantine holds {} MiB in {folders} folders: review it, and remove what nobody needs ({})",
+                    bytes >> 20,
+                    rewind.quarantine.parent().unwrap_or(&rewind.quarantine).display()
+                ),
+            );
+        }
+        self.crash.rewind = Some(rewind);
+        self.crash.expected = false;
+        self.go_on_cutting(cx)
+    }
+
+    /// S3 first: the record must expect what is done now. Also after a restart of the agent. Called again when the
+    /// record is saved.
+    pub(super) fn go_on_cutting(&mut self, cx: &Context) -> Option<ForRecovery> {
+        if self.crash.try_at.is_some_and(|at| at > cx.now) {
+            return None;
+        }
+        self.crash.try_at = None;
+        let rewind = self.crash.rewind.clone()?;
+        let server_uuid = rewind.new_server_uuid;
+        if !std::mem::replace(&mut self.crash.expected, true)
+            && cx.core.record().server_uuid != Some(server_uuid)
+        {
+            let reason = format!(
+                "{} transaction(s) that nobody had acknowledged were cut off this crashed primary's binlog",
+                rewind.gtids.count()
+            );
+            return Some(ForRecovery::Cut(Some(Event::DataReplaced {
+                by: Replaced::Rewound { server_uuid },
+                reason,
+            })));
+        }
+        Some(ForRecovery::Cut(None))
+    }
+
+    /// Has the tail cut off, if the record on disk expects that.
+    #[must_use]
+    pub(crate) fn cut_tail(&mut self, cx: &Context, out: &mut Out) -> Option<ForRecovery> {
+        let server_uuid = self.crash.rewind.as_ref()?.new_server_uuid;
+        if cx.core.record().server_uuid != Some(server_uuid) || !cx.core.is_saved() {
+            self.give_up(out, "the agent's record cannot be saved, or this node leads");
+            return None;
+        }
+        self.crash.job = Some(Job::Cutting);
+        out.act(Action::CutTail);
+        Some(ForRecovery::ShowWork("cut the tail off the binlog".to_owned()))
+    }
+
+    pub(super) fn on_cut(&mut self, out: &mut Out) -> Option<ForRecovery> {
+        let Some(rewind) = &mut self.crash.rewind else { return None };
+        rewind.cut = true;
+        let (uuid, count) = (rewind.new_server_uuid, rewind.gtids.count());
+        out.log(
+            EventKind::Mysqld,
+            format!("{count} transaction(s) cut off the binlog; the server gets server_uuid {uuid}"),
+        );
+        self.clear(out, None);
+        Some(ForRecovery::Renamed(uuid))
+    }
+
+    pub(super) fn on_not_cut(&mut self, cx: &Context, out: &mut Out, error: &NotCut) {
+        self.crash.tries += 1;
+        let why = &error.why;
+        if error.may_repeat && self.crash.tries < TRIES_MAX {
+            out.log(EventKind::Warning, format!("the binlog could not be cut: {why}; trying again"));
+            self.crash.try_at = Some(cx.now + RETRY_INTERVAL);
+            return;
+        }
+        self.give_up(out, why);
+    }
+
+    /// Every step of it is harmless by itself, so the server may start as far as it has come.
+    fn give_up(&mut self, out: &mut Out, why: &str) {
+        self.crash.rewind = None;
+        out.act(Action::ForgetRewind);
+        self.refuse(out, why, HINT);
+    }
+
+    /// The server answers after its rewind: has recovery undone what was cut off, and nothing else?
+    /// Gives the outcome, to be counted.
+    #[must_use]
+    pub(crate) fn verify_rewind(&mut self, out: &mut Out, state: &ServerState) -> Option<&'static str> {
+        let Some(rewind) = &self.crash.rewind else { return None };
+        let quarantine = rewind.quarantine.display().to_string();
+        let mut outcome = "failed";
+        if state.server_uuid == rewind.new_server_uuid {
+            let kept = state.executed.intersect(&rewind.gtids);
+            // MariaDB undoes what its tables had not yet on disk, acknowledged or not. That comes back.
+            let is_mariadb = mariadb::server_of(&state.server_uuid).is_some();
+            let lost = match is_mariadb {
+                true => GtidSet::new(),
+                false => rewind.expected.subtract(&state.executed),
+            };
+            match (kept.is_empty(), lost.is_empty()) {
+                (true, true) => { outcome = "done";
+                    if !is_mariadb {
+                        self.comparisons.want(rewind.quarantine.clone());
+                    }
+                    out.log(
+                        EventKind::Mysqld,
+                        format!(
+                            "rewound: gtid_executed has nothing of the tail, which is quarantined in {quarantine}"
+                        ),
+                    );
+                }
+                (false, _) => self.tell_failed(out, format!(
+                    "rewind failed: {kept} cut off the binlog and committed all the same, so this node stays INVALID \
+                     (quarantined in {quarantine}). {HINT}"
+                )),
+                (true, false) => self.tell_failed(out, format!(
+                    "rewind failed: {lost} are missing: rebuild this node (xenoncli mysql rebuildme)"
+                )),
+            }
+        } else {
+            let found = state.server_uuid;
+            self.tell_failed(out, format!("rewind given up: the server that runs has server_uuid {found}"));
+        }
+        self.crash.rewind = None;
+        out.act(Action::ForgetRewind);
+        Some(outcome)
+    }
+
+    fn tell_failed(&mut self, out: &mut Out, text: String) {
+        out.log(EventKind::Warning, text.clone());
+        self.crash.refused = Some(text);
+    }
+}
