@@ -1,8 +1,8 @@
 //! A whole cluster in virtual time, from a seed: the real nodes, beside servers, networks, disks and
 //! clocks that are fakes and fail. See README.md.
 
-mod agent;
 mod batch;
+mod driver;
 mod invariants;
 mod log;
 mod mutants;

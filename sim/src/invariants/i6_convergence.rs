@@ -1,7 +1,7 @@
 //! I6: after faults heal, one leader serves within a bounded time, and every node that is not INVALID follows it and
 //! has everything.
 
-use crate::agent::Agent;
+use crate::driver::Agent;
 use crate::world::queue::{Happening, MS, SECOND, Us};
 use crate::world::{Node, World};
 use xenon_election::{Directive, Standing, State};

@@ -4,7 +4,7 @@
 //! number of each server (`xenon_gtid::mariadb`).
 
 use super::{MARKER, Mysqld, Tx, Waiter};
-use crate::agent::Turn;
+use crate::driver::Turn;
 use crate::mutants::Mutant;
 use crate::world::World;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use super::Mysqld;
 use super::mariadb::server_id;
-use crate::agent::DATA;
+use crate::driver::DATA;
 use crate::world::World;
 use xenon_plan::NO_TIMEOUT_MS;
 use xenon_plan::observation::{

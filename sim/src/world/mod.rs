@@ -7,7 +7,7 @@ pub(crate) mod operator;
 pub(crate) mod queue;
 pub(crate) mod situation;
 
-use crate::agent::{Agent, Dead, Folders, Operation, Waits};
+use crate::driver::{Agent, Dead, Folders, Operation, Waits};
 use crate::invariants::History;
 use crate::log::Log;
 use crate::mutants::Mutant;

@@ -90,7 +90,7 @@ impl World {
 
     /// The wall clock of all hosts.
     pub(crate) fn unix_ms(&self) -> u64 {
-        crate::agent::BEGAN_UNIX_MS + self.now / MS
+        crate::driver::BEGAN_UNIX_MS + self.now / MS
     }
 
     pub(crate) fn ask_prefer(&mut self, node: usize, priority: u32) {

@@ -1,6 +1,6 @@
 //! What is going to happen, in the order of virtual time; at the same moment, in the order in which it was planned.
 
-use crate::agent::Copying;
+use crate::driver::Copying;
 use crate::mysqld::Tx;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,5 +1,5 @@
-//! The agent: the real node, told what happens in virtual time. What it wants done is done to fakes, as
-//! `crates/agent/src/{driver,io}` does it to a real host.
+//! What drives the real node in virtual time. What that wants done is done to fakes, as `crates/agent/src/{driver,io}`
+//! does it to a real host.
 
 mod actions;
 mod boot;
