@@ -304,6 +304,44 @@ async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_
     assert_eq!(two.sql("SELECT COUNT(*) FROM d.t").unwrap(), "6");
 }
 
+/// The applier notes its position after a definition is in the binary log; here it never got to that.
+#[tokio::test(flavor = "multi_thread")]
+async fn server_mariadb_killed_behind_a_definition_does_not_execute_it_again() {
+    let Some(base) = base() else { return };
+    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let (one, mut two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
+    lead(&one, 1, 0).await;
+    one.sql("CREATE DATABASE d").unwrap();
+    for (table, has_received_more) in [("d.t", false), ("d.u", true)] {
+        follow(&two, &one).await;
+        one.sql(&format!("CREATE TABLE {table} (id INT PRIMARY KEY)")).unwrap();
+        let all = one.client.observe(LONG).await.unwrap().executed;
+        observed(&two, "it follows", |state| state.executed.contains_set(&all)).await;
+        two.sql("STOP SLAVE SQL_THREAD").unwrap();
+        let insert = || one.sql(&format!("INSERT INTO {table} VALUES (1)")).unwrap();
+        if has_received_more {
+            insert();
+            let all = one.client.observe(LONG).await.unwrap().executed;
+            observed(&two, "it has received it", |state| state.received().contains_set(&all)).await;
+        }
+        two.sql("SET sql_log_bin = 0; UPDATE mysql.gtid_slave_pos SET seq_no = seq_no - 1").unwrap();
+        two.kill();
+        two.run();
+        assert_eq!(two.sql("SELECT @@gtid_slave_pos = @@gtid_binlog_pos").unwrap(), "0");
+
+        let mut control = two.client.control(LONG).await.unwrap();
+        if !has_received_more {
+            insert();
+            control.start_receiver(LONG).await.unwrap();
+        }
+        control.start_applier(LONG).await.unwrap();
+        let all = one.client.observe(LONG).await.unwrap().executed;
+        assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied, "{table}");
+        control.stop_replication(LONG).await.unwrap();
+        assert_eq!(two.sql(&format!("SELECT COUNT(*) FROM {table}")).unwrap(), "1");
+    }
+}
+
 /// A replica that received a commit when it did not acknowledge yet says nothing of it later.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use mysql_async::Row;
 use tokio::time::Instant;
 use xenon_gtid::GtidSet;
-use xenon_gtid::mariadb::last_of_domains;
+use xenon_gtid::mariadb::{last_of_domains, uuid_of};
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
 use super::observe::Applied as Position;
@@ -73,6 +73,22 @@ fn runs(row: &Row, column: &str) -> bool {
     named(row, &[column]).is_some_and(|state| !state.eq_ignore_ascii_case("No"))
 }
 
+/// What is applied, of a replica whose threads are stopped.
+///
+/// An applier writes a definition (`CREATE`, `ALTER`) to the binary log first, and notes its position afterwards. A
+/// server that ended in between would execute it again, and stop there for ever: so the position is moved behind it.
+async fn level_with_binlog(link: &mut Link, what: &str, until: Instant) -> Result<Position, SqlError> {
+    let mut position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
+    let of_sources = position.logged.without_uuid(&uuid_of(0, position.server_id));
+    let applied = position.from_source.union(&of_sources);
+    if last_of_domains(&applied) != last_of_domains(&position.from_source) {
+        link.run(what, format!("SET GLOBAL gtid_slave_pos = {}", quoted(&positions(&applied))), until)
+            .await?;
+        position.from_source = applied;
+    }
+    Ok(position)
+}
+
 impl Control {
     /// Whether receiver and applier run; `None` without a source. A receiver that is leaving is waited for: it would
     /// stand in the way of what comes next, or end in the middle of it.
@@ -107,7 +123,7 @@ impl Control {
         let mut start = "START SLAVE SQL_THREAD".to_owned();
         if self.mariadb_settled_threads(what, until).await? == Some((false, false)) {
             let link = self.link()?;
-            let position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
+            let position = level_with_binlog(link, what, until).await?;
             let notes = std::sync::Arc::clone(&link.notes);
             let rest =
                 notes.rest(&position.data_dir, &position.relay_index, &position.from_source, true).await?;
@@ -134,7 +150,9 @@ impl Control {
         let what = "starting the receiver";
         let until = until(deadline);
         self.finish_forgetting(what, until).await?;
-        self.mariadb_settled_threads(what, until).await?;
+        if self.mariadb_settled_threads(what, until).await? == Some((false, false)) {
+            level_with_binlog(self.link()?, what, until).await?;
+        }
         let state = observe::observe(self.link()?, true, until).await?;
         let applier_runs = state.replication.as_ref().is_some_and(|replication| replication.applier_running);
         if !applier_runs && !state.unapplied().is_empty() {
