@@ -150,6 +150,29 @@ async fn what_the_primary_of_two_had_alone_is_fetched_from_its_disk() -> Result<
     cluster.end()
 }
 
+/// As on a node that was elected, lost its majority before it opened, and campaigns again.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_by_a_candidate_whose_commits_wait_for_replicas() -> Result<()> {
+    let (cluster, dead, replica) = alone_and_dead(async |_| Ok(())).await?;
+    let now = 1 - dead;
+    // One more heartbeat would make a replica of the other one, and switch the waiting off.
+    let has_stepped_down = async || (cluster.status(dead).await.ok()?.state != "LEADER").then_some(());
+    cluster.wait_until(LEADS, "the dead one leads no more", has_stepped_down).await?;
+    let silent = cluster.strike(Fault::Stop(dead, Whom::Agent)).await?;
+    cluster.heal(replica).await?;
+    let answers = async || cluster.admin(now).await.ok();
+    let mut sql = cluster.wait_until(LEADS, "its server answers", answers).await?.value;
+    let waits =
+        "SET GLOBAL rpl_semi_sync_source_timeout = 1000000000, GLOBAL rpl_semi_sync_source_enabled = 1";
+    sql.run(waits, CALL).await?;
+    cluster.heal(silent).await?;
+    leads(&cluster, now).await?;
+    let mut sql = cluster.admin(now).await?;
+    assert_eq!(sql.row::<(u64,)>("SELECT COUNT(*) FROM app.t", CALL).await?.0, 2);
+    assert_eq!(events(&cluster, now, "all of them are executed here").await?.len(), 1);
+    cluster.end()
+}
+
 /// The agent of the dead primary is killed in the middle of it: a part is not taken for the whole, and when it is back the
 /// rest is fetched.
 #[tokio::test(flavor = "multi_thread")]

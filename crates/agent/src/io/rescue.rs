@@ -162,6 +162,11 @@ async fn apply(
     let late = || format!("not all of it was applied within {} s", APPLY_TIMEOUT.as_secs());
     let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await.map_err(text)?;
     let mut control = control(context).await?;
+    if state.semi_sync_source.is_some_and(|source| source.enabled) {
+        // It has led before. An applier's commit would wait for ever, and no STOP ends that. Nothing is released to a
+        // client (D2): a candidate is closed and drained.
+        control.semi_sync_source_off(STATEMENT_TIMEOUT).await.map_err(text)?;
+    }
     if state.replication.as_ref().is_some_and(|replication| !replication.applier_running)
         && !state.unapplied().is_empty()
     {
