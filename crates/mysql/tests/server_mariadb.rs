@@ -304,6 +304,32 @@ async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_
     assert_eq!(two.sql("SELECT COUNT(*) FROM d.t").unwrap(), "6");
 }
 
+/// One `FLUSH` follows another before the first is forgotten.
+#[tokio::test(flavor = "multi_thread")]
+async fn server_mariadb_forgets_nothing_from_the_middle_of_its_own() {
+    let Some(base) = base() else { return };
+    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let one = MariaDb::start(&base, folder.path(), 1);
+    lead(&one, 1, 0).await;
+    let executed = async |sql: &str| {
+        one.sql(sql).unwrap();
+        one.client.observe(LONG).await.unwrap().executed
+    };
+    let before = executed("SET GLOBAL read_only = 1").await;
+    let first = executed("FLUSH HOSTS").await.subtract(&before);
+    let all = executed("FLUSH HOSTS").await;
+    let logs = one.sql("SHOW BINARY LOGS").unwrap();
+
+    let mut control = one.client.control(LONG).await.unwrap();
+    let refused = control.forget_own(&first, LONG).await;
+    assert!(matches!(refused, Err(SqlError::Unsupported { .. })), "{refused:?}");
+    assert_eq!(one.sql("SHOW BINARY LOGS").unwrap(), logs);
+    assert_eq!(executed("DO 0").await, all);
+
+    control.forget_own(&all.subtract(&before), LONG).await.unwrap();
+    assert_eq!(executed("DO 0").await, before);
+}
+
 /// The applier notes its position after a definition is in the binary log; here it never got to that.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_killed_behind_a_definition_does_not_execute_it_again() {

@@ -25,6 +25,9 @@ const NOTE_MAX: u64 = 1 << 20;
 /// A disk that hangs longer than that answers nobody.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// `gtid_binlog_state` is set only while the binary log is empty.
+const LOG_NOT_EMPTY: u16 = 1956;
+
 impl Control {
     /// Takes transactions of this replica's own out of its binary log, with all others there. Replication is stopped
     /// afterwards.
@@ -42,6 +45,10 @@ impl Control {
         link.run(what, "STOP SLAVE FOR CHANNEL ''", until).await?;
         let position = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?;
         let kept = position.set.subtract(gtids);
+        // A position has no holes, and what came later is not known to be harmless yet.
+        if gtids.intervals().any(|own| kept.last_number(&own.uuid) > Some(own.first)) {
+            return Err(SqlError::unsupported(what, "it has written others behind them"));
+        }
         // Where it cannot be written, a crash within the next moment costs a rebuild. That is no reason to do nothing.
         write(&position.data_dir, &kept).await;
         let last: Vec<String> =
@@ -51,7 +58,12 @@ impl Control {
             copies::state(&kept),
             quoted(&last.join(",")),
         );
-        link.run(what, sql, until).await?;
+        // One more FLUSH just behind the reset takes the number 1, and the server would know of nothing before it.
+        while let Err(error) = link.run(what, sql.as_str(), until).await {
+            if !error.is_code(LOG_NOT_EMPTY) || Instant::now() >= until {
+                return Err(error);
+            }
+        }
         remove(&position.data_dir).await;
         Ok(())
     }
@@ -80,7 +92,8 @@ fn goes_on_behind(from_source: &GtidSet, kept: &GtidSet) -> Vec<Position> {
     let kept_last = last_of_domains(kept);
     let is_kept =
         |last: &Position| kept.last_number(&uuid_of(last.domain, last.server_id)) >= Some(last.number);
-    let last = last_of_domains(from_source).into_iter();
+    // The first primary of a cluster has had no source, and the server refuses an empty position beside its own.
+    let last = last_of_domains(if from_source.is_empty() { kept } else { from_source }).into_iter();
     last.filter_map(|last| {
         let instead = kept_last.iter().find(|kept| kept.domain == last.domain).copied();
         if is_kept(&last) { Some(last) } else { instead }
