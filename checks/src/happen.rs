@@ -115,7 +115,8 @@ impl Cluster {
         }
         if let Some(Primary { term, open: false, .. }) = mysqld.primary {
             let enough = marker(term).is_some_and(|item| state.has_enough(at, item));
-            may(node.rules() && (enough || !self.duties.keep(Duty::MarkerFirst)), Action::Open(at));
+            let waits = !node.core.opens_at_once() && self.duties.keep(Duty::MarkerFirst);
+            may(node.rules() && (enough || !waits), Action::Open(at));
         }
     }
 
@@ -391,7 +392,10 @@ impl Cluster {
                 node.mysqld.writable = true;
                 node.mysqld.source = None;
                 node.address = true;
-                state.history.acknowledge(term, marker(term)?);
+                // T1: else nobody has been told anything of it.
+                if !node.core.opens_at_once() {
+                    state.history.acknowledge(term, marker(term)?);
+                }
                 self.step(state, at, Event::Promoted { term });
             }
             Action::Crash(at) => self.crash(state, at)?,

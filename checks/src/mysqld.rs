@@ -75,7 +75,7 @@ pub(crate) struct Primary {
     pub(crate) acknowledgements: u32,
     /// C5: commits go on without them while no replica is connected.
     pub(crate) only_while_connected: bool,
-    /// L2 is through: the marker was acknowledged.
+    /// L2 is through: the marker was acknowledged, or waited for nobody (T1).
     pub(crate) open: bool,
 }
 

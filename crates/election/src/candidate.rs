@@ -4,12 +4,11 @@ use crate::core::{Election, Out, Role};
 use crate::effect::{Delay, Effect, Note};
 use crate::event::Timer;
 use crate::ids::{NodeId, Term, Ticket};
-use crate::message::{Message, Refusal};
+use crate::message::{FinalSet, Message, Refusal};
 use crate::position::{Position, Recency};
 use crate::rescue::Rescue;
 use crate::rules::Rule;
 use std::collections::BTreeSet;
-use xenon_gtid::GtidSet;
 
 /// A node that asks for votes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -33,10 +32,18 @@ pub(crate) enum Stage {
         doubtful: BTreeSet<NodeId>,
         /// T1: the receiver still runs, and replicates from that node, whose vote says that nothing more comes from
         /// there; without it no majority is enough before the receiver has stopped.
-        unfrozen: Option<NodeId>,
+        unfrozen: Option<OldPrimary>,
         /// W2.
         rescue: Box<Rescue>,
     },
+}
+
+/// T1: who hands over to this candidate.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct OldPrimary {
+    id: NodeId,
+    /// [`FinalSet::served`].
+    pub(crate) served: bool,
 }
 
 /// What the votes in hand amount to.
@@ -199,7 +206,8 @@ impl Election {
 
     /// T1: the old primary `from` has closed writes and drained them, and its final `set` is applied here. Stopping
     /// the receiver first would take longer than all the rest of the handover.
-    pub(crate) fn campaign_for_handover(&mut self, from: NodeId, set: GtidSet, out: &mut Out) {
+    pub(crate) fn campaign_for_handover(&mut self, from: NodeId, last: FinalSet, out: &mut Out) {
+        let FinalSet { set, served, .. } = last;
         let why = "handover: all transactions of the old primary are applied".to_owned();
         let hangs_on_it = |core: &Election| {
             let (leader, server) = (core.leader.as_ref()?, core.local.server.as_ref()?);
@@ -225,7 +233,7 @@ impl Election {
         let stage = Stage::Freezing { ticket: Ticket::default() };
         self.role = Role::Candidate(Candidate { stage, told: true });
         out.arm(Timer::HandOver, Delay::Heartbeat);
-        self.campaign_at(Ok(position), Some(from), out);
+        self.campaign_at(Ok(position), Some(OldPrimary { id: from, served }), out);
     }
 
     /// T1: the old primary's vote has not come. Then as any candidate does.
@@ -244,7 +252,7 @@ impl Election {
     pub(crate) fn campaign_at(
         &mut self,
         position: Result<Position, String>,
-        unfrozen: Option<NodeId>,
+        unfrozen: Option<OldPrimary>,
         out: &mut Out,
     ) {
         let position = match position {
@@ -343,13 +351,12 @@ impl Election {
         match self.count(granted, doubtful) {
             Count::Elected => {
                 let has_voted = |id: &NodeId| granted.contains(id) || doubtful.contains(id);
-                if unfrozen.as_ref().is_some_and(|id| !has_voted(id))
+                if unfrozen.as_ref().is_some_and(|old| !has_voted(&old.id))
                     && self.rules.keep(Rule::SourceVotesFirst)
                 {
                     return;
                 }
-                let (position, handed_over) = (position.clone(), unfrozen.is_some());
-                self.become_leader(position, handed_over, out);
+                self.become_leader(position.clone(), unfrozen.clone(), out);
             }
             Count::WaitsFor(missing) => self.tell_missing(&missing, out),
             Count::TooFew => {}

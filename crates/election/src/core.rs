@@ -6,7 +6,7 @@ use crate::event::{Event, LocalView, Request, State, Timer};
 use crate::group::{GroupConfig, Standing};
 use crate::ids::{NodeId, Term, Ticket};
 use crate::leader::Leader;
-use crate::message::{Message, Refusal};
+use crate::message::{FinalSet, Message, Refusal};
 use crate::position::{Led, Position};
 use crate::possible_loss::Recovery;
 use crate::record::Record;
@@ -94,9 +94,7 @@ pub(crate) struct CatchingUp {
     pub(crate) ticket: Ticket,
     /// The old primary, which hands over.
     pub(crate) from: NodeId,
-    /// The final GTID set of the old primary.
-    pub(crate) set: GtidSet,
-    pub(crate) attempt: u64,
+    pub(crate) last: FinalSet,
 }
 
 /// Transactions that may turn out errant.

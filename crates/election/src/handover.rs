@@ -331,6 +331,11 @@ impl Election {
         source.is_some() && served >= self.wait(leader, config).acknowledgements as usize
     }
 
+    /// T1: this leader may open before anybody has acknowledged its marker.
+    pub fn opens_at_once(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.opens_at_once)
+    }
+
     /// T1: with every heartbeat, since writes stay closed until the target campaigns.
     pub(crate) fn tell_target_again(&self, out: &mut Out) {
         let Role::Leader(leader) = &self.role else { return };
@@ -369,7 +374,7 @@ impl Election {
     /// Writes are closed and drained, or were opened again.
     pub(crate) fn on_quiesced(&mut self, ticket: Ticket, result: Result<GtidSet, String>, out: &mut Out) {
         let term = self.record.term;
-        let wanted = self.wanted_directive();
+        let (wanted, served) = (self.wanted_directive(), self.target_is_served());
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(handover) =
             leader.handover.as_mut().filter(|handover| handover.stage == HandingOver::Closing(ticket))
@@ -383,7 +388,7 @@ impl Election {
         };
         match result {
             Ok(set) => {
-                let last = FinalSet { set: set.clone(), attempt: ticket.0 };
+                let last = FinalSet { set: set.clone(), attempt: ticket.0, served };
                 handover.stage = HandingOver::Closed(last.clone());
                 let target = handover.target.clone();
                 self.quiesced = Some((target.clone(), set));
@@ -465,13 +470,13 @@ impl Election {
             return self.refuse_timeout_now(&from, reason, attempt, out);
         }
         match after {
-            Some(FinalSet { set, .. }) if self.rules.keep(Rule::CatchUpFirst) => {
+            Some(last) if self.rules.keep(Rule::CatchUpFirst) => {
                 // The server does one thing at a time, and a freeze that is given up has no answer: this node would
                 // never campaign.
                 self.give_up_freeze("it is catching up for a handover", out);
                 let ticket = self.ticket();
-                self.catching_up = Some(CatchingUp { ticket, from, set: set.clone(), attempt });
-                out.0.push(Effect::CatchUp { ticket, set });
+                out.0.push(Effect::CatchUp { ticket, set: last.set.clone() });
+                self.catching_up = Some(CatchingUp { ticket, from, last });
             }
             _ => self.campaign(format!("requested by {from}"), true, out),
         }
@@ -486,14 +491,14 @@ impl Election {
     }
 
     pub(crate) fn on_caught_up(&mut self, ticket: Ticket, result: Result<(), String>, out: &mut Out) {
-        let Some(CatchingUp { from, set, attempt, .. }) =
+        let Some(CatchingUp { from, last, .. }) =
             self.catching_up.take_if(|under_way| under_way.ticket == ticket)
         else {
             return;
         };
         match result {
-            Ok(()) => self.campaign_for_handover(from, set, out),
-            Err(reason) => self.refuse_timeout_now(&from, reason, attempt, out),
+            Ok(()) => self.campaign_for_handover(from, last, out),
+            Err(reason) => self.refuse_timeout_now(&from, reason, last.attempt, out),
         }
     }
 }

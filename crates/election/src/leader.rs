@@ -1,5 +1,6 @@
 //! Leading: heartbeats, the lease (L1), succession (V8), and giving up when unable to serve (L6).
 
+use crate::candidate::OldPrimary;
 use crate::core::{Election, Out, Role};
 use crate::effect::{Delay, Note};
 use crate::event::Timer;
@@ -25,7 +26,7 @@ pub(crate) struct Leader {
     pub(crate) resuming: bool,
     /// D4: why it serves nobody: its lease is lost, and nothing yet says that its term is.
     pub(crate) suspended: Option<String>,
-    /// The marker of this term is acknowledged and the server open.
+    /// The server is open, behind the marker of this term.
     pub(crate) open: bool,
     /// received(leader) at its election: valid before the first observation, too.
     pub(crate) elected_at: GtidSet,
@@ -41,6 +42,8 @@ pub(crate) struct Leader {
     pub(crate) handover: Option<HandOver>,
     /// T1: elected with its receiver running, with the vote of the node that it replicates from.
     pub(crate) handed_over: bool,
+    /// T1: and enough voters acknowledge to it already, so that its marker waits for nobody.
+    pub(crate) opens_at_once: bool,
     /// C5: why commits wait for nobody; `None` while they wait.
     pub(crate) without: Option<String>,
     /// C5: what was reported to operators last.
@@ -110,6 +113,7 @@ impl Leader {
             to_leave: BTreeSet::new(),
             handover: None,
             handed_over: false,
+            opens_at_once: false,
             without: None,
             degraded: None,
             hardening: None,
@@ -125,14 +129,19 @@ impl Leader {
 }
 
 impl Election {
-    pub(crate) fn become_leader(&mut self, position: Position, handed_over: bool, out: &mut Out) {
+    pub(crate) fn become_leader(&mut self, position: Position, old: Option<OldPrimary>, out: &mut Out) {
         let term = self.record.term;
         out.note(Note::Leading { term, resumed: false });
         // S3: by I2 it has all that was ever acknowledged; by C6 all that is left of that.
         self.trust_again("it was elected, so no other voter has more", out);
         self.own_what_was_errant();
         out.disarm(Timer::HandOver);
-        self.lead(Leader { handed_over, ..Leader::new(position.data, false) }, out);
+        let mut leader = Leader { handed_over: old.is_some(), ..Leader::new(position.data.clone(), false) };
+        if old.is_some_and(|old| old.served) {
+            // C1: no acknowledgement of its marker will show that a majority has what was before it.
+            (leader.opens_at_once, leader.carried_over) = (true, CarriedOver::When(position));
+        }
+        self.lead(leader, out);
     }
 
     /// T3: take leadership up again in the same term, without touching mysqld before a majority answers.

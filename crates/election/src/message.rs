@@ -176,6 +176,10 @@ pub struct FinalSet {
     /// Identifies one handover of a leader. The request is repeated until the target campaigns: one that comes late,
     /// after the target has refused and the old primary has opened again, must not make it campaign after all.
     pub attempt: u64,
+    /// As many voters as commits wait for acknowledge to the target already. An agent that does not say so costs the
+    /// target a wait for its marker.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub served: bool,
 }
 
 /// The greatest term, and version of a config, that is heard: a marker's number ends at 2^63 - 2, and counting on from

@@ -115,7 +115,7 @@ impl Election {
         (heard < left.len() / 2 + 1).then(|| format!("{} {verb}", name_list(&silent)))
     }
 
-    /// C1: only the leader, its marker acknowledged, the last change settled.
+    /// C1: only an open leader, the last change settled.
     pub(crate) fn may_change_config(&self) -> Result<(), (String, String)> {
         self.may_change_settings()?;
         let is_carried_over = matches!(&self.role, Role::Leader(leader)
@@ -132,7 +132,7 @@ impl Election {
         if self.is_settled(leader) { Ok(()) } else { Err(not_settled()) }
     }
 
-    /// C1: a majority has this config and this term, and this term's marker is acknowledged.
+    /// C1: a majority has this config and this term, and the leader is open.
     fn is_settled(&self, leader: &Leader) -> bool {
         leader.open && self.has_quorum(leader)
     }

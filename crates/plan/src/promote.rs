@@ -6,7 +6,7 @@ use crate::role::{Address, Process, Seen, Variables};
 use crate::step::{Plan, Step, brief};
 use xenon_gtid::{Gtid, GtidSet, SourceInterval, Uuid};
 
-/// Whether the server is the open primary of `term`: the marker executed (so acknowledged) and writes open.
+/// Whether the server is the open primary of `term`: the marker executed and writes open.
 pub fn is_promoted(server: &ServerState, term: u64, markers: &Uuid) -> bool {
     server.is_writable() && has_marker(server, term, markers)
 }
@@ -83,7 +83,17 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     if is_closed && !marked && server.executed.last_number(markers).is_some() {
         await_replicas(wait, server, plan);
     }
-    semi_sync(wait, server, plan);
+    // T1: whoever acknowledges a client's commit has the marker before it, so that one wait serves both. Nothing else is
+    // written before semi-sync is on, and a replica that could not log in would not have been counted.
+    let marker_first = seen.opens_at_once
+        && nothing_before
+        && !marked
+        && seen.account_checked
+        && !server.offline_mode
+        && server.semi_sync_source.is_some_and(|source| !source.enabled);
+    if !marker_first {
+        semi_sync(wait, server, plan);
+    }
     if is_closed {
         plan.push(Step::AllowOwnWrites, "the marker must be written before clients write");
     }
@@ -104,16 +114,21 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         if seen.faults.unreleased.as_ref().is_some_and(has_marker) {
             release(server, seen, plan);
         }
-        plan.push(
-            Step::WriteMarker { markers: *markers, term },
-            "its acknowledgement proves that a majority follows this term",
-        );
+        let why = match marker_first {
+            true => "the voters get it before any commit of this term",
+            false => "its acknowledgement proves that a majority follows this term",
+        };
+        plan.push(Step::WriteMarker { markers: *markers, term }, why);
+    }
+    if marker_first {
+        semi_sync(wait, server, plan);
     }
     if seen.variables != Some(Variables::Primary) {
         plan.push(Step::SetVariables { role: Variables::Primary }, "this server is the primary");
     }
     if !server.is_writable() || is_closed {
-        plan.push(Step::Open, "the marker is acknowledged");
+        let why = if marker_first { "the marker is written" } else { "the marker is acknowledged" };
+        plan.push(Step::Open, why);
     }
     if matches!(seen.address, Address::Away | Address::Unknown) {
         plan.push(Step::AddressUp, "this node leads and its server is open");

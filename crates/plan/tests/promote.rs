@@ -27,6 +27,30 @@ fn l2_a_candidate_with_everything_applied() {
 }
 
 #[test]
+fn t1_the_marker_waits_for_nobody_where_voters_acknowledge_already() {
+    let mut role = primary();
+    if let DesiredRole::Primary { handed_over, .. } = &mut role {
+        *handed_over = true;
+    }
+    let served = || Seen { opens_at_once: true, ..replica_of("old") };
+    assert_eq!(
+        names(&role, &served()),
+        ["allow-own-writes", "write-marker", "semi-sync-source-on", "set-variables", "open", "address-up"]
+    );
+    let mut offline = served();
+    server_of(&mut offline).offline_mode = true;
+    // What mends the account must not be committed here alone.
+    let unchecked = Seen { account_checked: false, ..served() };
+    for seen in [replica_of("old"), offline, unchecked] {
+        assert_eq!(names(&role, &seen)[0], "semi-sync-source-on");
+    }
+    // Broken off behind the marker.
+    let mut marked = served();
+    server_of(&mut marked).executed.union_with(&set("m:5"));
+    assert_eq!(names(&role, &marked)[0], "semi-sync-source-on");
+}
+
+#[test]
 fn t1_the_old_source_is_forgotten_after_the_first_clients() {
     let mut seen = open_primary();
     server_of(&mut seen).replication = Some(replication("old"));

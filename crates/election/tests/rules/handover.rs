@@ -245,6 +245,44 @@ fn t1_the_target_asks_at_once_when_it_hangs_on_who_hands_over() {
 }
 
 #[test]
+fn t1_the_target_is_told_whether_voters_acknowledge_to_it() {
+    for (source_of_n3, served) in [("n2", true), ("n1", false)] {
+        let mut node = leader_that_hears("n1");
+        hand_over(&mut node, Some("n2"));
+        let closes = (0..12).any(|_| {
+            hear_of_both(&mut node, source_of_n3);
+            node.seen().contains(&"close writes".to_owned())
+        });
+        assert!(closes);
+        let (ticket, set) = (node.ticket(), gtids("n1:1-2,M:2"));
+        node.step(Event::Quiesced { ticket, result: Ok(set.clone()) });
+        let after = Some(FinalSet { set, attempt: ticket.0, served });
+        let told = Effect::Send { to: id("n2"), message: Message::TimeoutNow { term: 2, after } };
+        assert!(node.effects.contains(&told), "{:?}", node.effects);
+    }
+}
+
+#[test]
+fn t1_it_opens_at_once_only_when_it_is_served_and_the_old_primary_has_voted() {
+    for (served, voter, at_once) in [(true, "n2", true), (false, "n2", false), (true, "n3", false)] {
+        let mut node = Node::follower("n2:1");
+        let mut local = view("n1", "n2:1-2");
+        local.server.as_mut().unwrap().receives_from = view("n2", "").server.map(|server| server.server_uuid);
+        node.step(Event::Observed(Box::new(local)));
+        let after = Some(FinalSet { set: gtids("n2:1-2"), attempt: 1, served });
+        node.hear("n2", Message::TimeoutNow { term: 1, after });
+        let ticket = node.ticket();
+        node.step(Event::CaughtUp { ticket, result: Ok(()) });
+        if voter == "n3" {
+            node.fire(Timer::HandOver);
+            node.frozen("n2:1-2");
+        }
+        node.hear(voter, Message::VoteReply { term: 2, refusal: None });
+        assert_eq!((node.core.state(), node.core.opens_at_once()), (State::Leader, at_once), "{voter}");
+    }
+}
+
+#[test]
 fn t1_the_target_applies_first_then_stands_without_pre_votes() {
     let mut node = Node::follower("n2:1");
     node.hear("n2", Message::TimeoutNow { term: 1, after: last(gtids("n2:1-2")) });
@@ -283,7 +321,7 @@ fn t1_a_target_that_was_being_frozen_may_stand_later() {
 fn t1_who_has_refused_does_not_stand_on_the_same_word_that_comes_late() {
     let mut node = Node::follower("n2:1");
     let told = |attempt| {
-        let after = Some(FinalSet { set: gtids("n2:1-2"), attempt });
+        let after = Some(FinalSet { set: gtids("n2:1-2"), attempt, served: false });
         Message::TimeoutNow { term: 1, after }
     };
     node.hear("n2", told(3));

@@ -41,7 +41,7 @@ pub(crate) fn at(text: &str) -> Position {
 
 /// What a target must have applied, at a leader's first attempt.
 pub(crate) fn last(set: GtidSet) -> Option<FinalSet> {
-    Some(FinalSet { set, attempt: 1 })
+    Some(FinalSet { set, attempt: 1, served: false })
 }
 
 /// A config of cluster 1: `"n1 n2 n3+ n4- n5*"`, with `+` joining, `-` leaving, `*` idle, `0` priority 0.

@@ -253,7 +253,7 @@ impl Server {
         }
     }
 
-    /// L2: the marker is acknowledged, and so is all that was before it; from here on commits wait as the role says.
+    /// L2: all that was before the marker is acknowledged; from here on commits wait as the role says.
     /// Not so when the same term is taken up again (T3).
     pub(super) fn note_promoted(&mut self, promoted: u64) {
         let first = self.history.note.promoted_in < promoted;

@@ -146,6 +146,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         health: Verdict::Serving,
         address: Address::Away,
         sessions_may_wait: false,
+        opens_at_once: false,
         clients_first: false,
         replication_user: "repl".to_owned(),
         replication_ssl: true,
