@@ -5,6 +5,7 @@ use anyhow::{Context, Result, ensure};
 use assert_cmd::Command;
 use serde_json::Value;
 use std::time::{Duration, Instant};
+use xenon_api::Request;
 use xenon_election::Standing;
 use xenon_testkit::{Base, Bins, Family, Fault, Options, Reach, Signal, Way, Whom};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, at_most, on_hosts_with, strike};
@@ -254,7 +255,12 @@ async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Resul
     };
     story.cluster.wait_until(HEALS, "the old primary applies again", is_right).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
-    hand_over(&story, second, first).await?;
+    // The leader hears of that a heartbeat later, and the rows that came meanwhile are a second old.
+    let (leader, target) = (story.cluster.node(second)?, Some(story.cluster.node(first)?.id()));
+    let back = Request::Switchover { target, dry_run: false, wait_ms: HEALS.as_millis() as u64 };
+    let begun = Instant::now();
+    story.cluster.caller().demand(&leader.endpoint, back, HEALS + STATEMENT).await?;
+    story.taken_over(begun, SERVES_AGAIN).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     end(story).await
 }

@@ -217,7 +217,8 @@ impl Chaos<'_> {
     /// Waits until all have applied what the primary has now: a node that has received it could lead, after a long wait.
     async fn applied(&self, until: Instant) -> Result<()> {
         let leader = self.cluster.wait_for_leader(SERVES).await?.value;
-        let there = self.cluster.status(leader).await?.mysql.executed;
+        let executed = async || Some(self.cluster.status(leader).await.ok()?.mysql.executed);
+        let there = self.cluster.wait_until(SERVES, "the leader says what it has", executed).await?.value;
         let left = until.saturating_duration_since(Instant::now());
         let what = "all nodes have applied what the primary had";
         self.cluster
