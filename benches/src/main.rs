@@ -4,6 +4,7 @@
 
 mod cost;
 mod cut_off;
+mod distance;
 mod gaps;
 mod growth;
 mod latency;
@@ -65,7 +66,7 @@ impl Arguments {
 fn section_of(name: &str) -> &str {
     match name {
         "idle" => "growth",
-        "slow-disk" => "pressure",
+        "busy" | "slow-disk" | "distance" => "pressure",
         "mha" | "rebuild-large" => "rejoin",
         name => name,
     }

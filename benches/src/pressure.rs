@@ -1,10 +1,11 @@
-//! A host in trouble: threads that only compute on every core, or a disk that is slow to sync.
+//! A host in trouble: threads that only compute on every core, a disk that is slow to sync, or a long way to the others.
 
-use crate::Arguments;
 use crate::gaps::{Gaps, kill_and_heal};
 use crate::page::{Page, judged};
 use crate::system::{Kind, System};
+use crate::{Arguments, distance};
 use anyhow::{Context, Result, ensure};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,19 +17,29 @@ use xenon_testkit::{Node, Options};
 const TARGET_MS: f64 = 1_500.0;
 
 pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
+    let wants = |part: &str| {
+        arguments.only.is_empty() || arguments.only.iter().any(|name| name == part || name == "pressure")
+    };
     let mut system = System::of(Kind::Agents, options);
-    let mut done = Vec::new();
-    if !arguments.only.iter().any(|name| name == "slow-disk") {
+    let (mut done, mut planned) = (Vec::new(), None);
+    if wants("busy") {
         done.push((
             "four threads a core that only compute",
             kills(&system, arguments, || Busy::start(4)).await,
         ));
     }
-    let slow = async {
-        let disk = SlowDisk::under(&mut system.options)?;
-        kills(&system, arguments, || disk.slow_down()).await
-    };
-    done.push(("every sync takes 50 ms more", slow.await));
+    if wants("slow-disk") {
+        let slow = async {
+            let disk = SlowDisk::under(&mut system.options)?;
+            kills(&system, arguments, || disk.slow_down()).await
+        };
+        done.push(("every sync takes 50 ms more", slow.await));
+    }
+    if wants("distance") {
+        let far = tokio::task::block_in_place(|| distance::measure(arguments, options));
+        planned = far.as_ref().ok().map(|(_, planned)| planned.cell());
+        done.push(("20 ms there and back between the hosts", far.map(|(killed, _)| killed)));
+    }
     let mut rows = Vec::new();
     for (what, gaps) in done {
         let Some(gaps) = page.keep(what, gaps) else { continue };
@@ -44,6 +55,9 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         &format!("`kill -9` of the primary's mysqld, {runs} times. The target is 1.5 s for each."),
     );
     page.table(&["meanwhile", "clients wait", "most terms for one failover"], &rows);
+    if let Some(planned) = planned {
+        page.paragraph(&format!("Between those hosts a planned switchover takes {planned}."));
+    }
     Ok(())
 }
 
@@ -74,6 +88,14 @@ async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Re
     Ok(gaps)
 }
 
+/// Builds a C file that lies beside this one.
+pub(crate) fn compile(source: &str, options: &[&str], to: &Path) -> Result<()> {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(source);
+    let built = Command::new("cc").args(options).arg("-o").arg(to).arg(&source).status().context("cc")?;
+    ensure!(built.success(), "cc cannot build {}", source.display());
+    Ok(())
+}
+
 /// A library that delays the syncs of agents and servers.
 struct SlowDisk(TempDir);
 
@@ -82,15 +104,10 @@ impl SlowDisk {
 
     fn under(options: &mut Options) -> Result<SlowDisk> {
         let folder = tempfile::tempdir()?;
-        let library = folder.path().join("slow_sync.so").display().to_string();
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/slow_sync.c");
+        let library = folder.path().join("slow_sync.so");
         let flag = format!("-DFLAG=\"{}\"", folder.path().join(Self::FLAG).display());
-        let built = Command::new("cc")
-            .args(["-shared", "-fPIC", &flag, "-o", &library, source])
-            .status()
-            .context("cc")?;
-        ensure!(built.success(), "cc cannot build {source}");
-        options.environment.push(("LD_PRELOAD".to_owned(), library));
+        compile("slow_sync.c", &["-shared", "-fPIC", &flag], &library)?;
+        options.environment.push(("LD_PRELOAD".to_owned(), library.display().to_string()));
         Ok(SlowDisk(folder))
     }
 

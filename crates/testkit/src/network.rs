@@ -57,6 +57,7 @@ struct Hosts {
     namespaces: BTreeMap<usize, Namespace>,
     cuts: BTreeSet<(usize, Way, Reach)>,
     walls: BTreeSet<Wall>,
+    is_relayed: bool,
 }
 
 /// A firewall that lets one host not reach one port of another; all else passes.
@@ -185,6 +186,18 @@ impl Network {
         self.change(|hosts| hosts.walls = walls.iter().copied().collect())
     }
 
+    /// Starts a program at the bridge, with the nodes' ports as its arguments. From now on it carries what they send
+    /// each other, and the bridge only what goes to the clients or comes from them.
+    ///
+    /// # Errors
+    /// It cannot be started, or the rules cannot be set.
+    pub fn relay(&self, command: &mut Command) -> Result<Child> {
+        command.args(self.lock().namespaces.keys().copied().map(port));
+        let relay = self.bridge.within(|| Ok(command.spawn()?))?;
+        self.change(|hosts| hosts.is_relayed = true)?;
+        Ok(relay)
+    }
+
     /// Name servers on every host that a node has by now. Without them a lookup fails at once, since no way leads to
     /// any.
     ///
@@ -221,6 +234,9 @@ fn port(index: usize) -> String {
 
 fn rules(hosts: &Hosts) -> String {
     let mut text = "flush chain bridge faults cuts\n".to_owned();
+    if hosts.is_relayed {
+        text.push_str("add rule bridge faults cuts iifname != \"clients\" oifname != \"clients\" drop\n");
+    }
     for Wall { from, to, port: number } in &hosts.walls {
         let (from, to) = (port(*from), port(*to));
         let _ = writeln!(

@@ -1,0 +1,45 @@
+//! Hosts that are far apart, as in three data centres. They are network namespaces, so it wants root.
+
+use crate::Arguments;
+use crate::gaps::{Fault, Gaps, kill_and_heal, once};
+use crate::pressure::compile;
+use crate::system::{Kind, System};
+use anyhow::{Context, Result, bail, ensure};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use xenon_testkit::{Network, Options};
+
+/// There and back between two nodes. Clients are near to all.
+const ROUND_TRIP: Duration = Duration::from_millis(20);
+
+/// The gaps of kills, and of as many switchovers.
+pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Gaps, Gaps)> {
+    if let Some(obstacle) = Network::obstacle() {
+        bail!("{obstacle}");
+    }
+    let folder = tempfile::tempdir()?;
+    let relay = folder.path().join("slow_cables");
+    let delay = format!("-DDELAY_MS={}", ROUND_TRIP.as_millis() / 2);
+    compile("slow_cables.c", &["-D_GNU_SOURCE", "-O", &delay], &relay)?;
+    let (mut killed, mut planned) = (Gaps::default(), Gaps::default());
+    for _ in 0..arguments.runs {
+        let network = Arc::new(Network::create().context("hosts of their own")?);
+        let system = System::of(Kind::Agents, &Options { network: Some(network.clone()), ..options.clone() });
+        network.run_client(async || {
+            let cluster = system.start().await?;
+            let mut relay = network.relay(Command::new(&relay).stdin(Stdio::piped()))?;
+            let (other, asked) = (cluster.node(1)?.endpoint.parse()?, Instant::now());
+            network.within(0, || Ok(TcpStream::connect_timeout(&other, 100 * ROUND_TRIP)?))?;
+            ensure!(asked.elapsed() >= ROUND_TRIP, "the relay delays nothing");
+            for _ in 0..4 {
+                once(Fault::Switchover, &system, &cluster, arguments, &mut planned).await?;
+                kill_and_heal(&system, &cluster, arguments, &mut killed, ()).await?;
+            }
+            // That closes its standard input.
+            Ok(relay.wait().map(drop)?)
+        })?;
+    }
+    Ok((killed, planned))
+}
