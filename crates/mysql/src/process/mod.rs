@@ -1,5 +1,6 @@
 //! The mysqld process: started directly, found again after the agent's own restart, watched, ended.
 
+mod arguments;
 mod auto_cnf;
 mod capabilities;
 mod defaults_file;
@@ -17,6 +18,7 @@ mod watch;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use arguments::has_room_for_appliers;
 pub(crate) use auto_cnf::close_at_start;
 pub(crate) use defaults_file::Defaults;
 pub use disk_note::{disk_missing, forget_disk, note_disk};
@@ -25,7 +27,7 @@ pub(crate) use find::{hold_all_below, hold_by_folder, works_in_folder};
 pub use folder::folder_of;
 pub(crate) use safe_section::SafeSection;
 pub use safe_section::left_to_mysqld_safe;
-pub use start::{StartError, has_room_for_appliers, mysqld_version};
+pub use start::{StartError, mysqld_version};
 pub(crate) use start::{joined, spawn, user, version_of};
 pub use watch::{ExitSeen, Mysqld, SeenBy};
 

@@ -1,7 +1,9 @@
 //! Each setting and each fact of a host by itself.
 
 use super::*;
+use crate::admin::places::Place;
 use std::path::PathBuf;
+use xenon_config::Config;
 
 fn beside(leads: bool) -> Beside {
     Beside { leads, agent_purges: true, agent_starts: true, is_roomy: true, now_s: 1_000_000 }

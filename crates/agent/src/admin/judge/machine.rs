@@ -1,0 +1,236 @@
+//! Findings about the host: its files, disks and limits, and what leaves it for the network.
+
+use super::{Beside, Findings};
+use crate::admin::apparmor::{LOCAL, PROFILE};
+use crate::admin::places::{Host, Place};
+use xenon_api::Level;
+use xenon_config::{ClusterSecretSource, Config};
+
+/// Free space below which a disk counts as nearly full, and as full, percent.
+const ROOM_WARN: u64 = 15;
+const ROOM_ERROR: u64 = 5;
+/// Open files that the agent may need: connections to every node, and a copy that it serves.
+const FILES: u64 = 4096;
+/// A certificate that ends within so many days is warned of.
+const CERTIFICATE_DAYS: i64 = 30;
+
+pub(in crate::admin) fn host(host: &Host, beside: &Beside, found: &mut Findings) {
+    match host.config_mode {
+        Some(mode) if mode & 0o077 == 0 => found.ok("config-file", "only its owner can read xenon.json"),
+        Some(mode) => found.add(
+            "config-file",
+            if mode & 0o007 == 0 { Level::Warn } else { Level::Error },
+            format!("xenon.json holds passwords, and others can read it (mode {mode:03o})"),
+            "chmod 600 it",
+        ),
+        None => found.add(
+            "config-file",
+            Level::Unknown,
+            "xenon.json is not accessible any more",
+            "check the path that the agent was started with",
+        ),
+    }
+    for place in &host.places {
+        room(place, found);
+    }
+    match host.open_files {
+        Some(limit) if limit < FILES => found.add(
+            "open-files",
+            Level::Warn,
+            format!("the agent may open only {limit} files"),
+            format!("LimitNOFILE={FILES} or more in its service, or ulimit -n"),
+        ),
+        _ => found.ok("open-files", "the agent may open enough files"),
+    }
+    if let Some(socket) = &host.lost_socket {
+        found.add(
+            "socket",
+            Level::Warn,
+            format!(
+                "mysqld's socket file, {}, is gone: the agent connects to mysql.host and mysql.port instead, and \
+                 local clients may find no server",
+                socket.display()
+            ),
+            "restart mysqld, and exclude the file from whatever cleans that folder, or put the socket elsewhere",
+        );
+    }
+    if !host.left_to_script.is_empty() {
+        found.add(
+            "mysqld-safe",
+            Level::Warn,
+            format!(
+                "the option file has {} in [mysqld_safe], without effect: the agent starts mysqld without that script",
+                host.left_to_script.join(", ")
+            ),
+            "put what mysqld knows, such as log-error and pid-file, into [mysqld]; give malloc-lib a full path",
+        );
+    }
+    if !host.denied.is_empty() {
+        let list = |after: &str| {
+            host.denied.iter().map(|folder| format!("{}{after}", folder.display())).collect::<Vec<_>>()
+        };
+        let (text, rules) = (list("").join(", "), list("/** rwk,").join(" "));
+        found.add(
+            "apparmor",
+            Level::Warn,
+            format!("AppArmor keeps mysqld from writing to {text}, where the agent has it write"),
+            format!("add to {LOCAL}: {rules} then apparmor_parser -r {PROFILE}"),
+        );
+    }
+    if host.services.is_empty() {
+        found.ok("autostart", "no systemd service starts mysqld beside the agent");
+    } else if beside.agent_starts {
+        let names = host.services.join(", ");
+        found.add(
+            "autostart",
+            Level::Warn,
+            format!("{names} starts mysqld at boot, as the agent does, and starts it writable"),
+            format!("systemctl disable {names}; or leave the start to it: mysql.monitor-disabled"),
+        );
+    } else {
+        found.ok(
+            "autostart",
+            format!("mysqld is started by {}, and not by the agent", host.services.join(", ")),
+        );
+    }
+    if host.unresolved.is_empty() {
+        found.ok("names", "every node's host name can be resolved here");
+    }
+    for (name, why) in &host.unresolved {
+        found.add(
+            "names",
+            Level::Error,
+            format!("{name} cannot be resolved here: {why}"),
+            "enter it in the DNS or in /etc/hosts, or use addresses",
+        );
+    }
+    for (key, ends) in &host.certificates {
+        certificate(key, ends, beside.now_s, found);
+    }
+}
+
+fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Findings) {
+    let ends = match ends {
+        Ok(ends) => ends,
+        Err(why) => {
+            return found.add("certificate", Level::Unknown, why.clone(), format!("check {key}"));
+        }
+    };
+    let days = (ends - now_s).div_euclid(86_400);
+    let text = if days < 0 {
+        format!("{key} expired {} day(s) ago", -days)
+    } else {
+        format!("{key} expires in {days} day(s)")
+    };
+    let level = if days < 0 { Level::Error } else { Level::Warn };
+    let hint = "issue a new one, put it in its place, and restart the agents one after the other";
+    found.is("certificate", days >= CERTIFICATE_DAYS, level, text, hint);
+}
+
+/// Findings about what others on the network could read. The agents' own channel always has TLS.
+pub(in crate::admin) fn on_the_way(config: &Config, found: &mut Findings) {
+    if !config.raft.witness {
+        let text = match config.replication.ssl {
+            true => "replicas connect to their source with TLS",
+            false => "replication.ssl is off: all rows cross the network unencrypted",
+        };
+        let hint = "replication.ssl = true on every node, and restart the agents one after the other";
+        found.is("replication-tls", config.replication.ssl, Level::Warn, text.to_owned(), hint);
+    }
+    let server = &config.server;
+    cluster_secret(config, found);
+    if !server.enable_apis {
+        return;
+    }
+    let is_local = server.peer_address.is_loopback();
+    let has_tls = server.api_tls_cert.is_some();
+    let text = match (has_tls, is_local) {
+        (true, _) => "the HTTP API is served with TLS".to_owned(),
+        (false, true) => "the HTTP API listens on this host only".to_owned(),
+        (false, false) => {
+            format!(
+                "the HTTP API at {} has no TLS: passwords and tokens are sent unencrypted",
+                server.peer_address
+            )
+        }
+    };
+    found.is(
+        "api-tls",
+        has_tls || is_local,
+        Level::Warn,
+        text,
+        "server.api-tls-cert and server.api-tls-key; or listen at 127.0.0.1 behind a proxy with TLS, or let only \
+         hosts that you trust reach the port",
+    );
+}
+
+/// Whoever knows it commands the cluster.
+fn cluster_secret(config: &Config, found: &mut Findings) {
+    if config.server.tls_ca.is_some() {
+        return;
+    }
+    let is_derived = config
+        .cluster_secret()
+        .is_ok_and(|secret| secret.source == ClusterSecretSource::DerivedFromReplicationAccount);
+    let is_default = config.replication.passwd == Config::default().replication.passwd;
+    let (level, text) = match (is_derived, is_default) {
+        (false, _) => (Level::Ok, "the agents share a secret of their own"),
+        (true, false) => (
+            Level::Warn,
+            "the agents' secret is derived from the replication account, which every server and backup knows",
+        ),
+        (true, true) => (
+            Level::Error,
+            "the agents' secret is derived from the replication account and its default password: whoever reaches \
+             this port controls the cluster",
+        ),
+    };
+    let hint = "server.secret: the same random text on every node (openssl rand -hex 16); docs/operate.md, Change \
+                secrets";
+    found.is("cluster-secret", level == Level::Ok, level, text.to_owned(), hint);
+}
+
+fn room(place: &Place, found: &mut Findings) {
+    let (what, path) = (place.what, place.path.display());
+    let check = "disk-room";
+    match &place.room {
+        Err(why) => found.add(
+            check,
+            Level::Unknown,
+            format!("free space for {what}: {why}"),
+            "run the agent as mysqld's user",
+        ),
+        Ok((free, total)) => {
+            let percent = if *total == 0 {
+                0
+            } else {
+                (u128::from(*free) * 100 / u128::from(*total)).try_into().unwrap_or(0u64)
+            };
+            let text = format!("{what} ({path}): {percent} % free, {} MiB", free >> 20);
+            let level = if percent < ROOM_ERROR { Level::Error } else { Level::Warn };
+            found.is(
+                check,
+                percent >= ROOM_WARN,
+                level,
+                text,
+                "free space, or use a larger disk: a full disk stops the primary",
+            );
+        }
+    }
+    if place.what == "data" {
+        found.is(
+            "own-disk",
+            !place.on_root,
+            Level::Warn,
+            format!(
+                "{what} ({path}) {}",
+                if place.on_root {
+                    "is on the system disk: whatever fills that one stops mysqld"
+                } else {
+                    "has a disk of its own"
+                }
+            ),
+            "mount a disk of its own there",
+        );
+    }
+}
