@@ -60,6 +60,11 @@ fn invalid(writes: u8) -> Cluster {
     parted.terms(3).errant_leaders(1)
 }
 
+/// V2: n1 hears nobody, and its server goes on. With all ways there are millions of states.
+fn two_that_freeze_each_other() -> Cluster {
+    three().writes(1).slow().freezes_early().once().only_stands(&[1, 2]).only_ways(&[(1, 2), (2, 1)])
+}
+
 /// T1: n4 and n5 hear nobody; their servers go on.
 fn five_handing_over() -> Cluster {
     let ways = [(0, 1), (1, 0), (1, 2), (2, 1)];
@@ -69,6 +74,12 @@ fn five_handing_over() -> Cluster {
 /// T1: an agent may start again on the record that it has saved ahead. With all ways there are over a million states.
 fn crash_in_a_handover() -> Cluster {
     three().writes(1).handover_prepared().restarts(1).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
+}
+
+/// T1: n3 acknowledges to the target and never hears that it leads; then the old primary asks for its vote.
+fn election_behind_a_handover() -> Cluster {
+    let prepared = three().terms(3).writes(1).handover_prepared().then(vec![Action::Quiesced(0)]);
+    prepared.once().only_stands(&[0]).only_ways(&[(0, 1), (1, 0), (0, 2), (2, 0)])
 }
 
 /// One node has the only data that votes, and another one follows it for ever.
@@ -160,7 +171,7 @@ fn usual() -> Vec<Named> {
     let crashed = |writes| three().writes(writes).crashes(1).once().after_all_of(errant());
     vec![
         ("elections and writes", three().writes(2).slow()),
-        ("voters freeze early", three().writes(1).slow().freezes_early().once().only_stands(&[1, 2])),
+        ("voters freeze early", two_that_freeze_each_other()),
         ("three terms", three().terms(3).writes(2)),
         ("an agent crashes", three().writes(1).restarts(1).once()),
         ("a message arrives twice", three().writes(1).repeats(1)),
@@ -183,6 +194,7 @@ fn usual() -> Vec<Named> {
         ("a handover, prepared", three().writes(1).handover_prepared().once()),
         ("a prepared handover, an agent crashes", crash_in_a_handover()),
         ("a handover of two", Cluster::of_voters(2).writes(1).handover_prepared().once()),
+        ("an election behind a handover", election_behind_a_handover()),
         ("a handover of five", five_handing_over()),
         ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),
         ("a handover and a config change", three().handovers(1).changes(remove).once().only_stands(&[1])),

@@ -147,6 +147,12 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
             state.history.target_stood && leads(state, 2)
         }));
     }
+    if cluster.prepares_handovers && cluster.bounds.terms >= 3 {
+        properties.push(Property::sometimes("a primary whose marker nobody has", |_, state: &State| {
+            let mut holders = state.nodes.iter().filter(|node| node.mysqld.has(Item::Marker(2)));
+            holders.next().is_some_and(|node| node.mysqld.writable) && holders.next().is_none()
+        }));
+    }
     properties
 }
 
