@@ -20,7 +20,7 @@ const PHASES = new Map([
   ['semi-sync-source-on', 'commits wait for acknowledgements'],
   ['allow-own-writes', 'the agent itself may write, clients may not yet'],
   ['ensure-account', 'the replication account was created or corrected'],
-  ['write-marker', 'the marker of the term was acknowledged'],
+  ['write-marker', 'the marker of the term was committed'],
   ['set-variables', 'the primary’s variables were set'],
   ['open', 'clients can write'],
 ]);

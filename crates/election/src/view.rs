@@ -74,7 +74,7 @@ impl Election {
             || self.record.config.as_ref().is_some_and(|config| config.majority() == 1)
     }
 
-    /// This node leads and its marker is acknowledged.
+    /// This node leads, and its server is open.
     pub fn is_open_leader(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.open && leader.suspended.is_none())
     }
