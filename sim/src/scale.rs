@@ -15,6 +15,8 @@ fn seeds(nodes: usize) -> u64 {
 
 /// The leader's host loses power then: everybody has followed for a while.
 const LOSS_MS: u64 = 12_000;
+/// A cluster that has no primary by then gets none.
+const END_MS: u64 = 60_000;
 
 /// What elections of one size took, the medians of some runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,7 +84,7 @@ fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
         witness: false,
         idle: false,
         mariadb: false,
-        length_ms: 60_000,
+        length_ms: END_MS,
         entries,
     };
     // Every server is up by then.
@@ -90,14 +92,14 @@ fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
     let mut world = World::new(&schedule, setup, Log::new(false));
     world.run_until(|world| world.now >= 4 * SECOND);
     let (began, sent) = (world.now, world.messages);
-    world.run_until(|world| world.opened >= 1);
+    world.run_until(|world| world.opened >= 1 || world.now >= END_MS * MS);
     let (forming_ms, forming_messages) = ((world.now - began) / MS, world.messages - sent);
     world.run_until(|world| world.now >= LOSS_MS * MS - 2 * SECOND);
     let before = world.messages;
     world.run_until(|world| world.now >= LOSS_MS * MS);
     let idle_messages_a_second = (world.messages - before) / 2;
     let (began, sent) = (world.now, world.messages);
-    world.run_until(|world| world.opened >= 2);
+    world.run_until(|world| world.opened >= 2 || world.now >= END_MS * MS);
     let scale = Scale {
         nodes,
         forming_ms,

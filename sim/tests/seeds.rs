@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a failed unwrap here is a failed test")]
 
-use xenon_sim::{Batch, Schedule, Subject, View, Wanted, run, schedule_of};
+use xenon_sim::{Batch, Schedule, Subject, View, Wanted, fleet, run, schedule_of};
 
 /// Seeds of the clean batch.
 const SEEDS: u64 = 200;
@@ -136,4 +136,12 @@ fn planted_mistakes_are_found() {
         let (seed, broken) = summary.failures.first().unwrap_or_else(|| panic!("{name} is not found"));
         println!("{name}: seed {seed}: {broken}");
     }
+}
+
+#[test]
+fn every_cluster_of_a_fleet_gets_a_new_primary() {
+    let fleet = fleet(5);
+    assert_eq!((fleet.failovers_ms.len(), fleet.broken), (5, 0));
+    // Not before the lease of the lost one is over.
+    assert!(fleet.failovers_ms.iter().all(|ms| (800..5_000).contains(ms)), "{fleet:?}");
 }

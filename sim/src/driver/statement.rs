@@ -117,7 +117,10 @@ impl World {
             }
             Step::ForgetOwn { .. } => return refused("only MariaDB needs it"),
             Step::WriteEmpties { gtids } => self.write_empties(at, gtids),
-            Step::Open => self.open_server(at),
+            Step::Open => {
+                self.opened += 1;
+                self.open_server(at);
+            }
         }
         Turn::Ended(StepOutcome::Done(None))
     }
