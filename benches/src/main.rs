@@ -67,7 +67,7 @@ fn section_of(name: &str) -> &str {
     match name {
         "idle" => "growth",
         "busy" | "slow-disk" | "distance" => "pressure",
-        "mha" | "rebuild-large" => "rejoin",
+        "rewind" => "rejoin",
         name => name,
     }
 }
@@ -116,7 +116,7 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "cost" => cost::measure(&mut page, options).await,
             "growth" => growth::measure(&mut page, arguments, options).await,
             "client-port" => through::measure(&mut page, arguments.runs, options).await,
-            "rejoin" => Box::pin(rejoin::measure(&mut page)).await,
+            "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
             _ => latency::measure(&mut page, options).await,
         };
         page.keep(name, done);

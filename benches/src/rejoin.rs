@@ -20,7 +20,7 @@ const STATEMENT: Duration = Duration::from_secs(10);
 /// A CLONE, or the end of a server.
 const LONG: Duration = Duration::from_secs(120);
 
-pub(crate) async fn measure(page: &mut Page) -> Result<()> {
+pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
     let mut rows = Vec::new();
     let mut row = |what: &str, measured: Result<(Numbers, Numbers)>, target: fn(f64) -> f64| {
         let Some((ours, by_hand)) = page.keep(what, measured) else { return };
@@ -33,13 +33,15 @@ pub(crate) async fn measure(page: &mut Page) -> Result<()> {
         ]);
     };
     row("a crashed primary follows again, rewound", crashes().await, |restart| restart + 3_000.0);
-    row("a rebuilt node follows, 260 MB", copies(0).await, |clone| clone * 1.2);
-    row("a rebuilt node follows, 2.1 GB", copies(MORE_TABLES).await, |clone| clone * 1.2);
-    row(
-        "MHA's scenario: four servers at four positions, until one has all and takes writes",
-        four_positions().await,
-        |_| 1_500.0,
-    );
+    if !only_rewind {
+        row("a rebuilt node follows, 260 MB", copies(0).await, |clone| clone * 1.2);
+        row("a rebuilt node follows, 2.1 GB", copies(MORE_TABLES).await, |clone| clone * 1.2);
+        row(
+            "MHA's scenario: four servers at four positions, until one has all and takes writes",
+            four_positions().await,
+            |_| 1_500.0,
+        );
+    }
     page.section(
         "Repairs",
         "Three runs each. By hand: a killed server is started at once, or runs its own CLONE and is started, until it answers. The targets\n\
@@ -165,7 +167,9 @@ impl Mysqld {
 
     fn start(&self) -> Result<()> {
         let (program, arguments) = self.0.split_first().context("a command line")?;
-        Command::new(program).args(arguments).stdin(Stdio::null()).spawn()?;
+        let mut child = Command::new(program).args(arguments).stdin(Stdio::null()).spawn()?;
+        // It may be killed later, and no server starts beside one that is not reaped.
+        std::thread::spawn(move || child.wait());
         Ok(())
     }
 }
