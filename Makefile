@@ -129,7 +129,7 @@ dist: ## Build a package and an archive with static programs, for any x86-64 Lin
 	@scripts/setup dist
 	@PROFILE=$(if $(filter file,$(origin PROFILE)),release,$(PROFILE)) packaging/dist
 
-bench model sim sim-scale soak: override PROFILE = release
+bench: override PROFILE = release
 
 bench: setup ## Measure failover, switchover and running cost on real servers, beside the peers
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && \
@@ -140,16 +140,16 @@ address-moves: setup ## Measure how long the service address takes from host to 
 	cargo run --release -p xenon-address --example moves $(ARGS)
 
 model: setup ## Check the election crate in every order of events, and that planted mistakes are found
-	cargo run --release -p xenon-checks -- $(ARGS)
+	cargo run --profile search -p xenon-checks -- $(ARGS)
 
 sim-scale: ## Elections of 3 to 511 nodes in virtual time: how long they take, and how many messages
-	cargo run --release -p xenon-sim -- --scale $(ARGS)
+	cargo run --profile search -p xenon-sim -- --scale $(ARGS)
 
 sim: ## Run whole clusters in virtual time from SEEDS seeds (0: until stopped), with every fault there is
-	cargo run --release -p xenon-sim -- --seeds $(SEEDS) $(ARGS)
+	cargo run --profile search -p xenon-sim -- --seeds $(SEEDS) $(ARGS)
 
 soak: ## Aim faults in virtual time at what they have met least, for an hour (MINUTES=…), until one breaks something
-	cargo run --release -p xenon-sim -- --soak $(if $(filter file,$(origin MINUTES)),60,$(MINUTES)) $(ARGS)
+	cargo run --profile search -p xenon-sim -- --soak $(if $(filter file,$(origin MINUTES)),60,$(MINUTES)) $(ARGS)
 
 fuzz: ## Throw bytes at every parser, SECONDS=60 each; fails when one breaks
 	@scripts/fuzz $(SECONDS)

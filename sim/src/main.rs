@@ -16,6 +16,10 @@ use xenon_sim::{
     Batch, Outcome, SIZES, Schedule, Soak, Subject, View, Wanted, run, scale, schedule_of, shrink,
 };
 
+/// A run makes and drops small things without a pause.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const USAGE: &str = "\
 sim [--seeds N] [--from SEED] [--nodes N] [--server mysql|mariadb] [--threads N] [--mutant NAME] [--keep-going]
     runs many seeds; --seeds 0: until stopped. Ends at the first failure unless told to keep going. Without --server

@@ -7,8 +7,21 @@ use std::fmt;
 ///
 /// Sorted by its bytes, which is the order in which servers print a set. Prints in lower case with dashes. Reads
 /// the forms that servers read: either case; with all four dashes, with none, or with dashes in braces.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Uuid(pub [u8; 16]);
+
+impl Ord for Uuid {
+    /// As one number: bytes would be compared by a call into the C library, for every step through a set.
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+impl PartialOrd for Uuid {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 /// Bytes of the UUID after which its text has a dash.
 const DASH_BEFORE_BYTE: [usize; 4] = [4, 6, 8, 10];
