@@ -82,6 +82,12 @@ fn election_behind_a_handover() -> Cluster {
     prepared.once().only_stands(&[0]).only_ways(&[(0, 1), (1, 0), (0, 2), (2, 0)])
 }
 
+/// T1, C1: the target has opened at once, stamps the config with its second heartbeat, and lets n3 go.
+fn change_behind_a_handover() -> Cluster {
+    let closed = three().writes(1).handover_prepared().then(vec![Action::Write(0)]);
+    closed.beats(3).changes(&[Change::Remove(2)]).once().only_stands(&[1])
+}
+
 /// One node has the only data that votes, and another one follows it for ever.
 pub(crate) fn alone() -> Cluster {
     Cluster::of_voters(1).and(Some(Standing::Idle)).writes(2).once()
@@ -195,6 +201,7 @@ fn usual() -> Vec<Named> {
         ("a prepared handover, an agent crashes", crash_in_a_handover()),
         ("a handover of two", Cluster::of_voters(2).writes(1).handover_prepared().once()),
         ("an election behind a handover", election_behind_a_handover()),
+        ("a config change behind a handover", change_behind_a_handover()),
         ("a handover of five", five_handing_over()),
         ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),
         ("a handover and a config change", three().handovers(1).changes(remove).once().only_stands(&[1])),

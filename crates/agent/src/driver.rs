@@ -195,6 +195,9 @@ impl Driver {
     }
 
     async fn write_note(&mut self, note: xenon_node::Note) {
+        if note.answer.is_none() && !note.is_awaited {
+            return self.notes.give(note.file, note.text, None);
+        }
         let written = self.notes.write(note.file, note.text);
         if let Some((caller, message, if_not)) = note.answer {
             let inputs = self.inputs.clone();
@@ -209,7 +212,7 @@ impl Driver {
                 // The loop is gone only when the agent ends.
                 let _ = inputs.send(xenon_node::Input::Answered(caller, reply).into()).await;
             });
-        } else if note.is_awaited {
+        } else {
             // A disk that hangs must not keep a server from being fenced.
             let _ = tokio::time::timeout(NOTE_TIMEOUT, written).await;
         }

@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
@@ -14,6 +14,8 @@ use xenon_config::{LogFormat, LogLevel};
 
 /// Lines that may wait for the disk; further ones are dropped and counted.
 const QUEUE: usize = 4096;
+/// A writer that has nothing more to do is not woken for so long.
+const REST: Duration = Duration::from_millis(10);
 /// How long the end of the agent waits for the last lines.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -54,9 +56,17 @@ enum Line {
     Flush(SyncSender<()>),
 }
 
+/// The next of a writer's queue. Lines come in bursts, and to wake a thread for each costs the loop more than the line.
+pub(crate) fn in_bursts<T>(queue: &Receiver<T>, longest: Duration) -> Result<T, RecvTimeoutError> {
+    queue.try_recv().or_else(|_| {
+        std::thread::sleep(REST);
+        queue.recv_timeout(longest)
+    })
+}
+
 fn write_lines(queue: &Receiver<Line>, lost: &AtomicU64) {
     let mut stderr = io::stderr();
-    while let Ok(line) = queue.recv() {
+    while let Ok(line) = in_bursts(queue, Duration::MAX) {
         match line {
             // A log that cannot be written cannot report that either.
             Line::Text(text) => drop(stderr.write_all(&text)),

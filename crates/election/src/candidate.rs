@@ -201,7 +201,7 @@ impl Election {
         }
         out.0.push(Effect::Freeze { ticket, spare: None });
         // A receiver may take a second to leave a lost host, here and there.
-        self.ask_votes(Position::default(), true, out);
+        self.ask_votes(&self.other_voters(), Position::default(), true, out);
     }
 
     /// T1: the old primary `from` has closed writes and drained them, and its final `set` is applied here. Stopping
@@ -265,9 +265,18 @@ impl Election {
                 ));
             }
         };
-        let told = self.ask_votes(position.clone(), false, out);
         let (mut granted, mut doubtful) = (BTreeSet::new(), BTreeSet::new());
         self.own_vote(&mut granted, &mut doubtful);
+        let elects_alone = |old: &&OldPrimary| {
+            let with_it = granted.iter().chain([&old.id]).cloned().collect();
+            old.served && self.count(&with_it, &doubtful) == Count::Elected
+        };
+        let voters = match unfrozen.as_ref().filter(elects_alone) {
+            // T1: no majority is enough without it, and another voter would freeze and save while clients wait.
+            Some(old) => vec![old.id.clone()],
+            None => self.other_voters(),
+        };
+        let told = self.ask_votes(&voters, position.clone(), false, out);
         let rescue = Box::<Rescue>::default();
         let stage = Stage::Voting { position, granted, doubtful, unfrozen, rescue };
         self.role = Role::Candidate(Candidate { stage, told });
@@ -275,12 +284,12 @@ impl Election {
     }
 
     /// Gives whether another node has told this one to campaign.
-    fn ask_votes(&self, position: Position, only_freeze: bool, out: &mut Out) -> bool {
+    fn ask_votes(&self, voters: &[NodeId], position: Position, only_freeze: bool, out: &mut Out) -> bool {
         let config = self.config().map(|config| config.id).unwrap_or_default();
         let term = self.record.term;
         let told = matches!(&self.role, Role::Candidate(candidate) if candidate.told);
         let server_uuid = self.local.server.as_ref().map(|server| server.server_uuid);
-        for other in &self.other_voters() {
+        for other in voters {
             let position = position.clone();
             out.send(other, Message::Vote { term, config, position, told, server_uuid, only_freeze });
         }

@@ -107,6 +107,8 @@ pub enum Delay {
         /// The round.
         round: u64,
     },
+    /// T1: some commits' time, for the clients that have waited for a handover.
+    ClientsFirst,
     /// The bound of a planned handover.
     HandOver,
 }

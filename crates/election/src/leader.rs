@@ -167,18 +167,16 @@ impl Election {
         self.patient.clear();
         let server = self.local.server.as_ref().map(|server| server.server_uuid);
         self.led = server.map(|server| Led { term: self.record.term, server });
+        let opens_at_once = leader.opens_at_once;
         self.role = Role::Leader(Box::new(leader));
-        let term = self.record.term;
-        if let Some(config) = &mut self.record.config
-            && config.id.term != term
-        {
-            // C2: a new leader stamps its term on the config.
-            config.id.term = term;
-            self.dirty = true;
-        }
         out.disarm(Timer::Election);
         out.disarm(Timer::LeaderFresh);
-        self.on_heartbeat_timer(out);
+        if opens_at_once {
+            // T1: every member saves a stamped config, on the disks for which the first commits wait.
+            self.begin_round(Delay::ClientsFirst, out);
+        } else {
+            self.on_heartbeat_timer(out);
+        }
         let has_lease = matches!(&self.role, Role::Leader(leader) if leader.majority_round > 0);
         if !has_lease {
             out.arm(Timer::Lease, Delay::LeaseFrom { round: 1 });
@@ -200,6 +198,17 @@ impl Election {
     }
 
     pub(crate) fn on_heartbeat_timer(&mut self, out: &mut Out) {
+        if let (Role::Leader(_), Some(config)) = (&self.role, &mut self.record.config)
+            && config.id.term != self.record.term
+        {
+            // C2: a new leader stamps its term on the config.
+            config.id.term = self.record.term;
+            self.dirty = true;
+        }
+        self.begin_round(Delay::Heartbeat, out);
+    }
+
+    fn begin_round(&mut self, next: Delay, out: &mut Out) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.round += 1;
         for peer in leader.peers.values_mut() {
@@ -217,7 +226,7 @@ impl Election {
         if let Role::Leader(leader) = &self.role {
             self.tell_given_up(leader, out);
         }
-        out.arm(Timer::Heartbeat, Delay::Heartbeat);
+        out.arm(Timer::Heartbeat, next);
         // A cluster of one has its majority without any answer.
         self.count_round(out);
     }

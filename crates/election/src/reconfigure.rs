@@ -152,7 +152,7 @@ impl Election {
                     || leader.peers.get(id).is_some_and(|peer| peer.round > 0 && peer.config == config.id)
             })
             .count();
-        have >= config.majority() || !self.rules.keep(Rule::SettleFirst)
+        have >= config.majority() && config.id.term == self.record.term || !self.rules.keep(Rule::SettleFirst)
     }
 
     /// C1: whether a majority of the current config is seen to have what was acknowledged before it.

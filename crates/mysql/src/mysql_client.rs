@@ -266,12 +266,21 @@ impl MysqlClient {
     /// [`SqlError::Timeout`] also when a statement that was given up cannot be ended: nothing may be changed until it
     /// is.
     pub async fn control(&self, deadline: Duration) -> Result<Control, SqlError> {
+        self.control_heard_within(ALIVE_WINDOW, deadline).await
+    }
+
+    /// The same without the check, where clients wait: its first call may be [`SqlError::Lost`] though the server is well.
+    pub async fn unchecked_control(&self, deadline: Duration) -> Result<Control, SqlError> {
+        self.control_heard_within(Duration::MAX, deadline).await
+    }
+
+    async fn control_heard_within(&self, window: Duration, deadline: Duration) -> Result<Control, SqlError> {
         let what = "opening the control connection";
         let until = until(deadline);
         let turn = self.inner.controls.turn(what, deadline, until).await?;
         self.end_abandoned(until).await?;
         if let Some(mut link) = self.inner.controls.take_idle()
-            && (link.quiet_for() < ALIVE_WINDOW || link.run(what, "DO 1", until).await.is_ok())
+            && (link.quiet_for() < window || link.run(what, "DO 1", until).await.is_ok())
         {
             return Ok(Control::new(self.clone(), link, turn));
         }

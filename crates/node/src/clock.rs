@@ -8,6 +8,8 @@ use xenon_election::{Delay, Term, Timer};
 
 /// How long a planned handover may take before it is undone. Closing writes has its own, shorter bound.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Until then an operator's change of the config is refused: shorter than any command that waits for a switchover.
+const CLIENTS_FIRST_DELAY: Duration = Duration::from_millis(25);
 /// Heartbeat rounds whose sending time is kept: more than fit into a lease.
 const ROUNDS_MAX: usize = 64;
 
@@ -34,6 +36,7 @@ impl Clock {
             Delay::Now => now,
             Delay::Heartbeat => now + ms(self.times.heartbeat_ms),
             Delay::ElectionBase => now + self.election(),
+            Delay::ClientsFirst => now + CLIENTS_FIRST_DELAY.min(ms(self.times.heartbeat_ms)),
             Delay::HandOver => now + HANDOVER_TIMEOUT,
             Delay::Election { rank } => now + self.election_timeout(chance, rank),
             // L1: counted from the sending, not from the answer. A round whose sending is not known any more

@@ -84,17 +84,17 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         await_replicas(wait, server, plan);
     }
     // T1: whoever acknowledges a client's commit has the marker before it, so that one wait serves both. Nothing else is
-    // written before semi-sync is on, and a replica that could not log in would not have been counted.
+    // written before semi-sync is on: an empty transaction passes `super_read_only`, and the account, with which voters have
+    // just logged in, is left to the next plan.
     let marker_first = seen.opens_at_once
         && nothing_before
         && !marked
-        && seen.account_checked
         && !server.offline_mode
         && server.semi_sync_source.is_some_and(|source| !source.enabled);
     if !marker_first {
         semi_sync(wait, server, plan);
     }
-    if is_closed {
+    if is_closed && !marker_first {
         plan.push(Step::AllowOwnWrites, "the marker must be written before clients write");
     }
     // Before the marker: replicas cannot log in either, and it waits for them.
@@ -105,7 +105,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         };
         plan.push(Step::GoOnline, why);
     }
-    if !seen.account_checked {
+    if !seen.account_checked && !marker_first {
         let members = seen.members.clone();
         plan.push(Step::EnsureAccount { members }, "replicas log in with it, and the marker waits for them");
     }

@@ -33,15 +33,16 @@ fn t1_the_marker_waits_for_nobody_where_voters_acknowledge_already() {
         *handed_over = true;
     }
     let served = || Seen { opens_at_once: true, ..replica_of("old") };
-    assert_eq!(
-        names(&role, &served()),
-        ["allow-own-writes", "write-marker", "semi-sync-source-on", "set-variables", "open", "address-up"]
-    );
+    // What mends the account must not be committed here alone.
+    for seen in [served(), Seen { account_checked: false, ..served() }] {
+        assert_eq!(
+            names(&role, &seen),
+            ["write-marker", "semi-sync-source-on", "set-variables", "open", "address-up"]
+        );
+    }
     let mut offline = served();
     server_of(&mut offline).offline_mode = true;
-    // What mends the account must not be committed here alone.
-    let unchecked = Seen { account_checked: false, ..served() };
-    for seen in [replica_of("old"), offline, unchecked] {
+    for seen in [replica_of("old"), offline] {
         assert_eq!(names(&role, &seen)[0], "semi-sync-source-on");
     }
     // Broken off behind the marker.

@@ -337,8 +337,15 @@ async fn quiesce(context: &Context) -> (Result<GtidSet, String>, Option<ServerSt
 }
 
 async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), String> {
+    let client = &context.mysql_client;
     let applied = async {
-        context.mysql_client.control(STATEMENT_TIMEOUT).await?.wait_applied(set, CATCH_UP_TIMEOUT).await
+        let at_once =
+            client.unchecked_control(STATEMENT_TIMEOUT).await?.wait_applied(set, CATCH_UP_TIMEOUT).await;
+        if !matches!(at_once, Err(SqlError::Lost { .. })) {
+            return at_once;
+        }
+        // Somebody has ended the idle connection.
+        client.control(STATEMENT_TIMEOUT).await?.wait_applied(set, CATCH_UP_TIMEOUT).await
     };
     match applied.await {
         Ok(Applied::Applied) => Ok(()),

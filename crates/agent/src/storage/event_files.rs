@@ -1,11 +1,13 @@
 //! Events and reports on disk: in files of a bounded size and number, written by a thread of their own. A disk that
 //! hangs or is full does not delay the agent: lines are lost then, which is a warning.
 
+use super::unsynced::Unsynced;
+use crate::log::in_bursts;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use xenon_api::{Event, EventQuery, Report, ReportHead};
@@ -57,7 +59,7 @@ impl EventStore {
     fn start(meta: &Path, open: Open) -> EventStore {
         let (jobs, queue) = sync_channel(QUEUE);
         let warning = Arc::new(Mutex::new(None));
-        let mut files = Files { meta: meta.to_owned(), open, current: None };
+        let mut files = Files { meta: meta.to_owned(), open, current: None, unsynced: Unsynced::default() };
         let told = Arc::clone(&warning);
         let work = move || work(&queue, &mut files, &told);
         if let Err(error) = std::thread::Builder::new().name("events".to_owned()).spawn(work) {
@@ -122,14 +124,20 @@ fn set(warning: &Mutex<Option<String>>, what: Option<String>) {
 
 fn work(queue: &Receiver<Job>, files: &mut Files, warning: &Mutex<Option<String>>) {
     let mut failing = false;
-    while let Ok(job) = queue.recv() {
+    loop {
+        let job = in_bursts(queue, files.unsynced.time_left());
+        for (path, error) in files.unsynced.sync_if_due() {
+            tracing::warn!(%error, "the report {} may be lost if this host goes down", path.display());
+        }
         let done = match job {
-            Job::Event { seq, line } => files.event(seq, &line),
-            Job::Report { id, bytes } => files.report(&id, &bytes),
-            Job::Flush(done) => {
+            Ok(Job::Event { seq, line }) => files.event(seq, &line),
+            Ok(Job::Report { id, bytes }) => files.report(&id, &bytes),
+            Ok(Job::Flush(done)) => {
                 let _ = done.send(());
                 continue;
             }
+            Err(RecvTimeoutError::Timeout) => continue,
+            Err(RecvTimeoutError::Disconnected) => return,
         };
         match done {
             Ok(()) => {
@@ -155,6 +163,7 @@ struct Files {
     meta: PathBuf,
     open: Open,
     current: Option<Current>,
+    unsynced: Unsynced,
 }
 
 struct Current {
@@ -207,7 +216,7 @@ impl Files {
         Ok(Current { file, path, bytes })
     }
 
-    fn report(&self, id: &str, bytes: &[u8]) -> Written {
+    fn report(&mut self, id: &str, bytes: &[u8]) -> Written {
         let folder = self.meta.join(REPORTS_FOLDER);
         let path = folder.join(format!("{id}.json"));
         let write = || {
@@ -216,14 +225,15 @@ impl Files {
             let mut file =
                 OpenOptions::new().write(true).create(true).truncate(true).mode(0o640).open(&new)?;
             file.write_all(bytes)?;
-            file.sync_data()?;
             std::fs::rename(&new, &path)?;
             for old in report_files(&folder)?.into_iter().rev().skip(REPORTS) {
                 let _ = std::fs::remove_file(old);
             }
             Ok(())
         };
-        write().map_err(|error| (path.clone(), error))
+        write().map_err(|error| (path.clone(), error))?;
+        self.unsynced.add(&path);
+        Ok(())
     }
 }
 

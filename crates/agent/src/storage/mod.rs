@@ -6,3 +6,4 @@ pub(crate) mod notes;
 pub(crate) mod record;
 mod reports;
 mod saver;
+mod unsynced;

@@ -1,5 +1,6 @@
 //! Small files in the agent's own folder, written by a thread of their own: a disk that hangs delays nothing else.
 
+use super::unsynced::Unsynced;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Write};
@@ -42,34 +43,46 @@ impl Notes {
         Ok(Notes { queue, wake })
     }
 
-    /// The newest text of a file takes the place of one that is not written yet. `None`: the file is removed. What
-    /// comes back answers when that is done, and fails when it cannot be.
+    /// What comes back answers when the file is on disk, and fails when it cannot be.
     pub(crate) fn write(&self, file: NoteFile, text: Option<Vec<u8>>) -> oneshot::Receiver<()> {
         let (done, written) = oneshot::channel();
+        self.give(file, text, Some(done));
+        written
+    }
+
+    /// The newest text of a file takes the place of one that is not written yet. `None`: the file is removed. Where
+    /// nobody waits for it, the sync comes later.
+    pub(crate) fn give(&self, file: NoteFile, text: Option<Vec<u8>>, done: Option<oneshot::Sender<()>>) {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = queue.entry(file).or_insert(Waiting { text: None, done: Vec::new() });
         waiting.text = text;
         // Whoever has given up waiting takes no room.
         waiting.done.retain(|done| !done.is_closed());
-        waiting.done.push(done);
+        waiting.done.extend(done);
         drop(queue);
         // Full: the thread will read the queue anyway.
         let _ = self.wake.try_send(());
-        written
     }
 }
 
 fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>) {
     // Files that could not be written, and are tried again: a disk that was full has room again some time.
     let mut failed = BTreeSet::new();
+    let mut unsynced = Unsynced::default();
     loop {
         let wait = if failed.is_empty() { Duration::MAX } else { RETRY_INTERVAL };
-        if woken.recv_timeout(wait) == Err(RecvTimeoutError::Disconnected) {
+        if woken.recv_timeout(wait.min(unsynced.time_left())) == Err(RecvTimeoutError::Disconnected) {
             return;
+        }
+        for (path, error) in unsynced.sync_if_due() {
+            tracing::warn!(%error, "{} could not be saved, and is removed", path.display());
+            // As after a write that fails.
+            let _ = std::fs::remove_file(path);
         }
         let all = std::mem::take(&mut *queue.lock().unwrap_or_else(PoisonError::into_inner));
         for (file, Waiting { text, done }) in all {
-            match write(&path_of(folder, file), file, text.as_deref()) {
+            let later = done.is_empty().then_some(&mut unsynced);
+            match write(&path_of(folder, file), file, text.as_deref(), later) {
                 Ok(()) => {
                     failed.remove(&file);
                     done.into_iter().for_each(|done| {
@@ -89,13 +102,13 @@ fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>) {
     }
 }
 
-fn write(path: &Path, file: NoteFile, text: Option<&[u8]>) -> io::Result<()> {
+fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Unsynced>) -> io::Result<()> {
     match text {
         None => match std::fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         },
-        Some(text) if is_in_place(file) => write_in_place(path, text).inspect_err(|_| {
+        Some(text) if is_in_place(file) => write_in_place(path, text, later).inspect_err(|_| {
             // An older note lacks something, or begins a switchover that was cancelled.
             let _ = std::fs::remove_file(path);
         }),
@@ -154,12 +167,14 @@ fn loss(file: NoteFile) -> &'static str {
 
 /// Without a new block or name the file system writes no journal for it, behind which the commits of the mysqld on the
 /// same disk would wait. One that a crash tears is none for [`read_in_place`].
-fn write_in_place(path: &Path, text: &[u8]) -> io::Result<()> {
+fn write_in_place(path: &Path, text: &[u8], later: Option<&mut Unsynced>) -> io::Result<()> {
     let bytes = padded(text)?;
     if std::fs::metadata(path).is_ok_and(|meta| meta.len() == NOTE_BYTES as u64) {
         let file = File::options().write(true).open(path)?;
         file.write_all_at(&bytes, 0)?;
-        return file.sync_data();
+        let Some(later) = later else { return file.sync_data() };
+        later.add(path);
+        return Ok(());
     }
     let new = path.with_extension("new");
     let mut file = File::create(&new)?;
@@ -206,11 +221,11 @@ mod tests {
         assert_eq!(read_in_place(&path).as_deref(), Some(&b"{\"of\":\"an earlier version\"}"[..]));
         let long = format!("{{\"is\":\"{}\"}}", "long".repeat(500));
         for text in [long.as_str(), "{\"is\":1}"] {
-            write_in_place(&path, text.as_bytes()).expect("written");
+            write_in_place(&path, text.as_bytes(), None).expect("written");
             assert_eq!(read_in_place(&path).as_deref(), Some(text.as_bytes()));
             assert_eq!(std::fs::metadata(&path).expect("there").len(), NOTE_BYTES as u64);
         }
-        assert!(write_in_place(&path, &vec![b'x'; NOTE_BYTES]).is_err());
+        assert!(write_in_place(&path, &vec![b'x'; NOTE_BYTES], None).is_err());
 
         // The first half of one, the second half of another.
         let file = std::fs::File::options().write(true).open(&path).expect("there");
@@ -225,7 +240,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let notes = Notes::start(folder.path()).expect("a thread");
         for number in 0..100 {
-            drop(notes.write(NoteFile::Duties, Some(format!("{number}").into_bytes())));
+            notes.give(NoteFile::Duties, Some(format!("{number}").into_bytes()), None);
         }
         notes.write(NoteFile::Duties, Some(b"last".to_vec())).await.expect("written");
         assert_eq!(read(folder.path(), NoteFile::Duties).as_deref(), Some(&b"last"[..]));

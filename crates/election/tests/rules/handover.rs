@@ -262,17 +262,68 @@ fn t1_the_target_is_told_whether_voters_acknowledge_to_it() {
     }
 }
 
+/// n1 has applied all of n2, which hands over to it, and campaigns in term 2.
+fn target(served: bool) -> Node {
+    let mut node = Node::follower("n2:1");
+    let mut local = view("n1", "n2:1-2");
+    local.server.as_mut().unwrap().receives_from = view("n2", "").server.map(|server| server.server_uuid);
+    node.step(Event::Observed(Box::new(local)));
+    let after = Some(FinalSet { set: gtids("n2:1-2"), attempt: 1, served });
+    node.hear("n2", Message::TimeoutNow { term: 1, after });
+    let ticket = node.ticket();
+    node.step(Event::CaughtUp { ticket, result: Ok(()) });
+    node
+}
+
+#[test]
+fn t1_the_third_is_asked_only_when_the_old_primary_does_not_elect() {
+    target(false).did("→ n3 Vote 2 config 1.1 (marker 0 data n2:1-2)");
+    let mut node = target(true);
+    node.did("→ n2 Vote 2 config 1.1 (marker 0 data n2:1-2)");
+    node.did_not("→ n3");
+    node.fire(Timer::HandOver).frozen("n2:1-2").did("→ n3 Vote 2 config 1.1 (marker 0 data n2:1-2)");
+}
+
+#[test]
+fn t1_c1_it_stamps_the_config_after_its_first_clients_and_changes_nothing_before() {
+    let mut node = target(true);
+    node.hear("n2", Message::VoteReply { term: 2, refusal: None });
+    node.did("arm Heartbeat ClientsFirst");
+    assert_eq!(saved(&node), None);
+    node.step(Event::Promoted { term: 2 }).reply("n2", 1, "n2:1-2,M:2").reply("n3", 1, "n2:1-2,M:2");
+    assert!(!node.step(Event::Request(Request::Pause)).core.is_paused());
+    node.fire(Timer::Heartbeat);
+    assert_eq!(saved(&node), Some((2, Some(id("n1")))));
+    assert_eq!(node.core.record().config.as_ref().map(|config| config.id.term), Some(2));
+    assert!(node.reply("n3", 2, "n2:1-2,M:2").step(Event::Request(Request::Pause)).core.is_paused());
+}
+
+#[test]
+fn t1_who_replicates_from_the_target_has_the_next_term_on_disk() {
+    let mut leader = leader_that_hears("n1");
+    hand_over(&mut leader, Some("n2"));
+    let to_n3 = |node: &Node| {
+        let is_it = |effect: &Effect| match effect {
+            Effect::Send { to, message } if *to == id("n3") => Some(message.clone()),
+            _ => None,
+        };
+        node.after_the_save().iter().find_map(is_it).unwrap()
+    };
+    let prepared = || {
+        let mut node = Node::start("n3", record(2, Some("n1"), Some(config(2, 1, "n1 n2 n3"))), "n1:1,M:2");
+        assert_eq!(saved(node.hear("n1", to_n3(&leader))), Some((3, None)));
+        node
+    };
+    let (mut elected, mut given_up) = (prepared(), prepared());
+    assert_eq!(saved(elected.heartbeat("n2", 3, "n1:1,M:2")), None);
+    assert_eq!(elected.core.record().term, 3);
+    assert_eq!(saved(given_up.hear("n1", to_n3(leader.fire(Timer::HandOver)))), Some((2, Some(id("n1")))));
+}
+
 #[test]
 fn t1_it_opens_at_once_only_when_it_is_served_and_the_old_primary_has_voted() {
     for (served, voter, at_once) in [(true, "n2", true), (false, "n2", false), (true, "n3", false)] {
-        let mut node = Node::follower("n2:1");
-        let mut local = view("n1", "n2:1-2");
-        local.server.as_mut().unwrap().receives_from = view("n2", "").server.map(|server| server.server_uuid);
-        node.step(Event::Observed(Box::new(local)));
-        let after = Some(FinalSet { set: gtids("n2:1-2"), attempt: 1, served });
-        node.hear("n2", Message::TimeoutNow { term: 1, after });
-        let ticket = node.ticket();
-        node.step(Event::CaughtUp { ticket, result: Ok(()) });
+        let mut node = target(served);
         if voter == "n3" {
             node.fire(Timer::HandOver);
             node.frozen("n2:1-2");

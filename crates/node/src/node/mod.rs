@@ -103,7 +103,7 @@ const CHECKS: &[fn(&mut Node)] = &[
         let request = node.switchover.go_on_disabling(&context!(node), &mut node.out);
         node.ask_core_if(request);
     },
-    |node| node.server.save_history(&server_context!(node), &mut node.out),
+    |node| node.server.save_history(&mut node.out),
     Node::come_back,
     |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,

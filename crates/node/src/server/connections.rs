@@ -49,7 +49,7 @@ impl Server {
         let room = Room::of(self.history.room(), now, kept_out(cx), others);
         // Noted first: the next agent must know what was usual.
         self.history.set_room(Some(room).filter(Room::is_raised));
-        self.save_history(cx, out);
+        self.save_history(out);
         if room.limit == now.limit {
             return;
         }

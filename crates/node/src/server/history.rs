@@ -5,11 +5,10 @@
 //! what speaks for one may come late.
 
 use super::Server;
-use super::local::CLIENTS_FIRST_WINDOW;
+use crate::Out;
 use crate::action::{
     Action, NoteFile, Question, {self},
 };
-use crate::{Out, ServerContext};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
@@ -266,27 +265,12 @@ impl Server {
         }
     }
 
-    /// Clients wait for a handover, and for the disk on which its marker is written. What may come a little late comes
-    /// after the marker, while the server is opened: not later, for it says that this server is the primary.
-    fn waits_for_marker(&self, cx: &ServerContext) -> bool {
-        let DesiredRole::Primary { handed_over: true, term, markers, .. } = &self.local.role else {
-            return false;
-        };
-        let has_marker =
-            |server: &ServerState| server.executed.last_number(markers).is_some_and(|marker| marker >= *term);
-        !self.local.server.as_deref().is_some_and(has_marker)
-            && cx.now.duration_since(self.local.stuck_since) < CLIENTS_FIRST_WINDOW
-    }
-
     /// Called in every turn, before new work is begun.
-    pub(crate) fn save_history(&mut self, cx: &ServerContext, out: &mut Out) {
+    pub(crate) fn save_history(&mut self, out: &mut Out) {
         if self.history.note == self.history.sent {
             return;
         }
         let urgent = self.history.is_urgent();
-        if !urgent && self.waits_for_marker(cx) {
-            return;
-        }
         let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
         self.history.sent = self.history.note.clone();
         let note = action::Note::new(NoteFile::RunHistory, text);

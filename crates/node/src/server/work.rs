@@ -304,7 +304,7 @@ impl Server {
             Some(Step::StartMysqld) => {
                 // Noted before it can do anything: what was known of its last run says nothing of the next.
                 self.history.is_over();
-                self.save_history(cx, out);
+                self.save_history(out);
                 self.start_mysqld(cx, out);
             }
             Some(Step::KillMysqld) => {

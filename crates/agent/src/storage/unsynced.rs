@@ -1,0 +1,65 @@
+//! Files that are written, and made durable a little later.
+//!
+//! Most are written when the primary changes, and a sync would then delay the first commits on the same disk (decision 21).
+//! An agent that is killed meanwhile loses nothing by that; only a host that goes down does.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// From the first write to the sync of all.
+const SYNC_DELAY: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct Unsynced {
+    paths: BTreeSet<PathBuf>,
+    due: Option<Instant>,
+}
+
+impl Unsynced {
+    pub(super) fn add(&mut self, path: &Path) {
+        self.paths.insert(path.to_owned());
+        self.due.get_or_insert_with(|| Instant::now() + SYNC_DELAY);
+    }
+
+    /// How long its thread may wait for other work.
+    pub(super) fn time_left(&self) -> Duration {
+        self.due.map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()))
+    }
+
+    /// Blocking. Gives the files that the disk did not take; one that was removed meanwhile is none of them.
+    pub(super) fn sync_if_due(&mut self) -> Vec<(PathBuf, io::Error)> {
+        if !self.time_left().is_zero() {
+            return Vec::new();
+        }
+        let failure = |path: PathBuf| {
+            let error = File::open(&path).and_then(|file| file.sync_data()).err()?;
+            (error.kind() != io::ErrorKind::NotFound).then_some((path, error))
+        };
+        std::mem::take(self).paths.into_iter().filter_map(failure).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_writes_put_no_sync_off_and_a_failed_one_is_named() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut unsynced = Unsynced::default();
+        assert_eq!(unsynced.time_left(), Duration::MAX);
+        std::fs::write(folder.path().join("note"), "text").expect("written");
+        unsynced.add(&folder.path().join("note"));
+        let due = unsynced.due;
+        unsynced.add(&folder.path().join("removed"));
+        // It takes no sync.
+        unsynced.add(Path::new("/dev/null"));
+        assert_eq!(unsynced.due, due);
+        unsynced.due = Some(Instant::now());
+        let failed: Vec<_> = unsynced.sync_if_due().into_iter().map(|(path, _)| path).collect();
+        assert_eq!((failed, unsynced.time_left()), (vec![PathBuf::from("/dev/null")], Duration::MAX));
+    }
+}
