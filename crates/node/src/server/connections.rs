@@ -48,7 +48,7 @@ impl Server {
             cx.core.record().config.as_ref().map_or(0, |config| config.members.len().saturating_sub(1));
         let room = Room::of(self.history.room(), now, kept_out(cx), others);
         // Noted first: the next agent must know what was usual.
-        self.history.set_room(Some(room).filter(Room::is_raised));
+        self.history.set_room(Some(room).filter(|room| !room.is_over()));
         self.save_history(out);
         if room.limit == now.limit {
             return;

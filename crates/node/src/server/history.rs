@@ -291,7 +291,7 @@ mod tests {
         note.leads(7);
         note.degrade("the first reason");
         note.degrade("a later one");
-        note.set_room(Some(Room { usual: 151, limit: 155 }));
+        note.set_room(Some(Room { usual: 151, limit: 155, was: 151 }));
         assert!(note.is_urgent(), "it speaks against a rewind");
         note.begins("1".to_owned(), None, false);
         assert_eq!(note.primary_in(), Some(7), "the same process");
