@@ -82,10 +82,11 @@ fn election_behind_a_handover() -> Cluster {
     prepared.once().only_stands(&[0]).only_ways(&[(0, 1), (1, 0), (0, 2), (2, 0)])
 }
 
-/// T1, C1: the target has opened at once, stamps the config with its second heartbeat, and lets n3 go.
+/// T1, C1: the target has opened at once, stamps the config with its second heartbeat, and lets n3 go, which hears
+/// nothing of it.
 fn change_behind_a_handover() -> Cluster {
-    let closed = three().writes(1).handover_prepared().then(vec![Action::Write(0)]);
-    closed.beats(3).changes(&[Change::Remove(2)]).once().only_stands(&[1])
+    let closed = three().writes(1).handover_prepared().then(vec![Action::Quiesced(0)]);
+    closed.beats(2).changes(&[Change::Remove(2)]).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
 }
 
 /// One node has the only data that votes, and another one follows it for ever.
