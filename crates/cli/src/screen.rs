@@ -58,7 +58,20 @@ fn size() -> Option<(usize, usize)> {
 /// Whether these keys end the display. One read is one key, or several typed ahead; arrow keys are an escape and more
 /// bytes.
 fn is_quit(keys: &[u8]) -> bool {
-    keys.first() != Some(&ESCAPE) && keys.iter().any(|key| matches!(key, b'q' | b'Q' | &END_OF_FILE))
+    let mut keys = keys.iter().copied();
+    while let Some(key) = keys.next() {
+        match key {
+            // Up to the last byte of its sequence; with Alt that is the next one.
+            ESCAPE => {
+                if let Some(b'[' | b'O') = keys.next() {
+                    keys.find(|byte| (b'@'..=b'~').contains(byte));
+                }
+            }
+            b'q' | b'Q' | END_OF_FILE => return true,
+            _ => {}
+        }
+    }
+    false
 }
 
 impl Screen {
@@ -139,4 +152,19 @@ fn write(bytes: &[u8]) -> Outcome {
     out.write_all(bytes)?;
     out.flush()?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn q_counts_behind_other_keys_and_not_as_a_part_of_one() {
+        for keys in [&b"q"[..], b"xQ", b"\x04", b"\x1b[A\x1bOQxq", b"\x1b[1;5Aq"] {
+            assert!(is_quit(keys), "{keys:?}");
+        }
+        for keys in [&b"x"[..], b"\x1b", b"\x1bOQ", b"\x1b[1;2Q", b"\x1bq", b"x\x1bOQ"] {
+            assert!(!is_quit(keys), "{keys:?}");
+        }
+    }
 }
