@@ -31,8 +31,8 @@ impl Control {
     /// [`SqlError::Timeout`] when nobody acknowledged in time: the marker is in the binlog then and may be
     /// acknowledged later.
     ///
-    /// `super_read_only` does not refuse it (seen on 5.7, 8.0, 8.4 and 9.7): an empty transaction changes no table. So who may write a
-    /// marker is for the caller's term to say, not for the server.
+    /// `super_read_only` does not refuse it (seen on 5.7, 8.0, 8.4 and 9.7): an empty transaction changes no table. So
+    /// who may write a marker is for the caller's term to say, not for the server.
     pub async fn write_marker(
         &mut self,
         cluster: &Uuid,
