@@ -269,7 +269,8 @@ impl Election {
         self.own_vote(&mut granted, &mut doubtful);
         let elects_alone = |old: &&OldPrimary| {
             let with_it = granted.iter().chain([&old.id]).cloned().collect();
-            old.served && self.count(&with_it, &doubtful) == Count::Elected
+            let is_needed = old.served && self.rules.keep(Rule::SourceVotesFirst);
+            is_needed && self.count(&with_it, &doubtful) == Count::Elected
         };
         let voters = match unfrozen.as_ref().filter(elects_alone) {
             // T1: no majority is enough without it, and another voter would freeze and save while clients wait.
