@@ -30,8 +30,25 @@ pub(crate) struct Abandoned {
 
 #[derive(Default)]
 struct Lists {
-    open: HashSet<u32>,
+    /// By the server's number, the last one that got it.
+    open: HashMap<u32, Opened>,
     given_up: BTreeMap<u32, Purpose>,
+    count: u64,
+}
+
+/// One connection. Its number alone does not tell which: a server numbers from the start again after a restart, while
+/// idle connections to the one before are still kept here.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Opened {
+    pub(crate) id: u32,
+    serial: u64,
+}
+
+impl Lists {
+    /// Says whether the number was still that connection's.
+    fn close(&mut self, opened: Opened) -> bool {
+        self.open.get(&opened.id) == Some(&opened) && self.open.remove(&opened.id).is_some()
+    }
 }
 
 impl Abandoned {
@@ -48,21 +65,25 @@ impl Abandoned {
         &self.token
     }
 
-    pub(crate) fn opened(&self, id: u32) {
+    pub(crate) fn opened(&self, id: u32) -> Opened {
         let mut lists = self.lists();
-        lists.open.insert(id);
-        // The server numbers from the start again after a restart: then the old thread of that number is long gone.
+        lists.count += 1;
+        let opened = Opened { id, serial: lists.count };
+        lists.open.insert(id, opened);
+        // An older thread of that number has gone with its server.
         lists.given_up.remove(&id);
+        opened
     }
 
-    pub(crate) fn closed(&self, id: u32) {
-        self.lists().open.remove(&id);
+    pub(crate) fn closed(&self, opened: Opened) {
+        self.lists().close(opened);
     }
 
-    pub(crate) fn give_up(&self, id: u32, purpose: Purpose) {
+    pub(crate) fn give_up(&self, opened: Opened, purpose: Purpose) {
         let mut lists = self.lists();
-        lists.open.remove(&id);
-        lists.given_up.insert(id, purpose);
+        if lists.close(opened) {
+            lists.given_up.insert(opened.id, purpose);
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -75,7 +96,7 @@ impl Abandoned {
     }
 
     pub(crate) fn is_open(&self, id: u32) -> bool {
-        self.lists().open.contains(&id)
+        self.lists().open.contains_key(&id)
     }
 
     fn forget(&self, id: u32) {

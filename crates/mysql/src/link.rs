@@ -13,7 +13,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row, SslOpts, Value};
 use tokio::time::{Instant, timeout_at};
 
-use crate::abandoned::Abandoned;
+use crate::abandoned::{Abandoned, Opened};
 use crate::error::FromDriver;
 use crate::mariadb::Notes;
 use crate::{Dialect, MysqlClientOptions, Secret, SqlError};
@@ -70,7 +70,7 @@ pub(crate) type Rows = Vec<Row>;
 pub(crate) struct Link {
     /// `None` once it must not be used any more.
     conn: Option<Conn>,
-    id: u32,
+    opened: Opened,
     dialect: Dialect,
     purpose: Purpose,
     abandoned: Arc<Abandoned>,
@@ -111,13 +111,12 @@ impl Link {
             Ok(Err(error)) => return Err(SqlError::from_connect(what, &address, error)),
             Err(_) => return Err(timeout(&format!("connecting to {address}"), started, until)),
         };
-        let id = conn.id();
-        abandoned.opened(id);
+        let opened = abandoned.opened(conn.id());
         // The words are those of the oldest server until this one has said what it is.
         let dialect = Dialect::OLDEST;
         let mut link = Self {
             conn: Some(conn),
-            id,
+            opened,
             dialect,
             purpose,
             abandoned: Arc::clone(abandoned),
@@ -140,7 +139,7 @@ impl Link {
     }
 
     pub(crate) fn id(&self) -> u32 {
-        self.id
+        self.opened.id
     }
 
     pub(crate) fn dialect(&self) -> Dialect {
@@ -211,7 +210,7 @@ impl Link {
     /// Ends the link without a statement in flight; its session settings may be unusual.
     pub(crate) fn close(&mut self) {
         if let Some(conn) = self.conn.take() {
-            self.abandoned.closed(self.id);
+            self.abandoned.closed(self.opened);
             drop(conn);
         }
     }
@@ -219,7 +218,7 @@ impl Link {
     /// A statement may still run in the server.
     fn give_up(&mut self) {
         if let Some(conn) = self.conn.take() {
-            self.abandoned.give_up(self.id, self.purpose);
+            self.abandoned.give_up(self.opened, self.purpose);
             drop(OffRuntime::new(conn));
         }
     }

@@ -183,6 +183,27 @@ async fn semi_sync_plugins_that_were_installed_by_hand_survive_restarts() {
     }
 }
 
+/// A server numbers its connections from the start again, and a kept one is found dead only when it is used.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_of_before_a_restart_does_not_take_down_the_one_that_has_its_number_now() {
+    // The next one gets the number after this.
+    const NUMBER: u32 = 40;
+    let use_up_numbers = async |server: &Server| while server.client().await.id() < NUMBER {};
+    let mut server = Server::start(20).await;
+    use_up_numbers(&server).await;
+    server.mysql_client.observe(LONG).await.unwrap();
+    server.mysqld.kill().unwrap();
+    server.mysqld.gone(LONG).await.unwrap();
+    server.restart().await;
+    server.mysql_client.kill_abandoned(LONG).await.unwrap();
+
+    use_up_numbers(&server).await;
+    drop(server.mysql_client.control(LONG).await.unwrap());
+    server.mysql_client.observe(LONG).await.unwrap();
+    let mut control = server.mysql_client.unchecked_control(LONG).await.unwrap();
+    control.semi_sync_replica(true, LONG).await.unwrap();
+}
+
 /// An option file may set variables that only the plugins of the old names know: without these the server would not start.
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_of_the_old_semi_sync_plugins_are_understood() {
