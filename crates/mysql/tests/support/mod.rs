@@ -169,6 +169,7 @@ pub fn write_defaults(folder: &Path, host: &str, port: u16, number: u8, settings
         "[mysqld]\nbasedir = {base}\nplugin-dir = {base}/lib/plugin\ndatadir = {data}\nbind-address = {host}\nport = {port}\n\
          socket = {folder}/s\nserver-id = {number}\nlog-bin = binlog\ngtid-mode = ON\nenforce-gtid-consistency = ON\n\
          loose-mysqlx = OFF\nskip-name-resolve\ninnodb-buffer-pool-size = 32M\nloose-innodb-redo-log-capacity = 16M\n\
+         innodb-log-buffer-size = 4M\nperformance-schema-digests-size = 100\nloose-performance-schema-error-size = 0\n\
          innodb-flush-log-at-trx-commit = 2\nsync-binlog = 1\nrelay-log = relay\nrelay-log-recovery = OFF\n\
          report-host = {host}\nmax-connections = 40\nloose-log-slave-updates = ON\n{settings}\n",
         base = base.display(),
