@@ -382,7 +382,9 @@ impl Cluster {
                 let most = if self.waits_for_one { 1 } else { u32::MAX };
                 let (term, acknowledgements, only_while_connected) =
                     (*term, most.min(*acknowledgements), *only_while_connected);
-                let primary = Primary { term, acknowledgements, only_while_connected, open: false };
+                let marks_later = node.core.opens_at_once();
+                let primary =
+                    Primary { term, acknowledgements, only_while_connected, open: false, marks_later };
                 if *handed_over && mysqld.source.is_some() && mysqld.primary.is_none() {
                     // T1: replication is stopped after opening.
                     let source = mysqld.source;

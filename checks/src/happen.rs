@@ -113,9 +113,10 @@ impl Cluster {
             let more = !source.mysqld.down && mysqld.next_from(&source.mysqld).is_some();
             may(more, Action::Receive(at));
         }
-        if let Some(Primary { term, open: false, .. }) = mysqld.primary {
+        may(mysqld.writable && mysqld.marker_due().is_some(), Action::Mark(at));
+        if let Some(Primary { term, open: false, marks_later, .. }) = mysqld.primary {
             let enough = marker(term).is_some_and(|item| state.has_enough(at, item));
-            let waits = !node.core.opens_at_once() && self.duties.keep(Duty::MarkerFirst);
+            let waits = !marks_later && self.duties.keep(Duty::MarkerFirst);
             may(node.rules() && (enough || !waits), Action::Open(at));
         }
     }
@@ -397,6 +398,10 @@ impl Cluster {
                     state.history.acknowledge(term, marker(term)?);
                 }
                 self.step(state, at, Event::Promoted { term });
+            }
+            Action::Mark(at) => {
+                let mysqld = &mut state.node(at)?.mysqld;
+                mysqld.log.extend(mysqld.marker_due());
             }
             Action::Crash(at) => self.crash(state, at)?,
             Action::LosePower(at, lost) => {

@@ -67,6 +67,8 @@ pub enum Action {
     Acknowledge(usize),
     /// The marker is acknowledged and the server opens.
     Open(usize),
+    /// T1: a server that is open already writes its marker.
+    Mark(usize),
     /// The server is looked at because there is a new leader (F2).
     Observe(usize),
     /// C4: the agent is started for the first time.

@@ -5,7 +5,8 @@ use crate::duties::{Duties, Duty};
 use crate::finding::Run;
 use crate::model::Action;
 use crate::runs::{
-    alone, alone_with_a_tail, five_one_of_which_forgot, fourth_that_waits_for_one, three_left_of_seven,
+    alone, alone_with_a_tail, election_behind_a_handover, five_one_of_which_forgot,
+    fourth_that_waits_for_one, three_left_of_seven,
 };
 use std::time::Duration;
 use xenon_election::{Rule, Rules, Standing};
@@ -120,6 +121,18 @@ fn of_handing_over() -> Vec<Run> {
         mutant("T1 given up, and left closed", Rule::OpenAgain, handing_over(), "T1 undone"),
         mutant("T1 elected while its source may write", Rule::SourceVotesFirst, prepared(), "I2"),
         mutant("T1 votes by what it had when closed", Rule::ClosedUntilOpened, prepared(), "I2"),
+        mutant(
+            "T1 the target's writes are errant",
+            Rule::TargetsAreNotErrant,
+            election_behind_a_handover(),
+            "I2",
+        ),
+        mutant(
+            "T1 the old primary has written last",
+            Rule::OthersWriteOn,
+            election_behind_a_handover(),
+            "I2",
+        ),
     ]
 }
 

@@ -75,8 +75,10 @@ pub(crate) struct Primary {
     pub(crate) acknowledgements: u32,
     /// C5: commits go on without them while no replica is connected.
     pub(crate) only_while_connected: bool,
-    /// L2 is through: the marker was acknowledged, or waited for nobody (T1).
+    /// L2 is through: the marker was acknowledged, or comes later.
     pub(crate) open: bool,
+    /// T1: the marker comes at any moment after opening.
+    pub(crate) marks_later: bool,
 }
 
 impl Mysqld {
@@ -157,11 +159,14 @@ impl Mysqld {
         self.fence_ordered = false;
         let open = self.primary.is_some_and(|primary| primary.term == to.term && primary.open);
         self.primary = Some(Primary { open, ..to });
-        if let Some(marker) = marker(to.term)
-            && !self.has(marker)
-        {
-            self.log.push(marker);
+        if !to.marks_later {
+            self.log.extend(self.marker_due());
         }
+    }
+
+    /// The marker that this primary has yet to write.
+    pub(crate) fn marker_due(&self) -> Option<Item> {
+        marker(self.primary?.term).filter(|marker| !self.has(*marker))
     }
 
     /// A client writes: the next number of this server's own.

@@ -4,7 +4,7 @@ use crate::cluster::{Change, Cluster, Elections};
 use crate::finding::Run;
 use crate::model::Action;
 use std::time::Duration;
-use xenon_election::Standing;
+use xenon_election::{Standing, Timer};
 
 /// How much a search may cost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,10 +76,22 @@ fn crash_in_a_handover() -> Cluster {
     three().writes(1).handover_prepared().restarts(1).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
 }
 
-/// T1: n3 acknowledges to the target and never hears that it leads; then the old primary asks for its vote.
-fn election_behind_a_handover() -> Cluster {
-    let prepared = three().terms(3).writes(1).handover_prepared().then(vec![Action::Quiesced(0)]);
-    prepared.once().only_stands(&[0]).only_ways(&[(0, 1), (1, 0), (0, 2), (2, 0)])
+/// T1: writes are closed, and then `more` happens. n3 acknowledges to the target and never hears that it leads; then the old
+/// primary asks for its vote.
+fn election_behind(more: Vec<Action>) -> Cluster {
+    let closed =
+        three().terms(3).writes(1).handover_prepared().then([vec![Action::Quiesced(0)], more].concat());
+    closed.once().only_stands(&[0]).only_ways(&[(0, 1), (1, 0), (0, 2), (2, 0)])
+}
+
+/// Two more observations of the old primary are on their way to n3, and lack what the target will write.
+pub(crate) fn election_behind_a_handover() -> Cluster {
+    election_behind(vec![Action::Beat(0), Action::Beat(0)]).beats(3)
+}
+
+/// The old primary gives the handover up, and leads on with a new agent. Only then the target is told.
+fn election_behind_a_late_handover() -> Cluster {
+    election_behind(vec![Action::Fire(0, Timer::HandOver), Action::Restart(0)]).restarts(1)
 }
 
 /// T1, C1: the target has opened at once, stamps the config with its second heartbeat, and lets n3 go, which hears
@@ -202,6 +214,7 @@ fn usual() -> Vec<Named> {
         ("a prepared handover, an agent crashes", crash_in_a_handover()),
         ("a handover of two", Cluster::of_voters(2).writes(1).handover_prepared().once()),
         ("an election behind a handover", election_behind_a_handover()),
+        ("an election behind a late handover", election_behind_a_late_handover()),
         ("a config change behind a handover", change_behind_a_handover()),
         ("a handover of five", five_handing_over()),
         ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),

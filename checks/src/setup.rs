@@ -109,6 +109,7 @@ fn next(cluster: &Cluster, state: &State, moves: Moves) -> Option<Action> {
                 | Action::Promote(_)
                 | Action::Receive(_)
                 | Action::Open(_)
+                | Action::Mark(_)
         );
         let moves = match moves {
             Moves::Nothing => false,

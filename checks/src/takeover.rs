@@ -64,7 +64,13 @@ pub(crate) fn group_that_replicates(cluster: &Cluster, set_up: &[usize]) -> Stat
         }
         mysqld.log.push(written);
         if at == 0 {
-            let primary = Primary { term: 0, acknowledgements: 1, only_while_connected: false, open: true };
+            let primary = Primary {
+                term: 0,
+                acknowledgements: 1,
+                only_while_connected: false,
+                open: true,
+                marks_later: false,
+            };
             (mysqld.primary, mysqld.writable) = (Some(primary), true);
         } else {
             (mysqld.source, mysqld.acknowledges) = (Some(0), true);

@@ -148,9 +148,8 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
         }));
     }
     if cluster.prepares_handovers && cluster.bounds.terms >= 3 {
-        properties.push(Property::sometimes("a primary whose marker nobody has", |_, state: &State| {
-            let mut holders = state.nodes.iter().filter(|node| node.mysqld.has(Item::Marker(2)));
-            holders.next().is_some_and(|node| node.mysqld.writable) && holders.next().is_none()
+        properties.push(Property::sometimes("a write acknowledged before its marker", |_, state: &State| {
+            acknowledged_write(state, 2) && !state.nodes.iter().any(|node| node.mysqld.has(Item::Marker(2)))
         }));
     }
     properties

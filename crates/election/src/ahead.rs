@@ -7,13 +7,31 @@
 use crate::core::{Election, Role};
 use crate::ids::NodeId;
 use crate::leader::Leader;
+use crate::message::Report;
 use crate::record::Record;
+use std::collections::BTreeSet;
+use xenon_gtid::{GtidSet, Uuid};
+
+/// Targets of handovers that were given up in one term. A further one waits for its marker.
+const TARGETS_MAX: usize = 16;
 
 impl Leader {
     /// The target of a handover that takes a while to prepare. Never that of a pair, whose leader must be able to resume
     /// alone after a restart (C5).
     pub(crate) fn prepares_for(&self) -> Option<&NodeId> {
         self.handover.as_ref().filter(|handover| !handover.below.is_empty()).map(|handover| &handover.target)
+    }
+
+    /// The `server_uuid` of that target.
+    pub(crate) fn target_server(&self) -> Option<Uuid> {
+        self.peers.get(self.prepares_for()?)?.report.server_uuid
+    }
+
+    /// What a member has reported to have of the targets that it has noted.
+    pub(crate) fn reported_of_targets(&self, id: &NodeId) -> GtidSet {
+        let report = self.peers.get(id).map(|peer| &peer.report);
+        let Some(Report { targets, position: Some(position), .. }) = report else { return GtidSet::new() };
+        targets.iter().fold(GtidSet::new(), |all, target| all.union(&position.data.only_uuid(target)))
     }
 }
 
@@ -26,6 +44,14 @@ impl Election {
             (Role::Follower, Some(leader)) if leader.info.primary.is_some() => None,
             _ => return None,
         };
-        Some(Box::new(Record { term: self.record.term + 1, vote: vote.cloned(), ..self.record.clone() }))
+        let (term, targets) = (self.record.term + 1, BTreeSet::new());
+        Some(Box::new(Record { term, vote: vote.cloned(), targets, ..self.record.clone() }))
+    }
+
+    /// The leader prepares a handover to this server.
+    pub(crate) fn note_target(&mut self, target: Uuid) {
+        if self.record.targets.len() < TARGETS_MAX {
+            self.dirty |= self.record.targets.insert(target);
+        }
     }
 }

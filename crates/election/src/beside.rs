@@ -57,7 +57,7 @@ impl Election {
     }
 
     /// What as many other voters report to have as commits wait for (L4): nothing of it should wait any more. Empty
-    /// when this node does not lead. Before it is open that includes the marker, the first commit that may wait.
+    /// when this node does not lead. That includes the marker while it may wait: before it is open, or after (T1).
     pub fn held_by_enough(&self) -> GtidSet {
         let (Role::Leader(leader), Some(config)) = (&self.role, self.config()) else { return GtidSet::new() };
         let needed = self.wait(leader, config).acknowledgements as usize;
@@ -66,7 +66,7 @@ impl Election {
         let voters = leader.peers.iter().filter(|(id, _)| config.is_voter(id) && leader.hears(id));
         for position in voters.filter_map(|(_, peer)| peer.report.position.as_ref()) {
             let mut has = position.data.clone();
-            if !leader.open && position.marker >= self.record.term {
+            if (!leader.open || leader.opens_at_once) && position.marker >= self.record.term {
                 has.insert_range(config.cluster, None, self.record.term, self.record.term);
             }
             for n in (0..needed).rev() {

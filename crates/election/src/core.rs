@@ -64,7 +64,7 @@ pub struct Election {
     /// T1: writes here are closed and drained for a handover to that node, at exactly this set, and nothing has opened
     /// them since: what a freeze for its vote would find.
     pub(crate) quiesced: Option<(NodeId, GtidSet)>,
-    /// The term that this node led last, if its server has lost nothing since.
+    /// The term that this node led last, if its server has lost nothing since and nobody may have written on (T1).
     pub(crate) led: Option<Led>,
     pub(crate) last_ticket: u64,
     /// F2: since when this node, INVALID, acknowledges nothing.
@@ -419,6 +419,7 @@ impl Election {
         // Only after stepping down: what is logged of that belongs to the old term.
         self.record.term = term;
         self.record.vote = None;
+        self.record.targets.clear();
         self.dirty = true;
         self.leader = None;
         self.leader_fresh = false;

@@ -73,6 +73,7 @@ impl Election {
             receiver_errno: server.map_or(0, |server| server.receiver_errno),
             purged: Box::new(server.map(|server| server.purged.clone()).unwrap_or_default()),
             series: server.and_then(|server| server.series),
+            targets: self.record.targets.clone(),
         }
     }
 }

@@ -80,6 +80,9 @@ impl Election {
         self.leads_with_errant = false;
         // T4: an open leader ends a pause for all, or none is ended.
         self.resumed_here &= !info.open;
+        if let Some(target) = info.target {
+            self.note_target(target);
+        }
         self.leader = Some(KnownLeader { id: from.clone(), info });
         self.leader_fresh = true;
         self.patient.clear();
@@ -156,6 +159,12 @@ impl Election {
         if let Some(own) = &leader.info.server_uuid {
             // A follower may hold what its leader has written and not yet marked executed.
             extra = extra.without_uuid(own);
+        }
+        for target in self.record.targets.iter().filter(|_| self.rules.keep(Rule::TargetsAreNotErrant)) {
+            // T1: this leader's heartbeat may be older than what this node has acknowledged to the next one.
+            let later =
+                extra.only_uuid(target).subtract(&leader.info.of_targets).subtract(&self.record.errant);
+            extra = extra.subtract(&later);
         }
         // The leader writes empty ones in their place as soon as it is open.
         extra = extra.subtract(&self.local.harmless);

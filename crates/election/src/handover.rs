@@ -318,20 +318,23 @@ impl Election {
         out.0.push(Effect::Quiesce { ticket });
     }
 
-    /// T1: as many voters as commits wait for acknowledge to the target of the handover without this node.
+    /// T1: the target of the handover may open before it has a marker. As many voters as commits wait for acknowledge to
+    /// it without this node, no voter would take what it writes for errant, and this node's own marker is in the log.
     pub fn target_is_served(&self) -> bool {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return false };
-        let Some(handover) = &leader.handover else { return false };
+        let (Some(handover), Some(target)) = (&leader.handover, leader.target_server()) else { return false };
         let report = |id: &NodeId| leader.peers.get(id).map(|peer| &peer.report);
-        let source = report(&handover.target).and_then(|report| report.server_uuid);
         let acknowledges = |id: &&NodeId| {
-            report(id).is_some_and(|report| report.acknowledging && report.receives_from == source)
+            report(id).is_some_and(|report| report.acknowledging && report.receives_from == Some(target))
         };
-        let served = handover.below.iter().filter(acknowledges).count();
-        source.is_some() && served >= self.wait(leader, config).acknowledgements as usize
+        let mut others = config.data_voters().filter(|id| **id != self.id && **id != handover.target);
+        handover.below.iter().filter(acknowledges).count()
+            >= self.wait(leader, config).acknowledgements as usize
+            && others.all(|id| report(id).is_some_and(|report| report.targets.contains(&target)))
+            && self.position_hint().is_some_and(|position| position.marker == self.record.term)
     }
 
-    /// T1: this leader may open before anybody has acknowledged its marker.
+    /// T1: this leader may open before it has written its marker.
     pub fn opens_at_once(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.opens_at_once)
     }

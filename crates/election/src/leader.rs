@@ -172,14 +172,10 @@ impl Election {
         out.disarm(Timer::Election);
         out.disarm(Timer::LeaderFresh);
         if opens_at_once {
-            // T1: every member saves a stamped config, on the disks for which the first commits wait.
-            self.begin_round(Delay::ClientsFirst, out);
+            // T1: the opening waits for no other member, so they hear of this leader when it is open.
+            out.arm(Timer::Heartbeat, Delay::ClientsFirst);
         } else {
             self.on_heartbeat_timer(out);
-        }
-        let has_lease = matches!(&self.role, Role::Leader(leader) if leader.majority_round > 0);
-        if !has_lease {
-            out.arm(Timer::Lease, Delay::LeaseFrom { round: 1 });
         }
         if self.rules_alone() || !self.rules.keep(Rule::MajorityToResume) {
             // C5: nobody can have been elected without this node, so there is nobody to ask.
@@ -229,6 +225,9 @@ impl Election {
         out.arm(Timer::Heartbeat, next);
         // A cluster of one has its majority without any answer.
         self.count_round(out);
+        if matches!(&self.role, Role::Leader(leader) if leader.round == 1 && leader.majority_round == 0) {
+            out.arm(Timer::Lease, Delay::LeaseFrom { round: 1 });
+        }
     }
 
     /// To everyone, in the current round. Also between two rounds, when something has changed.
@@ -239,7 +238,10 @@ impl Election {
         let below = leader.handover.as_ref().and_then(|handover| handover.sources(leader));
         for id in config.members.keys().filter(|id| **id != self.id) {
             let known = leader.peers.get(id).is_some_and(|peer| peer.config == config.id);
-            let mut info = LeaderInfo { hands_over_here: leader.prepares_for() == Some(id), ..info.clone() };
+            let hands_over_here = leader.prepares_for() == Some(id);
+            let target = leader.target_server().filter(|_| !hands_over_here);
+            let of_targets = Box::new(leader.reported_of_targets(id));
+            let mut info = LeaderInfo { hands_over_here, target, of_targets, ..info.clone() };
             if let Some((host, port)) = below.filter(|_| leader.is_to_hang_below(id)) {
                 // T1: it replicates from the target already, and follows this leader all the same.
                 info.primary = Some(Box::new((info.source_host, info.source_port)));
@@ -285,6 +287,8 @@ impl Election {
             reserves: self.reserves(leader),
             hands_over_here: false,
             primary: None,
+            target: None,
+            of_targets: Box::default(),
             commits_wait: self.local.server.as_ref().is_none_or(|server| server.waiting_commits > 0),
         }
     }
@@ -370,6 +374,10 @@ impl Election {
             return;
         }
         leader.open = true;
+        if leader.round == 0 {
+            // T1: without the stamp, which every member would save on the disks for which the first commits wait.
+            self.begin_round(Delay::ClientsFirst, out);
+        }
         self.advance_config(out);
     }
 

@@ -5,6 +5,7 @@ use crate::ids::{NodeId, Term};
 use crate::position::Position;
 use crate::series::Series;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -22,7 +23,7 @@ pub struct LeaderInfo {
     /// Counts those observations: a follower takes nothing for errant before the leader has observed again.
     #[serde(rename = "look")]
     pub observation: u64,
-    /// The leader's mysqld accepts writes: its marker has been acknowledged.
+    /// The leader's mysqld accepts writes (L2).
     pub open: bool,
     /// D4: it has lost its lease and asks whether it may go on: no reason to wait for it with an election.
     #[serde(default)]
@@ -39,6 +40,13 @@ pub struct LeaderInfo {
     /// T1: host and port of the leader's mysqld, while the source is that of a handover's target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<Box<(String, u16)>>,
+    /// T1: the `server_uuid` of the target, while a handover to another node is prepared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<Uuid>,
+    /// T1: what the node that gets this has reported to have of such targets. It was written before this leader voted for
+    /// any, so it may be errant.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    pub of_targets: Box<GtidSet>,
 }
 
 impl LeaderInfo {
@@ -176,9 +184,9 @@ pub struct FinalSet {
     /// Identifies one handover of a leader. The request is repeated until the target campaigns: one that comes late,
     /// after the target has refused and the old primary has opened again, must not make it campaign after all.
     pub attempt: u64,
-    /// As many voters as commits wait for acknowledge to the target already. An agent that does not say so costs the
-    /// target a wait for its marker.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// The target may write on behind the old primary's marker: see [`crate::Election::target_is_served`]. An agent that
+    /// does not say so costs it a wait for its own.
+    #[serde(rename = "writes_on", default, skip_serializing_if = "std::ops::Not::not")]
     pub served: bool,
 }
 
@@ -277,6 +285,9 @@ pub struct Report {
     /// Family and series of its mysqld; `None` from an older agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub series: Option<Series>,
+    /// T1: [`crate::Record::targets`]; empty from an older agent.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub targets: BTreeSet<Uuid>,
 }
 
 /// What a node's own configuration says of its place in the group. The leader puts it into the config of all.

@@ -490,9 +490,11 @@ impl Election {
         let Some(theirs) = &peer.report.position else { return false };
         let mine = Position::of(&server.received, &config.cluster, &xenon_gtid::GtidSet::new());
         let behind = theirs.lacks(&mine).count();
+        // T1: one log goes through both terms.
+        let first_term = self.record.term - u64::from(leader.opens_at_once);
         leader.hears(id)
             && (behind == 0 || peer.report.receives_from == Some(server.server_uuid))
-            && theirs.marker == self.record.term
+            && (first_term..=self.record.term).contains(&theirs.marker)
             && behind <= MAX_BEHIND_TO_BE_RAISED
             && peer.report.unapplied <= MAX_BEHIND_TO_BE_RAISED
     }

@@ -3,6 +3,7 @@
 use crate::group::{ConfigId, GroupConfig};
 use crate::ids::{NodeId, Term};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use xenon_gtid::{GtidSet, Uuid};
 
 /// Term, vote, config; and what is known errant, so that a restart does not turn a node with a stray
@@ -18,6 +19,10 @@ pub struct Record {
     /// Transactions that a leader was seen not to have (F2).
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub errant: GtidSet,
+    /// T1: the `server_uuid` of each target of a handover that was prepared in `term`. It may lead the next term by now, so
+    /// what it has written is not errant before this term's leader has heard of it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub targets: BTreeSet<Uuid>,
     /// S3: why this node may have lost what it has acknowledged; `None` when it cannot have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "doubt")]

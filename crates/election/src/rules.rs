@@ -46,6 +46,10 @@ pub enum Rule {
     SourceVotesFirst,
     /// T1: what was read when writes were closed is a vote's position only until they are opened again.
     ClosedUntilOpened,
+    /// T1: what the target of a handover writes is not errant in the term before its own.
+    TargetsAreNotErrant,
+    /// T1: who has voted for the next leader is not the only one that may have written behind its marker.
+    OthersWriteOn,
     /// T3: leadership is taken up again only after a majority has answered.
     MajorityToResume,
     /// C1: one voter in or out at a time.

@@ -258,6 +258,10 @@ impl Election {
             self.record.vote = Some(from.clone());
             self.dirty = true;
         }
+        if self.rules.keep(Rule::OthersWriteOn) {
+            // T1: whoever wins the term after this node's may write before its own marker.
+            self.led.take_if(|led| led.term + 1 == self.record.term && led.term == mine.marker);
+        }
         let refusal = self.doubtful();
         out.send(from, Message::VoteReply { term: self.record.term, refusal });
         out.note(Note::VoteGranted { to: from.clone(), term: self.record.term });

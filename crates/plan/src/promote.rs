@@ -73,7 +73,10 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     // T1: nothing more can come in, and all that did is applied. Stopping replication takes longer than all the rest,
     // so it comes after opening.
     let nothing_before = handover.handed_over && server.super_read_only;
-    if !marked && !nothing_before && !before_the_marker(term, server, seen, plan) {
+    // T1: the marker's sync would be most of what clients wait for.
+    let marks_later =
+        seen.opens_at_once && !marked && if seen.has_opened { server.is_writable() } else { nothing_before };
+    if !marked && !marks_later && !nothing_before && !before_the_marker(term, server, seen, plan) {
         return;
     }
     // Or closed by a step above.
@@ -83,18 +86,8 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     if is_closed && !marked && server.executed.last_number(markers).is_some() {
         await_replicas(wait, server, plan);
     }
-    // T1: whoever acknowledges a client's commit has the marker before it, so that one wait serves both. Nothing else is
-    // written before semi-sync is on: an empty transaction passes `super_read_only`, and the account, with which voters have
-    // just logged in, is left to the next plan.
-    let marker_first = seen.opens_at_once
-        && nothing_before
-        && !marked
-        && !server.offline_mode
-        && server.semi_sync_source.is_some_and(|source| !source.enabled);
-    if !marker_first {
-        semi_sync(wait, server, plan);
-    }
-    if is_closed && !marker_first {
+    semi_sync(wait, server, plan);
+    if is_closed && !marks_later {
         plan.push(Step::AllowOwnWrites, "the marker must be written before clients write");
     }
     // Before the marker: replicas cannot log in either, and it waits for them.
@@ -105,29 +98,32 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         };
         plan.push(Step::GoOnline, why);
     }
-    if !seen.account_checked && !marker_first {
+    // Voters have just logged in with the account.
+    let is_put_off = marks_later && (is_closed || seen.clients_first);
+    if !seen.account_checked && !is_put_off {
         let members = seen.members.clone();
         plan.push(Step::EnsureAccount { members }, "replicas log in with it, and the marker waits for them");
     }
-    if !marked {
+    if !marked && !is_put_off {
         let has_marker = |set: &GtidSet| set.contains(&Gtid::untagged(*markers, term));
         if seen.faults.unreleased.as_ref().is_some_and(has_marker) {
             release(server, seen, plan);
         }
-        let why = match marker_first {
-            true => "the voters get it before any commit of this term",
+        let why = match marks_later {
+            true => "the first clients are served",
             false => "its acknowledgement proves that a majority follows this term",
         };
         plan.push(Step::WriteMarker { markers: *markers, term }, why);
-    }
-    if marker_first {
-        semi_sync(wait, server, plan);
     }
     if seen.variables != Some(Variables::Primary) {
         plan.push(Step::SetVariables { role: Variables::Primary }, "this server is the primary");
     }
     if !server.is_writable() || is_closed {
-        let why = if marker_first { "the marker is written" } else { "the marker is acknowledged" };
+        let why = if marks_later {
+            "it goes on where the old primary has ended"
+        } else {
+            "the marker is acknowledged"
+        };
         plan.push(Step::Open, why);
     }
     if matches!(seen.address, Address::Away | Address::Unknown) {
@@ -139,7 +135,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     }
     // A plan of its own, after opening: its writes to the disk would be in the way of the first commits.
     if !plan.has(&Step::Open) && !seen.clients_first {
-        follow_nobody(marked, server, plan);
+        follow_nobody(server, plan);
     }
 }
 
@@ -309,7 +305,7 @@ fn to_wait_for_nobody(server: &ServerState, plan: &mut Plan) {
     }
 }
 
-fn follow_nobody(marked: bool, server: &ServerState, plan: &mut Plan) {
+fn follow_nobody(server: &ServerState, plan: &mut Plan) {
     let Some(replication) = &server.replication else { return };
     let why = "a primary replicates from nobody";
     let receiving = replication.receiver != ReceiverState::Stopped;
@@ -320,8 +316,7 @@ fn follow_nobody(marked: bool, server: &ServerState, plan: &mut Plan) {
         // What came in until then only the next observation shows.
         return;
     }
-    // Before the marker, this same plan has waited until all of it is applied.
-    if marked && !server.unapplied().is_empty() {
+    if !server.unapplied().is_empty() {
         plan.warnings.push(format!(
             "replication was started on the primary by hand, and {} received transaction(s) are not applied; their \
              relay logs are kept. When they are not wanted: RESET REPLICA ALL",

@@ -93,8 +93,10 @@ pub struct Seen {
     /// A primary opened this moment, here or after a handover from here: what its first clients need not wait for
     /// comes later. Servers often share disks and processors.
     pub clients_first: bool,
-    /// T1: it leads by a handover, and as many voters as commits wait for acknowledge to it already.
+    /// T1: it leads by a handover, and may write on behind the old primary's marker.
     pub opens_at_once: bool,
+    /// This agent has opened it as the primary of this term.
+    pub has_opened: bool,
     /// Writes could not be closed within their bound (D1): D3 is due.
     pub drain_timed_out: bool,
     /// The server's `offline_mode`, if on, is this agent's doing (D4) and not an operator's.

@@ -27,28 +27,29 @@ fn l2_a_candidate_with_everything_applied() {
 }
 
 #[test]
-fn t1_the_marker_waits_for_nobody_where_voters_acknowledge_already() {
+fn t1_a_target_that_may_write_on_has_its_marker_after_the_first_clients() {
     let mut role = primary();
     if let DesiredRole::Primary { handed_over, .. } = &mut role {
         *handed_over = true;
     }
     let served = || Seen { opens_at_once: true, ..replica_of("old") };
-    // What mends the account must not be committed here alone.
     for seen in [served(), Seen { account_checked: false, ..served() }] {
-        assert_eq!(
-            names(&role, &seen),
-            ["write-marker", "semi-sync-source-on", "set-variables", "open", "address-up"]
-        );
+        assert_eq!(names(&role, &seen), ["semi-sync-source-on", "set-variables", "open", "address-up"]);
     }
-    let mut offline = served();
-    server_of(&mut offline).offline_mode = true;
-    for seen in [replica_of("old"), offline] {
-        assert_eq!(names(&role, &seen)[0], "semi-sync-source-on");
-    }
-    // Broken off behind the marker.
-    let mut marked = served();
-    server_of(&mut marked).executed.union_with(&set("m:5"));
-    assert_eq!(names(&role, &marked)[0], "semi-sync-source-on");
+    assert_eq!(
+        names(&role, &replica_of("old"))[..3],
+        ["semi-sync-source-on", "allow-own-writes", "write-marker"]
+    );
+
+    let mut open = Seen { opens_at_once: true, has_opened: true, clients_first: true, ..open_primary() };
+    let server = server_of(&mut open);
+    (server.executed, server.replication) = (server.executed.subtract(&set("m:5")), Some(replication("old")));
+    assert_eq!(names(&role, &open), [""; 0]);
+    open.clients_first = false;
+    assert_eq!(names(&role, &open), ["write-marker", "stop-replication"]);
+    // Somebody else has opened it: what was written then is acknowledged by nobody.
+    assert_eq!(names(&role, &Seen { has_opened: false, ..open.clone() })[0], "close-writes");
+    assert_eq!(names(&role, &Seen { opens_at_once: false, ..open })[0], "close-writes");
 }
 
 #[test]

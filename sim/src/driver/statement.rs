@@ -119,6 +119,7 @@ impl World {
             Step::WriteEmpties { gtids } => self.write_empties(at, gtids),
             Step::Open => {
                 self.opened += 1;
+                self.write_on(at);
                 self.open_server(at);
             }
         }
@@ -196,10 +197,25 @@ impl World {
         server.let_pool_in();
     }
 
+    /// T1: the target of a handover writes in its own term, behind the marker of the term before.
+    fn write_on(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        let Some(core) = node.agent.as_ref().map(|agent| agent.core()).filter(|core| core.opens_at_once())
+        else {
+            return;
+        };
+        let term = core.record().term;
+        if let Some(config) = core.record().config.as_ref().filter(|_| node.mysqld.term != term) {
+            (node.mysqld.term, node.mysqld.marker) = (term, Some(Gtid::untagged(config.cluster, term - 1)));
+        }
+    }
+
     fn write_marker(&mut self, at: usize, gtid: Gtid, late: bool) -> Turn {
         let server = &mut self.nodes[at].mysqld;
         if !server.in_binlog.contains(&gtid) && !server.disk_full {
-            (server.term, server.marker) = (gtid.number, Some(gtid));
+            if server.term != gtid.number {
+                (server.term, server.marker) = (gtid.number, Some(gtid));
+            }
             self.history.clusters.insert(gtid.uuid);
             let content = MARKER | (at as u64) << 40 | gtid.number;
             self.append(at, Tx { gtid, content, term: gtid.number }, Waiter::Marker);

@@ -72,7 +72,12 @@ impl World {
         let Some(leader) = self.leader() else { return Some("nobody leads".to_owned()) };
         let node = &self.nodes[leader];
         let core = node.agent.as_ref()?.core();
-        if !core.is_open_leader() {
+        let marker = core
+            .record()
+            .config
+            .as_ref()
+            .and_then(|config| node.mysqld.executed.last_number(&config.cluster));
+        if !core.is_open_leader() || !node.mysqld.is_mariadb && marker != Some(core.record().term) {
             return Some(format!("{} leads and its term's marker is not acknowledged", node.id));
         }
         if !node.mysqld.takes_writes() {

@@ -1,4 +1,5 @@
-//! L2 and L4: a client is let in only where the marker of the server's term is committed, and commits wait.
+//! L2 and L4: a client is let in only where the marker of the server's term is committed (T1: that of the term before),
+//! and commits wait.
 
 use crate::schedule::Fault;
 use crate::world::World;

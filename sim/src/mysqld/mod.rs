@@ -174,9 +174,9 @@ pub(crate) struct Mysqld {
     pub(crate) applier_error: &'static str,
     /// The applier has a transaction in hand.
     pub(crate) applying: bool,
-    /// The term of the marker that was written here last, in this or an earlier process.
+    /// The term whose primary it was last, in this or an earlier process.
     pub(crate) term: Term,
-    /// That marker.
+    /// The marker that clients write behind in that term.
     pub(crate) marker: Option<Gtid>,
     /// Its own log says that a shutdown had begun.
     pub(crate) shutdown_had_begun: bool,

@@ -145,6 +145,8 @@ fn f2_what_a_leader_lacks_at_its_election_it_lacks_for_good() {
         commits_wait: false,
         hands_over_here: false,
         primary: None,
+        target: None,
+        of_targets: Box::default(),
     };
     node.hear(
         "n2",

@@ -84,6 +84,8 @@ fn d4_a_suspended_leader_gives_a_fresh_node_neither_term_nor_config() {
         commits_wait: false,
         hands_over_here: false,
         primary: None,
+        target: None,
+        of_targets: Box::default(),
     };
     let config = three();
     let heartbeat =

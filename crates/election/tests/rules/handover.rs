@@ -59,6 +59,7 @@ fn hear_of_behind(node: &mut Node, source_of_n3: &str, unapplied: u64, behind_ms
             source_port: 3306,
             server_uuid: view(name, "").server.map(|server| server.server_uuid),
             receives_from: view(source, "").server.map(|server| server.server_uuid),
+            targets: view("n2", "").server.map(|server| server.server_uuid).into_iter().collect(),
             ..Report::default()
         };
         let config = node.core.record().config.as_ref().map(|config| config.id).unwrap_or_default();
@@ -289,13 +290,70 @@ fn t1_c1_it_stamps_the_config_after_its_first_clients_and_changes_nothing_before
     let mut node = target(true);
     node.hear("n2", Message::VoteReply { term: 2, refusal: None });
     node.did("arm Heartbeat ClientsFirst");
+    node.did_not("→ n3");
+    node.step(Event::Promoted { term: 2 }).did("→ n3 Heartbeat 2.1 1.1[n1 n2 n3] has n2:1-2 open rank 0");
+    node.did("arm Heartbeat ClientsFirst");
+    node.did("arm Lease from round 1");
     assert_eq!(saved(&node), None);
-    node.step(Event::Promoted { term: 2 }).reply("n2", 1, "n2:1-2,M:2").reply("n3", 1, "n2:1-2,M:2");
+    node.reply("n2", 1, "n2:1-2,M:2").reply("n3", 1, "n2:1-2,M:2");
     assert!(!node.step(Event::Request(Request::Pause)).core.is_paused());
     node.fire(Timer::Heartbeat);
     assert_eq!(saved(&node), Some((2, Some(id("n1")))));
     assert_eq!(node.core.record().config.as_ref().map(|config| config.id.term), Some(2));
     assert!(node.reply("n3", 2, "n2:1-2,M:2").step(Event::Request(Request::Pause)).core.is_paused());
+}
+
+#[test]
+fn t1_l1_a_target_that_is_slow_to_open_is_heard_and_has_a_lease_all_the_same() {
+    let mut node = target(true);
+    node.hear("n2", Message::VoteReply { term: 2, refusal: None }).fire(Timer::Heartbeat);
+    node.did("→ n3 Heartbeat 2.1 2.1[n1 n2 n3] has n2:1-2 rank 0");
+    node.did("arm Lease from round 1");
+}
+
+#[test]
+fn t1_the_target_waits_for_its_marker_beside_an_older_agent() {
+    let mut node = leader_that_hears("n2");
+    hand_over(&mut node, Some("n2"));
+    assert!(node.core.target_is_served());
+    let (round, config) = (node.round().max(2), node.core.record().config.clone().unwrap().id);
+    let receives_from = view("n2", "").server.map(|server| server.server_uuid);
+    let report = Report { acknowledging: true, receives_from, ..Report::default() };
+    node.hear("n3", Message::HeartbeatReply { term: 2, round, config, report });
+    assert!(!node.core.target_is_served());
+}
+
+#[test]
+fn t1_f2_what_a_target_writes_is_not_errant_before_the_old_primary_has_heard_of_it() {
+    let mut leader = leader_that_hears("n1");
+    hand_over(&mut leader, Some("n2"));
+    let is_for_n3 = |effect: &Effect| match effect {
+        Effect::Send { to, message } if *to == id("n3") => Some(message.clone()),
+        _ => None,
+    };
+    let prepared = leader.after_the_save().iter().find_map(is_for_n3).unwrap();
+    let config = config(2, 1, "n1 n2 n3");
+    let mut node = Node::start("n3", record(2, Some("n1"), Some(config.clone())), "n1:1,M:2");
+    node.hear("n1", prepared);
+    // Late heartbeats, of before the handover or of after it was given up.
+    node.heartbeat_with("n1", 2, "n1:1,M:2", config.id, None, 9);
+    let mut node = Node::start("n3", node.core.record().clone(), "n1:1,n2:1,n3:1,M:2");
+    for observation in 10..13 {
+        node.heartbeat_with("n1", 2, "n1:1,M:2", config.id, None, observation);
+    }
+    assert_eq!(node.core.record().errant, gtids("n3:1"));
+    // The old primary leads on, and hears of it: the target has not written it as a leader.
+    leader.fire(Timer::HandOver);
+    for _ in 0..20 {
+        leader.observe("n1:1,M:2").fire(Timer::Heartbeat);
+        node.hear("n1", leader.after_the_save().iter().find_map(is_for_n3).unwrap());
+        let reply = node.after_the_save().iter().find_map(|effect| match effect {
+            Effect::Send { message, .. } => Some(message.clone()),
+            _ => None,
+        });
+        leader.hear("n3", reply.unwrap());
+    }
+    assert_eq!(node.core.record().errant, gtids("n2:1,n3:1"));
 }
 
 #[test]

@@ -268,6 +268,8 @@ impl Node {
             commits_wait: false,
             hands_over_here: false,
             primary: None,
+            target: None,
+            of_targets: Box::default(),
         };
         self.hear(from, Message::Heartbeat { term, round: 1, config, members, info, rank: 1 })
     }

@@ -66,6 +66,8 @@ fn beat(node: &mut Node, reserves: Reserves) {
         commits_wait: false,
         hands_over_here: false,
         primary: None,
+        target: None,
+        of_targets: Box::default(),
     };
     let message = Message::Heartbeat { term: 2, round: 1, config: three().id, members: None, info, rank: 0 };
     node.hear("n2", message);

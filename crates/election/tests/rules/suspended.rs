@@ -46,6 +46,8 @@ fn d4_a_suspended_leader_is_no_reason_to_wait_with_an_election() {
         commits_wait: false,
         hands_over_here: false,
         primary: None,
+        target: None,
+        of_targets: Box::default(),
     };
     let heartbeat =
         Message::Heartbeat { term: 1, round: 9, config: three().id, members: None, info, rank: 0 };

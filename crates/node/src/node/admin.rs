@@ -66,7 +66,7 @@ impl Node {
         if !changes_accounts {
             return None;
         }
-        // L2: nothing is written before the term's marker is.
+        // L2: nothing is written before it is open.
         let is_closed = !self.core.is_open_leader() || self.core.is_handing_over();
         context!(self).must_lead().or_else(|| {
             let why = "this node leads, and its server is not open for writes";

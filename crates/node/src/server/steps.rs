@@ -184,7 +184,7 @@ impl Server {
                     // Known without an observation.
                     (server.read_only, server.super_read_only) = (false, false);
                 }
-                // Its plan wrote the marker before, or saw it executed.
+                // Its plan wrote the marker before, saw it executed, or needs none yet (T1).
                 if let DesiredRole::Primary { term, .. } = self.local.role {
                     return Some(AfterStep::Opened { term });
                 }

@@ -63,6 +63,7 @@ impl Server {
             harmless_here: self.harmless_here(cx),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
             opens_at_once: cx.core.opens_at_once(),
+            has_opened: local.promoted == Some(cx.core.record().term),
             alone: cx.core.has_the_only_data(),
             source_addresses: cx.peers.source_addresses(cx.core, &self.local.role),
             non_members: self.non_members.extra(),

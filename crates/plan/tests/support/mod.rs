@@ -147,6 +147,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         address: Address::Away,
         sessions_may_wait: false,
         opens_at_once: false,
+        has_opened: false,
         clients_first: false,
         replication_user: "repl".to_owned(),
         replication_ssl: true,
