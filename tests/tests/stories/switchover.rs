@@ -23,6 +23,12 @@ async fn leadership_is_handed_over_and_back() -> Result<()> {
                 story.cluster.followed_by(2).await.filter(|leader| *leader == target)
             })
             .await?;
+        // T1: it may have opened without.
+        let is_marked = async || {
+            let status = story.cluster.status(target).await.ok()?;
+            (status.mysql.marker == status.view_id).then_some(())
+        };
+        story.cluster.wait_until(SHORT, "the new primary has its marker", is_marked).await?;
         story.some_more().await?;
         leader = target;
     }
