@@ -73,7 +73,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     // T1: nothing more can come in, and all that did is applied. Stopping replication takes longer than all the rest,
     // so it comes after opening.
     let nothing_before = handover.handed_over && server.super_read_only;
-    // T1: the marker's sync would be most of what clients wait for.
+    // T1: the marker's syncs would take as long as all the rest.
     let marks_later =
         seen.opens_at_once && !marked && if seen.has_opened { server.is_writable() } else { nothing_before };
     if !marked && !marks_later && !nothing_before && !before_the_marker(term, server, seen, plan) {

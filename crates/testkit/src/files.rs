@@ -99,7 +99,7 @@ fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
             "loose-replica-preserve-commit-order=ON".to_owned(),
             "super-read-only=ON".to_owned(),
             format!("loose-innodb-redo-log-capacity={REDO_CAPACITY}"),
-            // With their defaults a start clears 200 MB more, which is a fifth of its time.
+            // With their defaults a start clears 200 MB more.
             "innodb-log-buffer-size=4M".to_owned(),
             "performance-schema-digests-size=100".to_owned(),
             "performance-schema-events-statements-history-long-size=0".to_owned(),
