@@ -4,9 +4,10 @@ use crate::error;
 use crate::handler::{Handler, Peer};
 use crate::identity::Identity;
 use crate::limits::Limits;
+use crate::messages;
 use crate::names::Naming;
 use crate::quiet::Quiet;
-use crate::serve::{Shared, serve};
+use crate::serve::{Shared, serve_link, serve_requests};
 use crate::server::ServerState;
 use crate::slots::Slots;
 use crate::sockets::{self, TcpListener, TcpStream};
@@ -167,7 +168,11 @@ impl Acceptor {
                 Ok(slot) => slot,
                 Err(reason) => return this.say_full(addr, reason),
             };
-            serve(stream, peer, this.shared.clone(), stopping).await;
+            if stream.get_ref().1.alpn_protocol() == Some(messages::ALPN) {
+                serve_link(stream, peer, &this.shared, stopping).await;
+            } else {
+                serve_requests(stream, peer, this.shared.clone(), stopping).await;
+            }
         });
     }
 

@@ -155,13 +155,7 @@ impl Client {
         Ok(Call { pool, uri, path, body, max_response_bytes, progress: Progress::new() })
     }
 
-    /// Whether a connection to `peer` is open, or a call in progress may have one.
-    pub(crate) fn may_be_connected(&self, peer: &str) -> bool {
-        let state = self.state();
-        state.pools.get(peer).is_some_and(|pool| pool.is_busy() || pool.has_idle())
-    }
-
-    fn pool(&self, peer: &str) -> Result<Arc<Pool>, ChannelError> {
+    pub(crate) fn pool(&self, peer: &str) -> Result<Arc<Pool>, ChannelError> {
         let mut state = self.state();
         if let Some(pool) = state.pools.get(peer) {
             return Ok(pool.clone());

@@ -11,7 +11,7 @@ use serde::Serialize;
 use std::fmt;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The future that a [`Handler`] returns.
 pub type HandlerFuture<'a> = Pin<Box<dyn Future<Output = Answer> + Send + 'a>>;
@@ -101,11 +101,13 @@ pub struct Peer {
     certificate: Arc<CertificateDer<'static>>,
     naming: Naming,
     addr: SocketAddr,
+    /// A name that the certificate was found to have: every message asks for it.
+    known_as: Arc<OnceLock<String>>,
 }
 
 impl Peer {
     pub(crate) fn new(certificate: CertificateDer<'static>, naming: Naming, addr: SocketAddr) -> Self {
-        Self { certificate: Arc::new(certificate), naming, addr }
+        Self { certificate: Arc::new(certificate), naming, addr, known_as: Arc::default() }
     }
 
     /// Whether the certificate is valid for the sender `endpoint` (`host:port`, or [`CLI_NAME`]).
@@ -113,14 +115,19 @@ impl Peer {
     /// With a shared secret the certificate must name exactly this endpoint. With the operator's own CA it must be
     /// valid for the host, and every certificate of that CA may speak as the command line.
     pub fn is_named(&self, endpoint: &str) -> bool {
-        if self.naming == Naming::Host && endpoint == CLI_NAME {
+        let is_known = self.known_as.get().is_some_and(|name| name == endpoint);
+        if is_known || (self.naming == Naming::Host && endpoint == CLI_NAME) {
             return true;
         }
         let Some(name) = self.naming.server_name(endpoint) else {
             return false;
         };
-        ParsedCertificate::try_from(&*self.certificate)
-            .is_ok_and(|certificate| verify_server_name(&certificate, &name).is_ok())
+        let is_named = ParsedCertificate::try_from(&*self.certificate)
+            .is_ok_and(|certificate| verify_server_name(&certificate, &name).is_ok());
+        if is_named {
+            self.known_as.get_or_init(|| endpoint.to_owned());
+        }
+        is_named
     }
 
     /// The names in the certificate, for messages to people.

@@ -1,5 +1,6 @@
 //! Who this process is on the channel: its certificate, and whose certificates it accepts.
 
+use crate::messages;
 use crate::names::{self, Naming};
 use crate::{cluster_ca, own_ca};
 use rustls::client::Resumption;
@@ -29,6 +30,7 @@ struct Inner {
     naming: Naming,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    link: Arc<ClientConfig>,
 }
 
 impl Identity {
@@ -95,7 +97,7 @@ impl Identity {
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain.clone(), key.clone_key())
             .map_err(crypto)?;
-        server.alpn_protocols = vec![ALPN.to_vec()];
+        server.alpn_protocols = vec![messages::ALPN.to_vec(), ALPN.to_vec()];
         // No resumption: a full handshake is cheap between few nodes, and every connection proves its certificate
         // again, also to a peer that restarted with another secret.
         server.send_tls13_tickets = 0;
@@ -109,6 +111,9 @@ impl Identity {
             .map_err(crypto)?;
         client.alpn_protocols = vec![ALPN.to_vec()];
         client.resumption = Resumption::disabled();
+        // An older agent chooses the second.
+        let mut link = client.clone();
+        link.alpn_protocols.clone_from(&server.alpn_protocols);
 
         Ok(Self {
             inner: Arc::new(Inner {
@@ -116,6 +121,7 @@ impl Identity {
                 naming,
                 server: Arc::new(server),
                 client: Arc::new(client),
+                link: Arc::new(link),
             }),
         })
     }
@@ -131,6 +137,10 @@ impl Identity {
 
     pub(crate) fn server_config(&self) -> Arc<ServerConfig> {
         self.inner.server.clone()
+    }
+
+    pub(crate) fn link_config(&self) -> Arc<ClientConfig> {
+        self.inner.link.clone()
     }
 
     pub(crate) fn client_config(&self) -> Arc<ClientConfig> {

@@ -3,7 +3,7 @@
 //! - [`Identity`]: who this process is, made from the cluster's shared secret or from files of the operator's own CA.
 //! - [`Server`]: answers requests with a [`Handler`], which learns from [`Peer`] whom the certificate names.
 //! - [`Client`]: calls a peer and waits for its answer, within a deadline.
-//! - [`Link`]: sends messages to a peer in order, without waiting for what becomes of them.
+//! - [`Link`]: sends messages to a peer in order, without waiting for what becomes of them; as bare frames, not as requests.
 //! - [`stream`] answers a request with bytes of unknown length, [`Client::open`] receives them: an [`Inflow`] that ends
 //!   well is proved to be whole.
 //!
@@ -21,6 +21,7 @@ mod identity;
 mod inflow;
 mod limits;
 mod link;
+mod messages;
 mod names;
 mod outflow;
 mod own_ca;
@@ -42,7 +43,7 @@ pub use hyper::body::Bytes;
 pub use identity::{Identity, IdentityError};
 pub use inflow::{Inflow, StreamBounds};
 pub use limits::{ClientOptions, Limits};
-pub use link::{Link, LinkState};
+pub use link::Link;
 pub use names::CLI_NAME;
 pub use outflow::{HungUp, Outflow, StreamedAnswer, stream};
 pub use server::{BindError, Server, ServerState};

@@ -1,42 +1,30 @@
 //! Messages to one peer, one after the other, without waiting for what becomes of them.
 
 use crate::client::Client;
+use crate::error::ChannelError;
 use crate::limits::end_of;
+use crate::messages::{self, CONFIRM};
+use crate::pool::{Pool, Progress, Tls};
 use hyper::body::Bytes;
 use std::collections::VecDeque;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// A task that sends messages to one path of one peer, in order. Dropping it ends the task and forgets the queue.
 ///
 /// Each message is worth delivering for [`crate::ClientOptions::link_deadline`] from `send` on; one that has waited
-/// longer is forgotten. When the queue is full, its oldest message is forgotten: newer ones supersede it. One message
-/// is in flight at a time. There is no back-off: each message is one attempt, so a peer that has come back gets the
-/// next one at once, and without messages nothing is tried and nothing wakes up.
+/// longer is forgotten. When the queue is full, its oldest message is forgotten: newer ones supersede it. What the peer
+/// has not confirmed when a connection ends is sent once more, so it may arrive twice. There is no back-off: a peer that
+/// has come back gets the next message at once, and without messages nothing is tried and nothing wakes up.
 #[derive(Debug)]
 pub struct Link {
     shared: Arc<Shared>,
     task: AbortHandle,
-}
-
-/// How a link is doing, for status displays.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LinkState {
-    /// The last message was delivered, and the connection has not been seen to close since.
-    pub connected: bool,
-    /// Why the last message that failed did, in words; kept until one is delivered.
-    pub last_error: Option<String>,
-    /// Messages that failed since the last one that was delivered.
-    pub consecutive_failures: u64,
-    /// Messages delivered: the peer answered with a status of 200–299.
-    pub delivered: u64,
-    /// Messages that were tried and failed.
-    pub failed: u64,
-    /// Messages forgotten untried: the queue was full, or they had become too old.
-    pub forgotten: u64,
 }
 
 #[derive(Debug)]
@@ -47,7 +35,6 @@ struct Shared {
     capacity: usize,
     deadline: Duration,
     queue: Mutex<VecDeque<Message>>,
-    state: Mutex<LinkState>,
     wake: Notify,
 }
 
@@ -55,6 +42,7 @@ struct Shared {
 struct Message {
     until: Instant,
     body: Bytes,
+    was_sent: bool,
 }
 
 impl Link {
@@ -69,39 +57,22 @@ impl Link {
             capacity: capacity.max(1),
             deadline,
             queue: Mutex::default(),
-            state: Mutex::default(),
             wake: Notify::new(),
         });
-        let task = tokio::spawn(run(shared.clone()));
+        let task = tokio::spawn(Sender { shared: shared.clone(), open: None, is_older: false }.run());
         Self { shared, task: task.abort_handle() }
     }
 
-    /// Queues a message; never waits.
+    /// Queues a message; never waits. One above [`crate::ClientOptions::max_request_bytes`] is forgotten.
     pub fn send(&self, body: Bytes) {
-        let until = end_of(Instant::now(), self.shared.deadline);
-        let mut queue = self.shared.queue();
-        let full = queue.len() >= self.shared.capacity;
-        if full {
-            queue.pop_front();
+        let Shared { client, peer, deadline, .. } = &*self.shared;
+        if body.len() > client.options().max_request_bytes {
+            return tracing::warn!(peer, bytes = body.len(), "a message is too large to be sent");
         }
-        queue.push_back(Message { until, body });
-        drop(queue);
-        if full {
-            self.shared.state().forgotten += 1;
-        }
+        let until = end_of(Instant::now(), *deadline);
+        self.shared.queue().push_back(Message { until, body, was_sent: false });
+        self.shared.keep_newest(&mut self.shared.queue());
         self.shared.wake.notify_one();
-    }
-
-    /// The endpoint it sends to.
-    pub fn peer(&self) -> &str {
-        &self.shared.peer
-    }
-
-    /// How it is doing now.
-    pub fn state(&self) -> LinkState {
-        let mut state = self.shared.state().clone();
-        state.connected = state.connected && self.shared.client.may_be_connected(&self.shared.peer);
-        state
     }
 }
 
@@ -116,44 +87,150 @@ impl Shared {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn state(&self) -> MutexGuard<'_, LinkState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn keep_newest(&self, messages: &mut VecDeque<Message>) {
+        messages.drain(..messages.len().saturating_sub(self.capacity));
     }
 
-    /// The oldest message that is still worth delivering, and the time left for it.
-    fn next(&self) -> Option<(Bytes, Duration)> {
+    /// Waits for a message that is still worth delivering, and leaves it in the queue.
+    async fn has_message(&self) {
         loop {
-            let message = self.queue().pop_front()?;
-            let left = message.until.saturating_duration_since(Instant::now());
-            if !left.is_zero() {
-                return Some((message.body, left));
+            {
+                let (mut queue, now) = (self.queue(), Instant::now());
+                queue.retain(|message| now < message.until);
+                if !queue.is_empty() {
+                    return;
+                }
             }
-            self.state().forgotten += 1;
+            self.wake.notified().await;
         }
     }
 }
 
-async fn run(shared: Arc<Shared>) {
-    loop {
-        let Some((body, left)) = shared.next() else {
-            shared.wake.notified().await;
-            continue;
-        };
-        let outcome = shared.client.call_bytes(&shared.peer, &shared.path, body, left).await;
-        let mut state = shared.state();
-        match outcome {
-            Ok(_) => {
-                state.connected = true;
-                state.last_error = None;
-                state.consecutive_failures = 0;
-                state.delivered += 1;
-            }
-            Err(error) => {
-                state.connected = false;
-                state.last_error = Some(error.to_string());
-                state.consecutive_failures += 1;
-                state.failed += 1;
+struct Sender {
+    shared: Arc<Shared>,
+    open: Option<Open>,
+    /// The peer of the last connection takes messages only as calls.
+    is_older: bool,
+}
+
+/// A connection that takes messages.
+struct Open {
+    stream: Box<Tls>,
+    /// Another pool has a renewed certificate.
+    pool: Arc<Pool>,
+    /// When a confirmation was last asked for, and whether it has come.
+    asked: Option<(Instant, bool)>,
+    /// Messages that the awaited confirmation is for, and later ones.
+    unconfirmed: [VecDeque<Message>; 2],
+}
+
+impl Sender {
+    async fn run(mut self) {
+        loop {
+            tokio::select! {
+                biased;
+                heard = confirmation(self.open.as_mut()) => if let Err(error) = heard {
+                    self.close(&error.to_string());
+                },
+                () = self.shared.has_message() => if let Err(error) = self.send_next().await {
+                    tracing::debug!(%error, "a message was not delivered");
+                },
             }
         }
+    }
+
+    async fn send_next(&mut self) -> Result<(), ChannelError> {
+        let shared = self.shared.clone();
+        let pool = shared.client.pool(&shared.peer);
+        let pool = pool.inspect_err(|_| shared.queue().clear())?;
+        if let Some(why) = self.open.as_ref().and_then(|open| open.why_unfit(&pool, shared.deadline)) {
+            self.close(why);
+        }
+        let Some(message) = shared.queue().pop_front() else { return Ok(()) };
+        if self.open.is_none() && !(self.is_older && pool.has_idle()) {
+            // On the heap: the states of connecting and TLS are large.
+            self.open = Box::pin(Open::connect(pool, &shared.path, message.until)).await?;
+            self.is_older = self.open.is_none();
+        }
+        let Some(open) = &mut self.open else {
+            let left = message.until.saturating_duration_since(Instant::now());
+            let call = shared.client.call_bytes(&shared.peer, &shared.path, message.body, left);
+            return call.await.map(drop);
+        };
+        if let Err(error) = open.write(message, &shared).await {
+            self.close(&error.to_string());
+        }
+        Ok(())
+    }
+
+    fn close(&mut self, why: &str) {
+        let Some(open) = self.open.take() else { return };
+        tracing::debug!(peer = self.shared.peer, why, "a link's connection has ended");
+        let (mut queue, now) = (self.shared.queue(), Instant::now());
+        for message in open.unconfirmed.into_iter().flatten().rev().filter(|message| now < message.until) {
+            queue.push_front(message);
+        }
+        self.shared.keep_newest(&mut queue);
+    }
+}
+
+/// Takes the next confirmation in; an error is the end of the connection.
+async fn confirmation(open: Option<&mut Open>) -> io::Result<()> {
+    let Some(open) = open else { return std::future::pending().await };
+    open.stream.read_u8().await?;
+    let Some((_, has_come @ false)) = &mut open.asked else {
+        return Err(io::Error::other("it confirms what was not asked"));
+    };
+    *has_come = true;
+    open.unconfirmed[0].clear();
+    Ok(())
+}
+
+impl Open {
+    /// `None`: the peer is older, and the connection is kept for calls.
+    async fn connect(pool: Arc<Pool>, path: &str, until: Instant) -> Result<Option<Self>, ChannelError> {
+        let work = async {
+            let mut stream = pool.shake_hands(&pool.tls_for_links, &Progress::new()).await?;
+            if stream.get_ref().1.alpn_protocol() != Some(messages::ALPN) {
+                pool.keep(pool.speak_http(stream).await?);
+                return Ok(None);
+            }
+            let written = stream.write_all(&messages::frame(path.as_bytes())).await;
+            written.map_err(|error| ChannelError::from_io(&pool.endpoint, pool.naming, &error))?;
+            Ok(Some(Box::new(stream)))
+        };
+        let stream = timeout_at(until, work).await;
+        let stream =
+            stream.map_err(|_| pool.unreachable("no connection within a message's time".to_owned()))??;
+        Ok(stream.map(|stream| Self { stream, pool, asked: None, unconfirmed: Default::default() }))
+    }
+
+    fn why_unfit(&self, pool: &Arc<Pool>, deadline: Duration) -> Option<&'static str> {
+        if !Arc::ptr_eq(&self.pool, pool) {
+            return Some("this node's certificate is renewed");
+        }
+        // Not left to TCP: a peer that hangs acknowledges, and so does a proxy before one that is gone.
+        let is_overdue = self.asked.is_some_and(|(at, has_come)| !has_come && at.elapsed() >= deadline);
+        is_overdue.then_some("the peer does not confirm")
+    }
+
+    async fn write(&mut self, message: Message, shared: &Shared) -> io::Result<()> {
+        let (mut bytes, until) = (messages::frame(&message.body), message.until);
+        let [awaited, later] = &mut self.unconfirmed;
+        if !message.was_sent {
+            later.push_back(Message { was_sent: true, ..message });
+            shared.keep_newest(later);
+        }
+        // Not with each: a confirmation costs both sides as much as a message.
+        if self.asked.is_none_or(|(at, has_come)| has_come && at.elapsed() >= shared.deadline / 2) {
+            bytes.extend(CONFIRM.to_be_bytes());
+            self.asked = Some((Instant::now(), false));
+            std::mem::swap(awaited, later);
+        }
+        let write = async {
+            self.stream.write_all(&bytes).await?;
+            self.stream.flush().await
+        };
+        timeout_at(until, write).await?
     }
 }

@@ -25,6 +25,8 @@ use tokio_rustls::TlsConnector;
 /// Largest head of an answer.
 const MAX_HEAD_BYTES: usize = 16 << 10;
 
+pub(crate) type Tls = tokio_rustls::client::TlsStream<TcpStream>;
+
 /// One peer: how to reach it, how to know it, and the connections kept to it.
 pub(crate) struct Pool {
     pub(crate) endpoint: String,
@@ -37,9 +39,9 @@ pub(crate) struct Pool {
     pub(crate) streams: Arc<Semaphore>,
     name: ServerName<'static>,
     tls: TlsConnector,
+    pub(crate) tls_for_links: TlsConnector,
     resolver: Arc<Resolver>,
     pub(crate) connect_timeout: Duration,
-    max_calls: usize,
     max_idle: usize,
     idle: Mutex<Vec<Connection>>,
 }
@@ -64,9 +66,9 @@ impl Pool {
             streams: Arc::new(Semaphore::new(options.max_streams_per_peer.clamp(1, Semaphore::MAX_PERMITS))),
             name: identity.naming().server_name(endpoint).ok_or_else(bad)?,
             tls: TlsConnector::from(identity.client_config()),
+            tls_for_links: TlsConnector::from(identity.link_config()),
             resolver: Arc::new(Resolver::new(host, port)),
             connect_timeout: options.connect_timeout,
-            max_calls,
             max_idle: options.max_idle_per_peer,
             idle: Mutex::default(),
         })
@@ -100,16 +102,20 @@ impl Pool {
         self.lock_idle().iter().any(|kept| !kept.sender.is_closed())
     }
 
-    pub(crate) fn is_busy(&self) -> bool {
-        self.slots.available_permits() < self.max_calls
-    }
-
     fn lock_idle(&self) -> std::sync::MutexGuard<'_, Vec<Connection>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A new connection to the peer, whose certificate names it; the caller bounds its time.
     pub(crate) async fn connect(&self, progress: &Progress) -> Result<Connection, ChannelError> {
+        self.speak_http(self.shake_hands(&self.tls, progress).await?).await
+    }
+
+    pub(crate) async fn shake_hands(
+        &self,
+        tls: &TlsConnector,
+        progress: &Progress,
+    ) -> Result<Tls, ChannelError> {
         progress.enter(Stage::Resolving);
         let addresses = self.resolver.addresses().await.map_err(|reason| self.unreachable(reason))?;
         progress.enter(Stage::Connecting);
@@ -117,7 +123,10 @@ impl Pool {
         progress.enter(Stage::Handshake);
         let broken = |error| ChannelError::from_io(&self.endpoint, self.naming, &error);
         sockets::tune(&stream).map_err(broken)?;
-        let stream = self.tls.connect(self.name.clone(), stream).await.map_err(broken)?;
+        tls.connect(self.name.clone(), stream).await.map_err(broken)
+    }
+
+    pub(crate) async fn speak_http(&self, stream: Tls) -> Result<Connection, ChannelError> {
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_HEAD_BYTES)
             .handshake(TokioIo::new(stream))
@@ -149,7 +158,7 @@ impl Pool {
         Err(self.unreachable(last))
     }
 
-    fn unreachable(&self, reason: String) -> ChannelError {
+    pub(crate) fn unreachable(&self, reason: String) -> ChannelError {
         ChannelError::Unreachable { peer: self.endpoint.clone(), reason }
     }
 }

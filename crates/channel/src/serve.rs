@@ -3,6 +3,7 @@
 use crate::frames::STREAM_TYPE;
 use crate::handler::{Answer, Handler, Incoming, Outgoing, Peer};
 use crate::limits::Limits;
+use crate::messages;
 use crate::outflow::Flowing;
 use crate::phase::{Observed, Phase, PhaseClock};
 use crate::slots::Slots;
@@ -13,12 +14,13 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until};
 
 /// An oversized body is read and thrown away up to this many times the limit before it is answered: closing at once
@@ -35,8 +37,16 @@ pub(crate) struct Shared {
     pub(crate) streams: Arc<Slots>,
 }
 
+impl Shared {
+    /// Counts a body of this length until the permit is dropped; `None` when too many large ones are held.
+    pub(crate) fn room_for(&self, length: u32) -> Option<SemaphorePermit<'_>> {
+        let is_small = length as usize <= self.limits.small_body_bytes;
+        self.bodies.try_acquire_many(if is_small { 0 } else { length }).ok()
+    }
+}
+
 /// Serves `io` until it closes, breaks a limit, or `stop` turns true and the request in progress is answered.
-pub(crate) async fn serve<IO>(io: IO, peer: Peer, shared: Arc<Shared>, mut stop: watch::Receiver<bool>)
+pub(crate) async fn serve_requests<IO>(io: IO, peer: Peer, shared: Arc<Shared>, stop: watch::Receiver<bool>)
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -54,19 +64,50 @@ where
             .serve_connection(io, service)
     );
 
-    let limits = &shared.limits;
-    let mut alarm = pin!(sleep_until(clock.deadline(limits)));
-    let mut stopping = pin!(async move {
-        // An error means that the server is gone, which is a stop too.
-        let _ = stop.wait_for(|stop| *stop).await;
-    });
+    let mut stopping = pin!(stopped(stop));
     let mut told = false;
-    poll_fn(|cx| {
+    let served = poll_fn(|cx| {
         if !told && stopping.as_mut().poll(cx).is_ready() {
             told = true;
             connection.as_mut().graceful_shutdown();
         }
-        if let Poll::Ready(end) = connection.as_mut().poll(cx) {
+        connection.as_mut().poll(cx)
+    });
+    in_time(served, &peer, &clock, &shared.limits).await;
+}
+
+/// Takes the messages of a link until it closes, breaks a limit, or `stop` turns true.
+pub(crate) async fn serve_link<IO>(io: IO, peer: Peer, shared: &Shared, stop: watch::Receiver<bool>)
+where
+    IO: AsyncRead + AsyncWrite + Unpin,
+{
+    let clock = PhaseClock::new();
+    let served = async {
+        tokio::select! {
+            biased;
+            end = messages::receive(io, &peer, shared, &clock) => end,
+            () = stopped(stop) => Ok(()),
+        }
+    };
+    in_time(served, &peer, &clock, &shared.limits).await;
+}
+
+async fn stopped(mut stop: watch::Receiver<bool>) {
+    // An error means that the server is gone, which is a stop too.
+    let _ = stop.wait_for(|stop| *stop).await;
+}
+
+/// Waits for the end of a connection, or of the time that its phase may take.
+async fn in_time<E: Display>(
+    served: impl Future<Output = Result<(), E>>,
+    peer: &Peer,
+    clock: &PhaseClock,
+    limits: &Limits,
+) {
+    let mut served = pin!(served);
+    let mut alarm = pin!(sleep_until(clock.deadline(limits)));
+    poll_fn(|cx| {
+        if let Poll::Ready(end) = served.as_mut().poll(cx) {
             if let Err(error) = end {
                 tracing::debug!(peer = %peer.addr(), %error, "a connection ended in an error");
             }
@@ -130,7 +171,7 @@ async fn receive<'a>(
     request: Request<HttpBody>,
     peer: Peer,
     shared: &'a Shared,
-) -> Result<(Incoming, tokio::sync::SemaphorePermit<'a>), Outgoing> {
+) -> Result<(Incoming, SemaphorePermit<'a>), Outgoing> {
     if request.method() != Method::POST {
         return Err(Outgoing::text(405, "requests to this port are made with POST"));
     }
@@ -140,9 +181,8 @@ async fn receive<'a>(
         return Err(Outgoing::text(411, "say the length of the body (Content-Length)"));
     };
     let limit = shared.limits.max_body_bytes;
-    let permits = match u32::try_from(length) {
-        Ok(_) if length <= limit.min(shared.limits.small_body_bytes) as u64 => 0,
-        Ok(permits) if length <= limit as u64 => permits,
+    let length = match u32::try_from(length) {
+        Ok(within) if length <= limit as u64 => within,
         _ => {
             if length <= (limit as u64).saturating_mul(DRAIN_FACTOR) {
                 while let Some(Ok(_)) = body.frame().await {}
@@ -151,7 +191,7 @@ async fn receive<'a>(
             return Err(Outgoing::text(413, sentence));
         }
     };
-    let Ok(bodies) = shared.bodies.try_acquire_many(permits) else {
+    let Some(bodies) = shared.room_for(length) else {
         return Err(Outgoing::text(503, "too many large requests at once; try again"));
     };
     let body = body

@@ -108,12 +108,23 @@ impl OwnCa {
 
     /// A TLS connection whose every byte the test decides.
     pub(crate) async fn raw_client(&self, addr: SocketAddr, issued: &Issued) -> TlsStream<TcpStream> {
-        let config = ClientConfig::builder_with_provider(provider())
+        self.raw_client_of(addr, issued, &[]).await
+    }
+
+    /// The same, which offers these protocols.
+    pub(crate) async fn raw_client_of(
+        &self,
+        addr: SocketAddr,
+        issued: &Issued,
+        protocols: &[&str],
+    ) -> TlsStream<TcpStream> {
+        let mut config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .with_root_certificates(self.roots())
             .with_client_auth_cert(vec![read_certificate(&issued.cert)], read_key(&issued.key))
             .unwrap();
+        config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
         let tcp = TcpStream::connect(addr).await.unwrap();
         let name = ServerName::from(addr.ip());
         TlsConnector::from(Arc::new(config)).connect(name, tcp).await.unwrap()
@@ -121,12 +132,18 @@ impl OwnCa {
 
     /// A server side whose every byte the test decides; it asks no certificate.
     pub(crate) fn raw_acceptor(&self, issued: &Issued) -> TlsAcceptor {
-        let config = ServerConfig::builder_with_provider(provider())
+        self.raw_acceptor_of(issued, &[])
+    }
+
+    /// The same, which knows these protocols.
+    pub(crate) fn raw_acceptor_of(&self, issued: &Issued, protocols: &[&str]) -> TlsAcceptor {
+        let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .with_no_client_auth()
             .with_single_cert(vec![read_certificate(&issued.cert)], read_key(&issued.key))
             .unwrap();
+        config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
         TlsAcceptor::from(Arc::new(config))
     }
 }

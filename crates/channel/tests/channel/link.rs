@@ -1,141 +1,217 @@
 //! One-way messages.
 
-use crate::fixture::{LONG, client, free_addr, identity, serve};
-use std::sync::{Arc, Mutex};
+use crate::fixture::{LONG, OwnCa, client, free_addr, identity, serve};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{sleep, timeout};
-use xenon_channel::{Bytes, Client, ClientOptions, Incoming, Link, LinkState, Outgoing};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use xenon_channel::{Bytes, Client, ClientOptions, Handler, Incoming, Limits, Link, Outgoing, Server};
 
-async fn wait_until(link: &Link, wanted: impl Fn(&LinkState) -> bool) -> LinkState {
-    timeout(LONG, async {
-        loop {
-            let state = link.state();
-            if wanted(&state) {
-                return state;
-            }
-            sleep(Duration::from_millis(1)).await;
-        }
-    })
-    .await
-    .unwrap_or_else(|_| panic!("never came to pass: {:?}", link.state()))
-}
+const LINK: &str = "xenon-link/1";
+const CONFIRM: u32 = u32::MAX;
 
 fn message(number: u32) -> Bytes {
     Bytes::from(number.to_string())
 }
 
-/// A handler that keeps what it hears.
-fn recorder(heard: &Arc<Mutex<Vec<u32>>>) -> impl Fn(Incoming) -> std::future::Ready<Outgoing> + use<> {
-    let heard = heard.clone();
-    move |incoming| {
-        heard.lock().unwrap().push(serde_json::from_slice(&incoming.body).unwrap());
-        std::future::ready(Outgoing::json(&()))
+fn within(link_deadline: Duration) -> ClientOptions {
+    ClientOptions { link_deadline, ..ClientOptions::default() }
+}
+
+/// What a server has heard.
+struct Heard(UnboundedReceiver<Incoming>);
+
+impl Heard {
+    /// It refuses everything, which ends no link.
+    fn new() -> (impl Handler, Heard) {
+        let (hears, heard) = unbounded_channel();
+        let handler = move |incoming: Incoming| {
+            let _ = hears.send(incoming);
+            std::future::ready(Outgoing::text(503, "no"))
+        };
+        (handler, Heard(heard))
+    }
+
+    async fn next(&mut self) -> Incoming {
+        timeout(LONG, self.0.recv()).await.unwrap().unwrap()
     }
 }
 
+/// A peer whose every byte the test decides, and a link to it.
+struct Raw {
+    ca: OwnCa,
+    listener: TcpListener,
+    acceptor: TlsAcceptor,
+    client: Client,
+    link: Link,
+}
+
+impl Raw {
+    async fn new(ip: &str, protocol: &str, deadline: Duration) -> Raw {
+        let ca = OwnCa::new();
+        let listener = TcpListener::bind((ip, 0)).await.unwrap();
+        let (addr, issued) = (listener.local_addr().unwrap(), ca.issue("node", &[ip]));
+        let client = Client::new(ca.identity(&issued, addr), within(deadline));
+        let link = Link::spawn(client.clone(), &addr.to_string(), "/peer", 10);
+        Raw { acceptor: ca.raw_acceptor_of(&issued, &[protocol]), ca, listener, client, link }
+    }
+
+    async fn accept(&self) -> TlsStream<TcpStream> {
+        let (stream, _) = timeout(LONG, self.listener.accept()).await.unwrap().unwrap();
+        self.acceptor.accept(stream).await.unwrap()
+    }
+
+    /// The next connection, which begins with these frames.
+    async fn accept_with(&self, expected: &[&str]) -> TlsStream<TcpStream> {
+        let mut stream = self.accept().await;
+        expect(&mut stream, expected).await;
+        stream
+    }
+}
+
+/// `?` asks for a confirmation.
+fn frames(texts: &[&str]) -> Vec<u8> {
+    let frame = |text: &&str| match *text {
+        "?" => CONFIRM.to_be_bytes().to_vec(),
+        text => [&(text.len() as u32).to_be_bytes(), text.as_bytes()].concat(),
+    };
+    texts.iter().flat_map(frame).collect()
+}
+
+async fn expect(stream: &mut TlsStream<TcpStream>, texts: &[&str]) {
+    let mut got = vec![0; frames(texts).len()];
+    timeout(LONG, stream.read_exact(&mut got)).await.unwrap().unwrap();
+    assert_eq!(got, frames(texts));
+}
+
 #[tokio::test]
-async fn messages_arrive_in_order() {
+async fn messages_arrive_in_order_on_one_connection() {
     let addr = free_addr("127.0.106.1");
-    let heard = Arc::new(Mutex::new(Vec::new()));
-    let _server = serve(addr, recorder(&heard));
-    let patient = ClientOptions { link_deadline: LONG, ..ClientOptions::default() };
-    let link = Link::spawn(Client::new(identity("a:1"), patient), &addr.to_string(), "/", 200);
+    let (handler, mut heard) = Heard::new();
+    let _server = serve(addr, handler);
+    let link = Link::spawn(Client::new(identity("a:1"), within(LONG)), &addr.to_string(), "/peer", 200);
     (0..200).for_each(|number| link.send(message(number)));
-    let state = wait_until(&link, |state| state.delivered == 200).await;
-    assert_eq!((state.connected, state.failed, state.forgotten), (true, 0, 0));
-    assert_eq!(*heard.lock().unwrap(), (0..200).collect::<Vec<_>>());
+    let mut from = None;
+    for number in 0..200 {
+        let Incoming { peer, path, body } = heard.next().await;
+        assert_eq!((path.as_str(), body), ("/peer", message(number)));
+        assert!(peer.is_named("a:1") && !peer.is_named("b:1"));
+        assert_eq!(*from.get_or_insert(peer.addr()), peer.addr());
+    }
 }
 
 #[tokio::test]
 async fn a_peer_that_comes_back_gets_the_next_message() {
     let addr = free_addr("127.0.106.2");
-    let link = Link::spawn(client("a:1"), &addr.to_string(), "/", 10);
-    for failures in 1..=3 {
-        link.send(message(0));
-        let state = wait_until(&link, |state| state.consecutive_failures == failures).await;
-        assert!(!state.connected);
-        assert!(state.last_error.unwrap().contains("connection refused"));
+    let link = Link::spawn(Client::new(identity("a:1"), within(LONG)), &addr.to_string(), "/", 10);
+    link.send(message(0));
+    assert!(client("b:1").call::<_, ()>(&addr.to_string(), "/", &(), LONG).await.is_err());
+    for number in 1..=5 {
+        let (handler, mut heard) = Heard::new();
+        let server = serve(addr, handler);
+        link.send(message(number));
+        // Earlier ones may come again.
+        while heard.next().await.body != message(number) {}
+        server.shutdown().await;
     }
-    let heard = Arc::new(Mutex::new(Vec::new()));
-    let server = serve(addr, recorder(&heard));
-    link.send(message(1));
-    let state = wait_until(&link, |state| state.delivered == 1).await;
-    assert_eq!((state.connected, state.last_error, state.consecutive_failures), (true, None, 0));
-    assert_eq!(*heard.lock().unwrap(), [1]);
-
-    server.shutdown().await;
-    let state = wait_until(&link, |state| !state.connected).await;
-    assert_eq!(state.consecutive_failures, 0);
 }
 
 #[tokio::test]
-async fn a_full_queue_forgets_its_oldest_message() {
+async fn a_full_queue_forgets_its_oldest_message_and_one_too_large_is_not_sent() {
     let addr = free_addr("127.0.106.3");
-    let heard = Arc::new(Mutex::new(Vec::<u32>::new()));
-    let leave = Arc::new(Semaphore::new(0));
-    let (hearing, leaving) = (heard.clone(), leave.clone());
-    let _server = serve(addr, move |incoming: Incoming| {
-        hearing.lock().unwrap().push(serde_json::from_slice(&incoming.body).unwrap());
-        let leaving = leaving.clone();
-        async move {
-            leaving.acquire().await.unwrap().forget();
-            Outgoing::json(&())
-        }
-    });
-    let patient = ClientOptions { link_deadline: LONG, ..ClientOptions::default() };
-    let link = Link::spawn(Client::new(identity("a:1"), patient), &addr.to_string(), "/", 2);
-    link.send(message(0));
-    timeout(LONG, async {
-        while heard.lock().unwrap().is_empty() {
-            sleep(Duration::from_millis(1)).await;
-        }
-    })
-    .await
-    .unwrap();
-    (1..=5).for_each(|number| link.send(message(number)));
-    assert_eq!(link.state().forgotten, 3);
-    leave.add_permits(10);
-    wait_until(&link, |state| state.delivered == 3).await;
-    assert_eq!(*heard.lock().unwrap(), [0, 4, 5]);
+    let (handler, mut heard) = Heard::new();
+    let _server = serve(addr, handler);
+    let options = ClientOptions { max_request_bytes: 1, ..within(LONG) };
+    let link = Link::spawn(Client::new(identity("a:1"), options), &addr.to_string(), "/", 2);
+    [1, 2, 3, 4, 55].into_iter().for_each(|number| link.send(message(number)));
+    assert_eq!([heard.next().await.body, heard.next().await.body], [message(3), message(4)]);
 }
 
 #[tokio::test]
-async fn a_message_that_waited_too_long_is_forgotten() {
-    // Accepts, and never answers.
-    let listener = tokio::net::TcpListener::bind("127.0.106.4:0").await.unwrap();
-    let addr = listener.local_addr().unwrap();
-    let hasty = ClientOptions { link_deadline: Duration::from_millis(50), ..ClientOptions::default() };
-    let link = Link::spawn(Client::new(identity("a:1"), hasty), &addr.to_string(), "/", 10);
-    (0..5).for_each(|number| link.send(message(number)));
-    // The first takes all the time there was for the others.
-    let state = wait_until(&link, |state| state.failed + state.forgotten == 5).await;
-    assert!(state.failed >= 1 && state.forgotten >= 1, "{state:?}");
+async fn what_is_not_confirmed_is_sent_once_more_and_no_more() {
+    let raw = Raw::new("127.0.106.4", LINK, 10 * LONG).await;
+    raw.link.send(message(1));
+    let mut first = raw.accept_with(&["/peer", "1", "?"]).await;
+    raw.link.send(message(2));
+    expect(&mut first, &["2"]).await;
+    first.write_u8(0).await.unwrap();
+    first.shutdown().await.unwrap();
+    drop(raw.accept_with(&["/peer", "2", "?"]).await);
+    raw.link.send(message(3));
+    raw.accept_with(&["/peer", "3", "?"]).await;
 }
 
 #[tokio::test]
-async fn a_dropped_link_ends_its_task() {
-    let addr = free_addr("127.0.106.5");
-    let (entered, ended) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
-    let (entering, ending) = (entered.clone(), ended.clone());
-    struct Ends(Arc<Semaphore>);
-    impl Drop for Ends {
-        fn drop(&mut self) {
-            self.0.add_permits(1);
+async fn a_peer_that_does_not_confirm_gets_a_new_connection_without_the_old_messages() {
+    let deadline = Duration::from_secs(1);
+    let raw = Raw::new("127.0.106.5", LINK, deadline).await;
+    raw.link.send(message(1));
+    let mut silent = raw.accept_with(&["/peer", "1", "?"]).await;
+    // The time that is under test.
+    sleep(deadline).await;
+    raw.link.send(message(2));
+    let mut second = raw.accept_with(&["/peer", "2", "?"]).await;
+    assert!(timeout(LONG, silent.read_u8()).await.unwrap().is_err());
+
+    second.write_u8(0).await.unwrap();
+    sleep(deadline).await;
+    raw.link.send(message(3));
+    expect(&mut second, &["3", "?"]).await;
+}
+
+#[tokio::test]
+async fn a_renewed_certificate_is_shown_with_the_next_message_and_a_dropped_link_closes() {
+    let raw = Raw::new("127.0.106.6", LINK, LONG).await;
+    raw.link.send(message(1));
+    let _first = raw.accept_with(&["/peer", "1", "?"]).await;
+    let renewed = raw.ca.issue("renewed", &["127.0.106.6"]);
+    raw.client.renew(raw.ca.identity(&renewed, raw.listener.local_addr().unwrap()));
+    raw.link.send(message(2));
+    let mut second = raw.accept_with(&["/peer", "1", "?", "2"]).await;
+    drop(raw.link);
+    assert!(timeout(LONG, second.read_u8()).await.unwrap().is_err());
+}
+
+#[tokio::test]
+async fn an_older_peer_gets_requests_until_it_is_replaced() {
+    let mut raw = Raw::new("127.0.106.7", "http/1.1", LONG).await;
+    (1..=3).for_each(|number| raw.link.send(message(number)));
+    let mut older = raw.accept().await;
+    for number in 1..=3 {
+        let mut got = Vec::new();
+        while !got.ends_with(format!("\r\n\r\n{number}").as_bytes()) {
+            got.push(timeout(LONG, older.read_u8()).await.unwrap().unwrap());
         }
+        assert!(got.starts_with(b"POST /peer HTTP/1.1\r\n"));
+        older.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").await.unwrap();
     }
-    let _server = serve(addr, move |_: Incoming| {
-        entering.add_permits(1);
-        let guard = Ends(ending.clone());
-        async move {
-            let _guard = guard;
-            std::future::pending::<Outgoing>().await
-        }
-    });
-    let patient = ClientOptions { link_deadline: LONG, ..ClientOptions::default() };
-    let link = Link::spawn(Client::new(identity("a:1"), patient), &addr.to_string(), "/", 2);
-    link.send(message(0));
-    let _entered = timeout(LONG, entered.acquire()).await.unwrap().unwrap();
-    drop(link);
-    let _ended = timeout(LONG, ended.acquire()).await.unwrap().unwrap();
+    older.shutdown().await.unwrap();
+    assert!(timeout(LONG, older.read_u8()).await.unwrap().is_err());
+    raw.acceptor = raw.ca.raw_acceptor_of(&raw.ca.issue("newer", &["127.0.106.7"]), &[LINK, "http/1.1"]);
+    raw.link.send(message(4));
+    raw.accept_with(&["/peer", "4", "?"]).await;
+}
+
+#[tokio::test]
+async fn a_server_confirms_and_ends_a_link_that_breaks_a_limit() {
+    let (ca, addr) = (OwnCa::new(), free_addr("127.0.106.8"));
+    let issued = ca.issue("node", &["127.0.106.8"]);
+    let (handler, mut heard) = Heard::new();
+    let limits =
+        Limits { max_body_bytes: 4, request_timeout: Duration::from_millis(100), ..Limits::default() };
+    let _server = Server::bind(addr, &ca.identity(&issued, addr), limits, Arc::new(handler)).unwrap();
+    let (too_large, unfinished) = (frames(&["12345"]), frames(&["1234"])[..6].to_vec());
+    for bad in [too_large, unfinished] {
+        let mut stream = ca.raw_client_of(addr, &issued, &[LINK]).await;
+        stream.write_all(&frames(&["/", "1234", "?"])).await.unwrap();
+        assert_eq!(timeout(LONG, stream.read_u8()).await.unwrap().unwrap(), 0);
+        assert_eq!(heard.0.try_recv().unwrap().body, "1234");
+        stream.write_all(&bad).await.unwrap();
+        assert!(timeout(LONG, stream.read_u8()).await.unwrap().is_err());
+        assert!(heard.0.is_empty());
+    }
 }

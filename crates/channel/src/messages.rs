@@ -1,0 +1,75 @@
+//! A connection of a [`crate::Link`]: its bytes, and the side that receives them.
+//!
+//! The TLS handshake chooses it by [`ALPN`]. Each frame is four bytes of length, the highest first, and as many bytes. The first
+//! frame is the path and each later one a message to it. Nothing comes back but one byte for each [`CONFIRM`].
+
+use crate::handler::{Answer, Incoming, Peer};
+use crate::phase::{Phase, PhaseClock};
+use crate::serve::Shared;
+use std::io;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::SemaphorePermit;
+
+pub(crate) const ALPN: &[u8] = b"xenon-link/1";
+/// In place of a length: asks for a byte when all earlier messages are handled.
+pub(crate) const CONFIRM: u32 = u32::MAX;
+
+pub(crate) fn frame(body: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(body.len()).unwrap_or(CONFIRM - 1);
+    let mut bytes = Vec::with_capacity(body.len() + 8);
+    bytes.extend(length.to_be_bytes());
+    bytes.extend(body);
+    bytes
+}
+
+/// Hands messages to the handler until the connection ends, which is the error.
+pub(crate) async fn receive<IO>(
+    mut io: IO,
+    peer: &Peer,
+    shared: &Shared,
+    clock: &PhaseClock,
+) -> io::Result<()>
+where
+    IO: AsyncRead + AsyncWrite + Unpin,
+{
+    clock.enter(Phase::Head);
+    let length = io.read_u32().await?;
+    let (path, _) = read(&mut io, length, shared.limits.max_head_bytes, shared).await?;
+    let path = String::from_utf8(path).map_err(io::Error::other)?;
+    loop {
+        clock.enter(Phase::Idle);
+        let length = io.read_u32().await?;
+        if length == CONFIRM {
+            clock.enter(Phase::Responding);
+            // The last messages of a sender that is gone are still to be read.
+            let _ = io.write_u8(0).await.and(io.flush().await);
+            continue;
+        }
+        clock.enter(Phase::Body);
+        let (body, _bodies) = read(&mut io, length, shared.limits.max_body_bytes, shared).await?;
+        clock.enter(Phase::Handling);
+        let incoming = Incoming { peer: peer.clone(), path: path.clone(), body: body.into() };
+        if let Answer::Whole(answer) = shared.handler.handle(incoming).await
+            && answer.status >= 300
+        {
+            let why = String::from_utf8_lossy(&answer.body);
+            tracing::debug!(peer = %peer.addr(), %why, "a message was refused");
+        }
+    }
+}
+
+async fn read<'a>(
+    io: &mut (impl AsyncRead + Unpin),
+    length: u32,
+    limit: usize,
+    shared: &'a Shared,
+) -> io::Result<(Vec<u8>, SemaphorePermit<'a>)> {
+    if length as usize > limit {
+        return Err(io::Error::other(format!("a frame has {length} bytes; this node takes {limit}")));
+    }
+    let bodies =
+        shared.room_for(length).ok_or_else(|| io::Error::other("too many large requests at once"))?;
+    let mut bytes = vec![0; length as usize];
+    io.read_exact(&mut bytes).await?;
+    Ok((bytes, bodies))
+}
