@@ -122,9 +122,12 @@ async fn run_steps(
 ) -> Option<ServerState> {
     let mut control: Option<Control> = None;
     let (mut changed, mut opened) = (false, false);
-    for planned in steps {
+    let mut steps = steps.into_iter();
+    while let Some(planned) = steps.next() {
         let began = Instant::now();
-        let result = run_step(&planned.step, around, &mut control, context).await;
+        let later = steps.as_slice().iter().map(|planned| &planned.step);
+        let opens_next = opens_next(later, !context.primary_variables.is_empty());
+        let result = run_step(&planned.step, opens_next, around, &mut control, context).await;
         let goes_on = !matches!(result, Err(_) | Ok(StepOutcome::DrainTimedOut | StepOutcome::NotYet));
         changed |= !matches!(result, Ok(StepOutcome::ForTheLoop));
         opened |= planned.step == Step::Open && result.is_ok();
@@ -147,8 +150,15 @@ async fn run_steps(
     context.mysql_client.observe(STATEMENT_TIMEOUT).await.ok()
 }
 
+/// No statement comes before the opening.
+fn opens_next<'a>(mut later: impl Iterator<Item = &'a Step>, has_variables: bool) -> bool {
+    let sends = |step: &&Step| has_variables || **step != Step::SetVariables { role: Variables::Primary };
+    later.find(sends) == Some(&Step::Open)
+}
+
 async fn run_step(
     step: &Step,
+    opens_next: bool,
     around: &Surroundings,
     held: &mut Option<Control>,
     context: &Context,
@@ -217,17 +227,22 @@ async fn run_step(
             return Ok(StepOutcome::Done(Some(format!("{connected} connected"))));
         }
         Step::SemiSyncSourceOn { acknowledgements, only_while_connected } => {
-            let on = control
-                .semi_sync_source(true, *acknowledgements, *only_while_connected, STATEMENT_TIMEOUT)
-                .await;
-            if let Err(SqlError::Unsupported { .. }) = on {
-                // Rarely: looking for the plugins first would take longer than switching on.
-                control.load_semi_sync_plugins(STATEMENT_TIMEOUT).await?;
-                control
-                    .semi_sync_source(true, *acknowledgements, *only_while_connected, STATEMENT_TIMEOUT)
-                    .await?;
-            } else {
-                on?;
+            let (count, only_while_connected) = (*acknowledgements, *only_while_connected);
+            let switch_on = async |control: &mut Control| match opens_next {
+                true => {
+                    control
+                        .semi_sync_source_before_opening(count, only_while_connected, STATEMENT_TIMEOUT)
+                        .await
+                }
+                false => control.semi_sync_source(true, count, only_while_connected, STATEMENT_TIMEOUT).await,
+            };
+            match switch_on(control).await {
+                Err(SqlError::Unsupported { .. }) => {
+                    // Rarely: looking for the plugins first would take longer than switching on.
+                    control.load_semi_sync_plugins(STATEMENT_TIMEOUT).await?;
+                    switch_on(control).await?;
+                }
+                on => on?,
             }
         }
         Step::StopWaiting => control.stop_waiting(STATEMENT_TIMEOUT).await?,
@@ -354,5 +369,24 @@ async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), String> {
             CATCH_UP_TIMEOUT.as_millis()
         )),
         Err(error) => Err(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn l2_a_server_opens_with_semi_sync_only_where_nothing_lies_between() {
+        let variables = || Step::SetVariables { role: Variables::Primary };
+        for (later, has_variables, opens) in [
+            (vec![Step::Open], true, true),
+            (vec![variables(), Step::Open, Step::AddressUp], false, true),
+            (vec![variables(), Step::Open], true, false),
+            (vec![Step::AllowOwnWrites, Step::Open], false, false),
+            (vec![variables()], false, false),
+        ] {
+            assert_eq!(opens_next(later.iter(), has_variables), opens, "{later:?}");
+        }
     }
 }

@@ -22,6 +22,9 @@ const CLIENTS_CHECK_INTERVAL: Duration = Duration::from_millis(3);
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
 /// The plugin of that name is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
+/// L2. One that was on before may have given up, and stays as it is until that is known.
+const OPEN_IF_SWITCHED_ON: &str = "SET @xenon_stays = @xenon_was_on OR NOT @@GLOBAL.rpl_semi_sync_source_enabled; \
+     SET GLOBAL super_read_only = @xenon_stays AND @@GLOBAL.super_read_only, GLOBAL read_only = @xenon_stays AND @@GLOBAL.read_only; ";
 
 impl Control {
     /// Switches the source side on with `wait_for` acknowledgements a commit (W of L4), or changes W when it is on.
@@ -38,6 +41,27 @@ impl Control {
         if !on {
             return self.semi_sync_source_off(deadline).await;
         }
+        self.switch_on(wait_for, only_while_connected, false, deadline).await
+    }
+
+    /// Switches it on where [`Control::open_for_writes`] comes next. A MySQL server on which it was off opens in the same round
+    /// trip, since clients wait.
+    pub async fn semi_sync_source_before_opening(
+        &mut self,
+        wait_for: u32,
+        only_while_connected: bool,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        self.switch_on(wait_for, only_while_connected, true, deadline).await
+    }
+
+    async fn switch_on(
+        &mut self,
+        wait_for: u32,
+        only_while_connected: bool,
+        opens: bool,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
         let what = "switching semi-sync on";
         if wait_for == 0 {
             return Err(SqlError::unsupported(
@@ -60,13 +84,14 @@ impl Control {
         } else {
             format!("GLOBAL rpl_semi_sync_source_wait_for_replica_count = {wait_for}, ")
         };
+        let open = if opens && !is_mariadb { OPEN_IF_SWITCHED_ON } else { "" };
         // Enabled last: it is at no moment on with an older count or a finite timeout.
         let assignments = format!(
             "@xenon_was_on = @@GLOBAL.rpl_semi_sync_source_enabled, \
              GLOBAL rpl_semi_sync_source_timeout = {SEMI_SYNC_TIMEOUT_MS}, \
              {count}GLOBAL rpl_semi_sync_source_wait_no_replica = {}, \
              GLOBAL rpl_semi_sync_source_wait_point = 'AFTER_SYNC', \
-             GLOBAL rpl_semi_sync_source_enabled = 1; SELECT @xenon_was_on",
+             GLOBAL rpl_semi_sync_source_enabled = 1; {open}SELECT @xenon_was_on",
             u8::from(!only_while_connected)
         );
         let until = until(deadline);
