@@ -42,6 +42,13 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         "`kill -9`",
     ];
     page.table(&head, &rows);
+    let rarer = with_rarer_timers(options).await;
+    if let Some([leader, follower]) = page.keep("idle with rarer timers", rarer).as_deref() {
+        page.paragraph(&format!(
+            "With `raft.heartbeat-timeout` and `mysql.ping-timeout` of 1000, as the Go tool has them, the leader of three takes {leader}\n\
+             and a follower {follower}. A lost host is then noticed after 3 s at the earliest."
+        ));
+    }
     let fleet = xenon_sim::fleet(GROUPS);
     let waits = Numbers::new(fleet.failovers_ms.iter().map(|ms| *ms as f64).collect());
     page.paragraph(&format!(
@@ -72,6 +79,16 @@ async fn row(system: &System, arguments: &Arguments) -> Result<Vec<String>> {
     }
     row.extend([one.usual_ms.times(), many.rate.counts(), planned.cell(), killed.cell()]);
     Ok(row)
+}
+
+async fn with_rarer_timers(options: &Options) -> Result<Vec<String>> {
+    let mut options = Options { leads_clients: true, ..options.clone() };
+    for (section, key) in [("raft", "heartbeat-timeout"), ("mysql", "ping-timeout")] {
+        options.agent_keys.push((section.to_owned(), key.to_owned(), 1_000.into()));
+    }
+    let system = System::of(Kind::Agents, &options);
+    let cluster = system.start().await?;
+    idle(&cluster, system.primary(&cluster).await?).await
 }
 
 /// The cells of the leader's agent and of another, each with a client that does nothing.

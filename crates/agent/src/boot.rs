@@ -1,5 +1,6 @@
 //! From the config to a running loop.
 
+use crate::alarm::Alarm;
 use crate::callers::Callers;
 use crate::driver::{Driver, SAVE_TIMEOUT};
 use crate::io::address::ServiceAddress;
@@ -142,7 +143,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     ));
     let mut process = Process::default();
     let mysqld = found.map(|mysqld| process.watch(mysqld, &context));
-    let observe = if witness { Arc::default() } else { observer::spawn(mysql_client, times, inputs.clone()) };
+    let observe =
+        if witness { Arc::default() } else { observer::spawn(mysql_client, times, inputs.clone())? };
     let (left, dead, rebuild) = left_over(folder, &events).await;
     // Calls to one node wait for each other: requests over HTTP must not delay heartbeats. Nothing is connected before
     // it is needed.
@@ -184,7 +186,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     };
     signals.report(inputs);
     // All that the agent owns is in it.
-    Box::pin(driver.run(inbox)).await;
+    Box::pin(driver.run(inbox, Alarm::new()?)).await;
     port.close().await;
     events.event_store().flush();
     Ok(())

@@ -1,6 +1,7 @@
 //! The loop: it hands every input to the node, and carries out the actions that the node answers with. Nothing is
 //! decided here.
 
+use crate::alarm::Alarm;
 use crate::callers::Callers;
 use crate::clients::ClientPorts;
 use crate::http::Outlet;
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
 use xenon_api::{Call, Reply, Request, Response};
 use xenon_node::{Action, Node, Outside};
+use xenon_plan::health::Probe;
 
 /// How long a save may take before the node counts as one that cannot save.
 pub(crate) const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,7 +46,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     /// Runs until the node has nothing more to do after SIGTERM or SIGINT.
-    pub(crate) async fn run(mut self, mut inbox: mpsc::Receiver<Input>) {
+    pub(crate) async fn run(mut self, mut inbox: mpsc::Receiver<Input>, mut alarm: Alarm) {
         self.supervisor.ready();
         self.carry_out_all().await;
         while !self.node.may_stop() {
@@ -62,7 +64,7 @@ impl Driver {
                     Some(input) => self.on_input(input).await,
                     None => break,
                 },
-                () = tokio::time::sleep_until(wake.into()) => self.tell(xenon_node::Input::Wake).await,
+                () = alarm.ring_at(wake) => self.tell(xenon_node::Input::Wake).await,
             }
         }
         self.supervisor.stopping();
@@ -95,7 +97,8 @@ impl Driver {
                 self.tell(Told::Started(known)).await;
             }
             Input::Probed { began, probe, detail } => {
-                let ending = self.io.process.is_ending();
+                // It is read from /proc, and matters for no other.
+                let ending = probe == Probe::Refused && self.io.process.is_ending();
                 self.tell(Told::Probed { began, probe, detail, ending }).await;
             }
             Input::Address(news) => {

@@ -1,6 +1,7 @@
 //! `xenon`: the agent beside every mysqld.
 
 mod admin;
+mod alarm;
 mod boot;
 mod callers;
 mod clients;

@@ -193,7 +193,8 @@ pub(crate) fn start(
             return None;
         }
     };
-    let every = (lease / 4).clamp(Duration::from_millis(20), Duration::from_millis(250));
+    // With the default timers longer than a heartbeat, whose turn publishes anyway.
+    let every = (lease / 3).clamp(Duration::from_millis(20), Duration::from_millis(250));
     Some(Outlet {
         view,
         warning,

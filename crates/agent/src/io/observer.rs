@@ -1,15 +1,15 @@
 //! Watches the server: observations, probes, and a session that notices a shutdown at once.
 
+use crate::alarm::{Alarm, next_beat};
 use crate::input::Input;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
-use tokio::time::MissedTickBehavior;
 use xenon_config::Timers;
 use xenon_mysql::{MysqlClient, SqlError};
 use xenon_plan::health::Probe;
 
-/// Pause between two observations when none is asked for sooner.
+/// Time between two observations when none is asked for sooner.
 const OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an observation may take.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -17,38 +17,55 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(2);
 const SESSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Starts the tasks; what it gives asks for an observation now.
-pub(crate) fn spawn(mysql_client: MysqlClient, times: Timers, inputs: mpsc::Sender<Input>) -> Arc<Notify> {
-    let poke = Arc::new(Notify::new());
-    tokio::spawn(observe(mysql_client.clone(), Arc::clone(&poke), inputs.clone()));
-    tokio::spawn(probes(mysql_client.clone(), times, inputs.clone()));
+pub(crate) fn spawn(
+    mysql_client: MysqlClient,
+    times: Timers,
+    inputs: mpsc::Sender<Input>,
+) -> std::io::Result<Arc<Notify>> {
+    let (poke, first) = (Arc::new(Notify::new()), Instant::now());
+    tokio::spawn(observe(mysql_client.clone(), Arc::clone(&poke), first, Alarm::new()?, inputs.clone()));
+    tokio::spawn(probes(mysql_client.clone(), times, first, Alarm::new()?, inputs.clone()));
     tokio::spawn(session(mysql_client, times, inputs));
-    poke
+    Ok(poke)
 }
 
-async fn observe(mysql_client: MysqlClient, poke: Arc<Notify>, inputs: mpsc::Sender<Input>) {
+async fn observe(
+    mysql_client: MysqlClient,
+    poke: Arc<Notify>,
+    first: Instant,
+    mut alarm: Alarm,
+    inputs: mpsc::Sender<Input>,
+) {
     loop {
         let began = Instant::now();
         let result = Box::new(mysql_client.observe(OBSERVE_TIMEOUT).await);
         if inputs.send(xenon_node::Input::Observed { began, result }.into()).await.is_err() {
             return;
         }
-        let _ = tokio::time::timeout(OBSERVE_INTERVAL, poke.notified()).await;
+        tokio::select! {
+            biased;
+            () = poke.notified() => {}
+            () = alarm.ring_at(next_beat(first, OBSERVE_INTERVAL, Instant::now())) => {}
+        }
     }
 }
 
 /// L6: probes with their own deadline on their own connections. They overlap: a server that hangs is found after one
 /// deadline and a pause, not after two deadlines.
-async fn probes(mysql_client: MysqlClient, times: Timers, inputs: mpsc::Sender<Input>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(times.probe_interval_ms));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+async fn probes(
+    mysql_client: MysqlClient,
+    times: Timers,
+    first: Instant,
+    mut alarm: Alarm,
+    inputs: mpsc::Sender<Input>,
+) {
+    let interval = Duration::from_millis(times.probe_interval_ms);
     let deadline = Duration::from_millis(times.probe_deadline_ms);
-    loop {
-        ticks.tick().await;
-        if inputs.is_closed() {
-            return;
-        }
+    while !inputs.is_closed() {
         let (mysql_client, inputs) = (mysql_client.clone(), inputs.clone());
         tokio::spawn(async move { probe(&mysql_client, deadline, &inputs).await });
+        // Not at once after one that left late: two misses must not be the same moment.
+        alarm.ring_at(next_beat(first, interval, Instant::now() + interval / 2)).await;
     }
 }
 

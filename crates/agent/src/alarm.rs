@@ -1,0 +1,101 @@
+//! A timer for waits that recur all day. The runtime's own wakes a thread twice for a wait of more than 64 ms, and an idle agent pays
+//! for every waking.
+
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::time::{Duration, Instant};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+pub(crate) struct Alarm {
+    timer: AsyncFd<OwnedFd>,
+    /// When it rings; `None` once it has.
+    set: Option<Instant>,
+}
+
+impl Alarm {
+    // Deprecated for descriptors that something else may close meanwhile; this one is owned.
+    #[expect(deprecated)]
+    pub(crate) fn new() -> io::Result<Alarm> {
+        let timer =
+            timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+        Ok(Alarm { timer: AsyncFd::with_interest(timer, Interest::READABLE)?, set: None })
+    }
+
+    /// Waits until `at`. The wait may be given up, and begun again at no cost.
+    pub(crate) async fn ring_at(&mut self, at: Instant) {
+        if self.wait(at).await.is_err() {
+            tokio::time::sleep_until(at.into()).await;
+        }
+    }
+
+    async fn wait(&mut self, at: Instant) -> io::Result<()> {
+        loop {
+            if self.set != Some(at) {
+                // Zero would stop it. A time that has passed goes through the kernel too, so other tasks get their turn.
+                let left = at.saturating_duration_since(Instant::now()).max(Duration::from_nanos(1));
+                let it_value = Timespec::try_from(left).map_err(io::Error::other)?;
+                let once = Itimerspec { it_interval: Timespec::default(), it_value };
+                timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)?;
+                self.set = Some(at);
+            }
+            // It is never read: each ring is an edge, and setting it clears the count.
+            self.timer.readable().await?.clear_ready();
+            self.set = None;
+            // Else it rang for a wait that was given up.
+            if Instant::now() >= at {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// The next of the times that are a whole number of periods after `first`. Waits with the same `first` end together where they can.
+pub(crate) fn next_beat(first: Instant, period: Duration, now: Instant) -> Instant {
+    let since_last = now.saturating_duration_since(first).as_nanos() % period.as_nanos().max(1);
+    now + period - Duration::from_nanos(u64::try_from(since_last).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::timeout;
+
+    const MS: Duration = Duration::from_millis(1);
+    const LONG: Duration = Duration::from_secs(20);
+
+    #[tokio::test]
+    async fn it_rings_each_time_and_never_early() {
+        let mut alarm = Alarm::new().unwrap();
+        let began = Instant::now();
+        for at in [began, began, began + 5 * MS, began + 5 * MS, began + 9 * MS, began] {
+            timeout(LONG, alarm.wait(at)).await.unwrap().unwrap();
+            assert!(Instant::now() >= at);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_wait_that_was_given_up_neither_ends_nor_delays_the_next() {
+        let mut alarm = Alarm::new().unwrap();
+        for given_up in [MS, 10 * LONG] {
+            let _ = futures_util::FutureExt::now_or_never(alarm.wait(Instant::now() + given_up));
+            if given_up == MS {
+                timeout(LONG, alarm.timer.readable()).await.unwrap().unwrap().retain_ready();
+            }
+            let at = Instant::now() + 20 * MS;
+            timeout(LONG, alarm.wait(at)).await.unwrap().unwrap();
+            assert!(Instant::now() >= at);
+        }
+    }
+
+    #[test]
+    fn beats_that_were_missed_are_left_out() {
+        let first = Instant::now();
+        for (now, next) in [(0, 250), (1, 250), (249, 250), (250, 500), (1_100, 1_250)] {
+            assert_eq!(next_beat(first, 250 * MS, first + now * MS), first + next * MS, "{now}");
+        }
+    }
+}
