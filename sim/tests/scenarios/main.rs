@@ -3,6 +3,7 @@
 #![allow(clippy::panic, reason = "a panic here is a failed test")]
 
 mod denied;
+mod disabling;
 mod history;
 mod idle;
 mod leading;

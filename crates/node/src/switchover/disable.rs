@@ -11,11 +11,16 @@ use xenon_plan::observation::ReceiverState;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(4500);
 /// Between two tries.
 const TRY_INTERVAL: Duration = Duration::from_millis(50);
+/// After a handover that was given up.
+const AGAIN_DELAY: Duration = Duration::from_millis(200);
+/// One that is given up later may have kept clients waiting for two seconds, and is not tried again.
+const AGAIN_WINDOW: Duration = Duration::from_secs(2);
 
 /// A leader that is to take no part.
 pub(crate) struct Disabling {
     caller: Caller,
     until: Instant,
+    again_until: Instant,
     next: Instant,
     /// Leadership is being handed over.
     begun: bool,
@@ -30,8 +35,13 @@ impl Disabling {
 impl Switchover {
     pub(crate) fn hand_over_and_disable(&mut self, cx: &Context, out: &mut Out, caller: Caller) {
         let (now, begun) = (cx.now, false);
-        let before =
-            self.disabling.replace(Disabling { caller, until: now + ANSWER_TIMEOUT, next: now, begun });
+        let before = self.disabling.replace(Disabling {
+            caller,
+            until: now + ANSWER_TIMEOUT,
+            again_until: now + AGAIN_WINDOW,
+            next: now,
+            begun,
+        });
         if let Some(before) = before {
             out.answer(
                 before.caller,
@@ -63,6 +73,9 @@ impl Switchover {
             );
             self.end_disabling(out, refused);
             return None;
+        }
+        if leads && disabling.begun && !cx.core.is_handing_over() && cx.now < disabling.again_until {
+            (disabling.begun, disabling.next) = (false, cx.now + AGAIN_DELAY);
         }
         if cx.now < disabling.next {
             return None;
