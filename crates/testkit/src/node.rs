@@ -134,6 +134,11 @@ impl Node {
         Process::with_argument("xenon", self.config().as_os_str()).into_iter().next()
     }
 
+    /// The guards of its service address, which outlive an agent.
+    pub(crate) fn address_guards(&self) -> Vec<Process> {
+        Process::with_argument("xenon-address-guard", self.meta().as_os_str())
+    }
+
     /// The server, when it runs; whoever started it.
     pub fn mysqld(&self) -> Option<Process> {
         self.mysqlds().into_iter().next()

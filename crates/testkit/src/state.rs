@@ -20,6 +20,8 @@ const VERSION: u32 = 1;
 const CLEAN_STOP: Duration = Duration::from_secs(30);
 /// A killed process is gone within this, unless its disk hangs.
 const KILLED: Duration = Duration::from_secs(30);
+/// A guard whose agent is gone ends by itself within a lease, unless a story has stopped it.
+const GUARD_ENDS: Duration = Duration::from_secs(3);
 
 /// The content of a local cluster's state file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -157,6 +159,12 @@ impl State {
         }
         for server in servers.into_iter().chain(self.nodes.iter().flat_map(Node::scratch_servers)) {
             end(server, Signal::KILL, "mysqld", KILLED)?;
+        }
+        // Each takes its address away and leaves a note in the node's folder, which is removed next.
+        for guard in self.nodes.iter().flat_map(Node::address_guards) {
+            if !guard.wait_dead(GUARD_ENDS) {
+                end(guard, Signal::KILL, "the guard of the address", KILLED)?;
+            }
         }
         Ok(())
     }

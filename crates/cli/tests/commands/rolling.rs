@@ -227,8 +227,7 @@ fn a_person_is_asked_and_may_end_it_at_any_time() {
     }
     terminal.press(b"\x03");
     assert_eq!(terminal.code(), Some(1));
-    let text = terminal.text();
-    assert!(text.contains(&format!("Done: none. Not done: {second}, {third}, {first}")), "{text}");
+    terminal.says(&format!("Done: none. Not done: {second}, {third}, {first}"));
     assert_eq!(stage.agents[1].told().last(), Some(&Request::Maintenance { until_unix_ms: None }));
 }
 
