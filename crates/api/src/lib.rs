@@ -1,7 +1,7 @@
 //! Types shared by agent, command line and HTTP API: messages, status, events.
 //!
 //! Everything here is plain data with a JSON form. Paths of the agents' channel:
-//! [`PATH_PEER`] takes an [`Envelope`] (one-way, answered by `{}`), [`PATH_CALL`] takes a [`Call`] and
+//! [`PATH_PEER`] takes an [`Envelope`] (one-way), [`PATH_CALL`] takes a [`Call`] and
 //! answers with a [`Reply`], [`PATH_STREAM`] takes a [`StreamRequest`] and answers with a stream.
 
 mod account;
@@ -61,7 +61,7 @@ use serde::{Deserialize, Serialize};
 use xenon_election::{Message, NodeId};
 use xenon_gtid::Uuid;
 
-/// Where agents post [`Envelope`]s.
+/// Where agents send [`Envelope`]s.
 pub const PATH_PEER: &str = "/peer/v1/message";
 
 /// Where the command line posts [`Call`]s.

@@ -1,4 +1,4 @@
-//! The channel between agents and from the command line to them: JSON over HTTP/1.1 over mutual TLS 1.3.
+//! The channel between agents and from the command line to them: JSON over mutual TLS 1.3, calls by HTTP/1.1.
 //!
 //! - [`Identity`]: who this process is, made from the cluster's shared secret or from files of the operator's own CA.
 //! - [`Server`]: answers requests with a [`Handler`], which learns from [`Peer`] whom the certificate names.
