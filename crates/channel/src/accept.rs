@@ -103,6 +103,7 @@ impl Acceptor {
             shared: Arc::new(Shared {
                 bodies: Semaphore::new(bodies),
                 streams: Slots::new(limits.max_streams, limits.max_streams_per_peer),
+                refusals: Quiet::default(),
                 limits,
                 handler,
             }),

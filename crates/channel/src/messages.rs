@@ -3,7 +3,7 @@
 //! The TLS handshake chooses it by [`ALPN`]. Each frame is four bytes of length, the highest first, and as many bytes. The first
 //! frame is the path and each later one a message to it. Nothing comes back but one byte for each [`CONFIRM`].
 
-use crate::handler::{Answer, Incoming, Peer};
+use crate::handler::{Answer, Incoming, Outgoing, Peer};
 use crate::phase::{Phase, PhaseClock};
 use crate::serve::Shared;
 use std::io;
@@ -49,12 +49,21 @@ where
         let (body, _bodies) = read(&mut io, length, shared.limits.max_body_bytes, shared).await?;
         clock.enter(Phase::Handling);
         let incoming = Incoming { peer: peer.clone(), path: path.clone(), body: body.into() };
-        if let Answer::Whole(answer) = shared.handler.handle(incoming).await
-            && answer.status >= 300
-        {
-            let why = String::from_utf8_lossy(&answer.body);
-            tracing::debug!(peer = %peer.addr(), %why, "a message was refused");
+        if let Answer::Whole(answer) = shared.handler.handle(incoming).await {
+            log_refusal(&answer, peer, shared);
         }
+    }
+}
+
+/// What is wrong with the message itself is wrong with the next one too, and keeps its sender out of the cluster.
+fn log_refusal(answer: &Outgoing, peer: &Peer, shared: &Shared) {
+    let why = || String::from_utf8_lossy(&answer.body);
+    if answer.status >= 500 {
+        tracing::debug!(peer = %peer.addr(), why = ?why(), "a message was not taken");
+    } else if answer.status >= 300
+        && let Some(left_out) = shared.refusals.allow()
+    {
+        tracing::warn!(peer = %peer.addr(), why = ?why(), left_out, "refused a message");
     }
 }
 

@@ -6,6 +6,7 @@ use crate::limits::Limits;
 use crate::messages;
 use crate::outflow::Flowing;
 use crate::phase::{Observed, Phase, PhaseClock};
+use crate::quiet::Quiet;
 use crate::slots::Slots;
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::{Body, Bytes, Incoming as HttpBody};
@@ -35,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) bodies: Semaphore,
     /// One a stream in progress.
     pub(crate) streams: Arc<Slots>,
+    /// For messages that the handler refuses: their sender hears nothing of it.
+    pub(crate) refusals: Quiet,
 }
 
 impl Shared {

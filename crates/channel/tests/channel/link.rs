@@ -105,6 +105,27 @@ async fn messages_arrive_in_order_on_one_connection() {
 }
 
 #[tokio::test]
+async fn a_refused_message_is_warned_of_in_one_line_and_not_each_time() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let lines = tracing_subscriber::fmt().with_ansi(false).with_writer(log.reopen().unwrap());
+    let _logs = tracing::subscriber::set_default(lines.finish());
+    let addr = free_addr("127.0.106.1");
+    let (hears, heard) = unbounded_channel();
+    let _server = serve(addr, move |incoming: Incoming| {
+        let (status, why) = if incoming.body == message(0) { (503, "behind") } else { (403, "not\nyou") };
+        let _ = hears.send(incoming);
+        std::future::ready(Outgoing::text(status, why))
+    });
+    let link = Link::spawn(Client::new(identity("a:1"), within(LONG)), &addr.to_string(), "/", 10);
+    (0..4).for_each(|number| link.send(message(number)));
+    let mut heard = Heard(heard);
+    while heard.next().await.body != message(3) {}
+    let text = std::fs::read_to_string(log.path()).unwrap();
+    let [line] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
+    assert!(line.contains("WARN") && line.contains(r#"why="not\nyou""#), "{line}");
+}
+
+#[tokio::test]
 async fn a_peer_that_comes_back_gets_the_next_message() {
     let addr = free_addr("127.0.106.2");
     let link = Link::spawn(Client::new(identity("a:1"), within(LONG)), &addr.to_string(), "/", 10);
