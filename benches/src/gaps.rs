@@ -119,8 +119,8 @@ pub(crate) struct Gaps {
     pub(crate) acknowledged: usize,
     /// How the promotions went, by the agents' own words.
     pub(crate) phases: Phases,
-    /// The most terms that one change of the primary took.
-    pub(crate) terms_max: u64,
+    /// How many terms each change of the primary took.
+    pub(crate) terms: Vec<u64>,
     has_failed: bool,
 }
 
@@ -211,7 +211,7 @@ pub(crate) async fn once(
         return Ok(());
     }
     let status = cluster.status(cluster.wait_for_leader(COMES_UP).await?.value).await?;
-    gaps.terms_max = gaps.terms_max.max(status.view_id.saturating_sub(term));
+    gaps.terms.push(status.view_id.saturating_sub(term));
     if let Some(TimingStatus { phases, .. }) = status.last_promotion {
         let told: Vec<_> = phases.iter().map(|(name, ms)| format!("{name} {ms:.1}")).collect();
         eprintln!("  {}", told.join(", "));

@@ -46,7 +46,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         rows.push(vec![
             what.to_owned(),
             judged(gaps.cell(), gaps.numbers.max() <= TARGET_MS),
-            gaps.terms_max.to_string(),
+            gaps.terms.iter().max().unwrap_or(&0).to_string(),
         ]);
     }
     let runs = 4 * arguments.runs;
@@ -72,7 +72,8 @@ async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Re
                 logs.iter().map(|log| std::fs::read(log).map_or(0, |text| text.len())).collect();
             let missed = gaps.numbers.values().iter().filter(|ms| **ms > TARGET_MS).count();
             kill_and_heal(system, &cluster, arguments, &mut gaps, press()?).await?;
-            if gaps.numbers.values().iter().filter(|ms| **ms > TARGET_MS).count() > missed {
+            let has_missed = gaps.numbers.values().iter().filter(|ms| **ms > TARGET_MS).count() > missed;
+            if has_missed || gaps.terms.last() > Some(&1) {
                 // The cluster is gone by the time that anybody asks why.
                 for (log, from) in logs.iter().zip(before) {
                     let text = std::fs::read(log)?;
