@@ -203,6 +203,15 @@ async fn server_mariadb_answers_while_a_commit_waits() {
     waiting.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
+/// A server answers a statement first, and lists its session as idle a moment later.
+async fn once_idle(server: &Server, session: u32) -> xenon_plan::Work {
+    let asleep =
+        format!("SELECT USER FROM information_schema.PROCESSLIST WHERE ID = {session} AND COMMAND = 'Sleep'");
+    eventually("the session is idle", || async { !column(server, &asleep).await.is_empty() }).await;
+    let all = server.mysql_client.work(LONG).await.unwrap();
+    all.into_iter().find(|work| work.session == u64::from(session)).unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_says_who_holds_locks() {
     let Some((one, two)) = pair(67).await else { return };
@@ -227,10 +236,7 @@ async fn server_mariadb_says_who_holds_locks() {
 
     let mut writer = one.client().await;
     writer.query_drop("START TRANSACTION; UPDATE test.t SET v = 3").await.unwrap();
-    let of = |work: Vec<xenon_plan::Work>, id| {
-        work.into_iter().find(|work| work.session == u64::from(id)).unwrap()
-    };
-    let work = of(one.mysql_client.work(LONG).await.unwrap(), writer.id());
+    let work = once_idle(&one, writer.id()).await;
     assert!(work.rows_changed == 1 && work.user == ADMIN && work.statement.is_empty(), "{work:?}");
 
     // What follows is told by a plugin, which the agent loads where the server has it.
@@ -243,7 +249,7 @@ async fn server_mariadb_says_who_holds_locks() {
     drop(writer);
     let mut backup = two.client().await;
     backup.query_drop("FLUSH TABLES WITH READ LOCK").await.unwrap();
-    let work = of(two.mysql_client.work(LONG).await.unwrap(), backup.id());
+    let work = once_idle(&two, backup.id()).await;
     assert!(work.holds_writes && !work.locks_tables, "{work:?}");
     one.sql("UPDATE test.t SET v = 4").await;
     let session = u64::from(backup.id());
@@ -253,7 +259,7 @@ async fn server_mariadb_says_who_holds_locks() {
     .await;
     assert!(two.mysql_client.committing_sessions(LONG).await.unwrap().locked_out);
     backup.query_drop("UNLOCK TABLES; LOCK TABLES test.t WRITE").await.unwrap();
-    let work = of(two.mysql_client.work(LONG).await.unwrap(), backup.id());
+    let work = once_idle(&two, backup.id()).await;
     assert!(work.locks_tables && !work.holds_writes, "{work:?}");
     one.sql("UPDATE test.t SET v = 5").await;
     eventually("the applier waits for the table", || async {
