@@ -79,7 +79,7 @@ test: setup ## Run every test, real servers included
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
 	{ [ "$$(id -u)" = 0 ] || echo 'Not root: stories that cut hosts off or break disks are skipped.'; } && \
-	cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $(NEXTEST_PROFILE) \
+	TMPDIR=$$(scripts/scratch) cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $(NEXTEST_PROFILE) \
 		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" && \
 	scripts/skipped '$(TARGET)/nextest/$(NEXTEST_PROFILE)/junit.xml'
 
