@@ -118,6 +118,11 @@ impl Scenario {
         self.world.answer.take().unwrap_or_else(|| panic!("it was there a line above"))
     }
 
+    /// Gives this node an input that the simulated host never makes.
+    pub fn tell(&mut self, node: usize, input: xenon_node::Input) {
+        self.world.tell_agent(node - 1, MS, input);
+    }
+
     /// A time from now, milliseconds since 1970.
     pub fn unix_ms_in(&self, time: Duration) -> u64 {
         self.world.unix_ms() + us(time) / MS

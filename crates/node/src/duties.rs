@@ -58,7 +58,7 @@ pub(crate) struct DutiesWatch {
     next: Instant,
     running: bool,
     led: bool,
-    /// What the former primary did, while this node leads.
+    /// What the former primary did, until another node leads.
     former: Option<Duties>,
     /// What of that this one does not do: for an operator, and for errors.
     by_hand: Vec<String>,
@@ -90,17 +90,21 @@ impl DutiesWatch {
     }
 
     pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> + '_ {
-        self.by_hand.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms))
+        let all = self.by_hand.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms));
+        all.filter(|_| self.led)
     }
 
     /// Called every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Context { now, core, .. } = *cx;
         let leads = core.is_open_leader();
-        if leads != self.led {
-            self.led = leads;
+        // Not sooner: a primary that has lost its lease for a moment leads on, and what was left to do still is.
+        if core.leader().is_some_and(|leader| leader != core.id()) {
             (self.former, self.by_hand, self.failed) = (None, Vec::new(), Vec::new());
             self.readers = Readers::default();
+        }
+        if leads != self.led {
+            self.led = leads;
             self.last_observation =
                 (!leads && self.primary() == Some(core.id())).then_some(LastObservation::Due);
             self.next = now + if leads { AFTER_PROMOTION_DELAY } else { AFTER_PROMOTION_DELAY / 2 };

@@ -4,6 +4,7 @@
 
 mod denied;
 mod disabling;
+mod duties;
 mod history;
 mod idle;
 mod leading;
