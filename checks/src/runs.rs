@@ -94,6 +94,11 @@ fn election_behind_a_late_handover() -> Cluster {
     election_behind(vec![Action::Fire(0, Timer::HandOver), Action::Restart(0)]).restarts(1)
 }
 
+/// T1, S3: any host loses power at any moment after writes are closed, with what the target wrote before its marker.
+fn power_loss_behind_a_handover() -> Cluster {
+    election_behind(Vec::new()).power_losses(1)
+}
+
 /// T1, C1: the target has opened at once, stamps the config with its second heartbeat, and lets n3 go, which hears
 /// nothing of it.
 fn change_behind_a_handover() -> Cluster {
@@ -215,6 +220,7 @@ fn usual() -> Vec<Named> {
         ("a handover of two", Cluster::of_voters(2).writes(1).handover_prepared().once()),
         ("an election behind a handover", election_behind_a_handover()),
         ("an election behind a late handover", election_behind_a_late_handover()),
+        ("a power loss behind a handover", power_loss_behind_a_handover()),
         ("a config change behind a handover", change_behind_a_handover()),
         ("a handover of five", five_handing_over()),
         ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),
