@@ -88,37 +88,25 @@ fn hold_by_pid_file(path: &PathBuf) -> Option<Mysqld> {
 
 /// The mysqld that works in this data folder: it changes into it at its start. Finds one that answers nobody, too.
 pub(crate) fn hold_by_folder(data_dir: &Path) -> Option<Mysqld> {
-    let processes = std::fs::read_dir("/proc").ok()?;
-    processes.flatten().find_map(|entry| {
-        let pid = entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw)?;
-        if !is_mysqld(pid) || !works_in(pid, data_dir) {
-            return None;
-        }
-        Mysqld::hold(pid).ok().filter(Mysqld::is_alive)
-    })
+    all_in_folder(data_dir).find_map(|pid| Mysqld::hold(pid).ok().filter(Mysqld::is_alive))
 }
 
 /// The process id of a mysqld that works in this data folder, living or dying. Blocking.
 pub(crate) fn works_in_folder(data_dir: &Path) -> Option<i32> {
-    let processes = std::fs::read_dir("/proc").ok()?;
-    processes.flatten().find_map(|entry| {
-        let pid = entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw)?;
-        (works_in(pid, data_dir) && is_mysqld(pid)).then(|| pid.as_raw_nonzero().get())
-    })
+    all_in_folder(data_dir).next().map(|pid| pid.as_raw_nonzero().get())
+}
+
+fn all_in_folder(data_dir: &Path) -> impl Iterator<Item = Pid> {
+    // Resolved once: that takes a call for each part of the path, and a host has thousands of processes.
+    let folder = std::fs::canonicalize(data_dir).ok();
+    processes().filter(move |pid| folder.is_some() && working_folder(*pid) == folder && is_mysqld(*pid))
 }
 
 /// Every mysqld that works somewhere below `folder`, in one that was removed meanwhile, too. Blocking.
 pub(crate) fn hold_all_below(folder: &Path) -> Vec<Mysqld> {
-    let (Ok(folder), Ok(processes)) = (std::fs::canonicalize(folder), std::fs::read_dir("/proc")) else {
-        return Vec::new();
-    };
-    let below = |pid: Pid| {
-        std::fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero()))
-            .is_ok_and(|cwd| cwd.starts_with(&folder))
-    };
-    processes
-        .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw))
+    let Ok(folder) = std::fs::canonicalize(folder) else { return Vec::new() };
+    let below = |pid: Pid| working_folder(pid).is_some_and(|cwd| cwd.starts_with(&folder));
+    processes()
         .filter(|pid| below(*pid) && is_mysqld(*pid))
         .filter_map(|pid| {
             Mysqld::hold(pid).ok().filter(|mysqld| mysqld.is_alive() && below(mysqld.raw_pid()))
@@ -127,7 +115,14 @@ pub(crate) fn hold_all_below(folder: &Path) -> Vec<Mysqld> {
 }
 
 fn works_in(pid: Pid, data_dir: &Path) -> bool {
-    let folder = std::fs::canonicalize(data_dir);
-    let cwd = std::fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero()));
-    matches!((folder, cwd), (Ok(folder), Ok(cwd)) if folder == cwd)
+    std::fs::canonicalize(data_dir).is_ok_and(|folder| working_folder(pid) == Some(folder))
+}
+
+fn processes() -> impl Iterator<Item = Pid> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw))
+}
+
+fn working_folder(pid: Pid) -> Option<PathBuf> {
+    std::fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero())).ok()
 }
