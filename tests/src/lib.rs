@@ -35,14 +35,8 @@ use xenon_testkit::{
 pub const COMES_UP: Duration = Duration::from_secs(60);
 /// A cluster is whole again within this after a fault that a restart of a server follows.
 pub const HEALS: Duration = Duration::from_secs(60);
-/// A third of a story's processor time went into clearing memory for applier threads and statistics that it never uses.
-const FRUGAL: [&str; 5] = [
-    "loose-replica-parallel-workers=6",
-    "loose-performance-schema-digests-size=100",
-    "loose-performance-schema-error-size=0",
-    "loose-performance-schema-events-statements-history-long-size=100",
-    "innodb-log-buffer-size=8M",
-];
+/// The server clears memory for each applier thread that it starts, and a story needs few.
+const FEW_APPLIERS: &str = "loose-replica-parallel-workers=6";
 /// A client counts as served again after so many inserts.
 const SERVED: u64 = 20;
 
@@ -393,7 +387,7 @@ pub fn options_of(family: Family, nodes: usize) -> Result<Options> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
     let mut options = Options::new(nodes, Base::for_workspace(family, workspace)?, Bins::find()?);
     if family == Family::MySql {
-        options.server_lines = FRUGAL.map(str::to_owned).into();
+        options.server_lines = vec![FEW_APPLIERS.to_owned()];
     }
     Ok(options)
 }
