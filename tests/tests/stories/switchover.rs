@@ -36,6 +36,34 @@ async fn leadership_is_handed_over_and_back() -> Result<()> {
     Ok(())
 }
 
+/// T1: the target opens before its marker. A session that owns the marker's GTID keeps it from being written.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_target_whose_marker_fails_serves_on_and_writes_it_later() -> Result<()> {
+    let (story, leader) = Story::begin(3).await?;
+    let target = (leader + 1) % 3;
+    let before = story.cluster.status(target).await?;
+    let (cluster, term) = (before.cluster.context("the cluster")?, before.view_id + 1);
+    let mut owner = story.cluster.admin(target).await?;
+    owner.run(&format!("SET gtid_next = '{cluster}:{term}'"), SHORT).await?;
+
+    story.taken_over(story.hand_over(leader, target).await?, SHORT).await?;
+    let (log, failure) =
+        (story.cluster.node(target)?.agent_log(), format!("write the marker of term {term} failed"));
+    let has_failed = async || std::fs::read_to_string(&log).ok()?.contains(&failure).then_some(());
+    story.cluster.wait_until(SERVES_AGAIN, &failure, has_failed).await?;
+    let failed = Instant::now();
+    story.some_more().await?;
+    ensure!(story.served_by(failed) == [target], "served by {:?}", story.served_by(failed));
+
+    drop(owner);
+    let is_marked =
+        async || story.cluster.status(target).await.ok().filter(|status| status.mysql.marker == term);
+    let marked = story.cluster.wait_until(SERVES_AGAIN, "the marker is written", is_marked).await?.value;
+    ensure!(marked.view_id == term, "term {} after {term}", marked.view_id);
+    story.end(2, Vec::new()).await?;
+    Ok(())
+}
+
 async fn switchover(story: &Story, leader: usize, target: usize, wait_ms: u64) -> Result<Reply> {
     let (leader, target) = (story.cluster.node(leader)?, story.cluster.node(target)?);
     let request = Request::Switchover { target: Some(target.id()), dry_run: false, wait_ms };
