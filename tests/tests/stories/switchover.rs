@@ -41,6 +41,12 @@ async fn leadership_is_handed_over_and_back() -> Result<()> {
 async fn a_target_whose_marker_fails_serves_on_and_writes_it_later() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let target = (leader + 1) % 3;
+    // Without a voter below it the target opens only after its marker, and one that has just come reports once a second.
+    let is_prepared = async || {
+        let plan = plan_of(&story, leader, Some(target)).await.ok()?;
+        plan.steps.iter().any(|step| step.contains("beforehand")).then_some(())
+    };
+    story.cluster.wait_until(SHORT, "the third node would go below the target", is_prepared).await?;
     let before = story.cluster.status(target).await?;
     let (cluster, term) = (before.cluster.context("the cluster")?, before.view_id + 1);
     let mut owner = story.cluster.admin(target).await?;
