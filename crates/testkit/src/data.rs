@@ -6,7 +6,7 @@
 //! clusters of one user.
 
 use crate::family::Family;
-use crate::files::{random_text, write_private};
+use crate::files::{own_tmpdir, random_text, write_private};
 use crate::node::Account;
 use crate::programs::Base;
 use anyhow::{Context, Result, anyhow, bail};
@@ -142,6 +142,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         .arg("--no-defaults")
         .arg(with_path("--basedir=", &base.dir))
         .arg(with_path("--datadir=", &data))
+        .args(own_tmpdir(folder).map(|option| format!("--{option}")))
         .arg("--innodb-buffer-pool-size=64M")
         // After a loss of power the folder is made again, so nothing has to be durable.
         .arg("--innodb-flush-log-at-trx-commit=2");

@@ -63,6 +63,12 @@ impl Settings {
     }
 }
 
+/// The option that keeps a server's temporary tables in `folder`: one that starts removes those of all that share
+/// its own. `None` for a path with a colon, which the server reads as two.
+pub(crate) fn own_tmpdir(folder: &Path) -> Option<String> {
+    folder.to_str().filter(|path| !path.contains(':')).map(|path| format!("tmpdir={path}"))
+}
+
 fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
     let Node { address, mysql_port, server_id, .. } = node;
     let path = |path: std::path::PathBuf| path.display().to_string();
@@ -108,8 +114,6 @@ fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
         Family::MariaDb => vec![
             // The server that a checkout fetches is not where it was built for.
             format!("basedir={}", base.dir.display()),
-            // A server that starts removes the temporary tables of all that share the folder.
-            format!("tmpdir={}", path(node.folder.clone())),
             "binlog-format=ROW".to_owned(),
             "gtid-strict-mode=ON".to_owned(),
             "log-slave-updates=ON".to_owned(),
@@ -119,6 +123,7 @@ fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
         ],
     };
     lines.extend(own);
+    lines.extend(own_tmpdir(&node.folder));
     if base.is_57() {
         lines.push("log-slave-updates=ON".to_owned());
     }

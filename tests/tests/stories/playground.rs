@@ -63,7 +63,15 @@ fn in_the_background() -> Result<()> {
     playground(&options, &folder, &["stop"]).assert().success();
 
     let _ends = Ends(&options, &folder);
-    let started = playground(&options, &folder, &["--detach"]).assert().success();
+    // A server that starts removes such files from its tmpdir. With an empty cache, one starts to make the data, too.
+    let of_another_server = parent.path().join("#sql-temptable-1-1-1.MAD");
+    std::fs::write(&of_another_server, "")?;
+    let started = playground(&options, &folder, &["--detach"])
+        .env("TMPDIR", parent.path())
+        .env("XENON_CACHE", parent.path().join("cache"))
+        .assert()
+        .success();
+    assert!(of_another_server.exists(), "a temporary table of another server is removed");
     let said = String::from_utf8_lossy(&started.get_output().stdout).into_owned();
     for words in ["HEALTHY", "READWRITE", "kill -9 ", "switchover node", "playground stop", "app.cnf"] {
         assert!(said.contains(words), "{words} is not in\n{said}");
@@ -141,7 +149,8 @@ fn killed_it_still_leaves_nothing() -> Result<()> {
 fn foreground(signal: Signal) -> Result<(String, bool)> {
     let options = options(2)?;
     let parent = tempfile::tempdir()?;
-    let folder = parent.path().join("play");
+    // To a server, a colon parts the folders of a list.
+    let folder = parent.path().join("play:here");
     let shown = parent.path().join("shown");
     let mut child = std::process::Command::new(&options.bins.xenoncli)
         .args(["playground", "--nodes", "2", "--dir"])
