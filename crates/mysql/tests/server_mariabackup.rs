@@ -5,7 +5,6 @@
 #[path = "support/sql_files.rs"]
 mod sql_files;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -52,7 +51,7 @@ impl MariaDb {
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let text = format!(
             "[mysqld]\nuser = root\ndatadir = {folder}/data\nsocket = {folder}/s\npid-file = {folder}/pid\n\
-             bind-address = 127.0.0.1\nport = {port}\nserver-id = {id}\nlog-bin = bin\nlog-slave-updates\n\
+             tmpdir = {folder}\nbind-address = 127.0.0.1\nport = {port}\nserver-id = {id}\nlog-bin = bin\nlog-slave-updates\n\
              gtid-strict-mode\nskip-slave-start\nrpl-semi-sync-slave-enabled\ninnodb-buffer-pool-size = 32M\n\
              innodb-log-file-size = 8M\nlc-messages-dir = {share}\ncharacter-sets-dir = {share}/charsets\n",
             folder = folder.display(),
@@ -70,13 +69,7 @@ impl MariaDb {
         for file in ["mysql_system_tables.sql", "mysql_system_tables_data.sql"] {
             sql.extend(sql_files::read(base, file));
         }
-        let mut command = server.mysqld();
-        command.args(["--bootstrap", "--skip-log-bin"]);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        child.stdin.take().unwrap().write_all(&sql).unwrap();
-        let output = child.wait_with_output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        sql_files::bootstrap(server.mysqld().arg("--skip-log-bin"), &sql);
         server.start();
         let password = PASSWORD.replace('\\', "\\\\").replace('\'', "\\'");
         server.sql(&format!(

@@ -4,7 +4,6 @@
 #[path = "support/sql_files.rs"]
 mod sql_files;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -64,12 +63,7 @@ impl MariaDb {
             b"FLUSH PRIVILEGES;\nCREATE USER agent@localhost IDENTIFIED BY 'secret';\n\
               GRANT ALL ON *.* TO agent@localhost WITH GRANT OPTION;\n",
         );
-        let mut command = server.program();
-        command.arg("--bootstrap").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        child.stdin.take().unwrap().write_all(&sql).unwrap();
-        let output = child.wait_with_output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        sql_files::bootstrap(&mut server.program(), &sql);
         server.run();
         server
     }

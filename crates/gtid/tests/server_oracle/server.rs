@@ -123,6 +123,7 @@ fn mysqld(base: &Path, folder: &Path) -> Command {
     let mut mysqld = mysqld_program(base);
     // The first option must come first. Linux tells the user's number as the owner of the process's own folder.
     mysqld.arg("--no-defaults").arg("--basedir").arg(base).arg("--datadir").arg(folder.join("data"));
+    mysqld.arg("--tmpdir").arg(folder);
     let own = fs::metadata("/proc/self").map(|own| own.uid());
     if own.is_ok_and(|uid| uid == 0) {
         mysqld.arg("--user=root");

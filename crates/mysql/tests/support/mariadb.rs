@@ -1,8 +1,7 @@
 //! Servers of MariaDB, as the others are.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Instant;
 
 use xenon_mysql::{MysqlClient, Mysqld, MysqldOptions, find_mysqld};
@@ -64,7 +63,7 @@ fn write_defaults(
         "[mysqld]\nbasedir = {base}\ndatadir = {folder}/data\nbind-address = {host}\nport = {port}\nsocket = {folder}/s\n\
          skip-name-resolve\nreport-host = {host}\nmax-connections = 40\n[mariadb]\nserver-id = {number}\n\
          log-bin = binlog\nrelay-log = relay\nbinlog-format = ROW\nsync-binlog = 1\ninnodb-buffer-pool-size = 32M\n\
-         innodb-flush-log-at-trx-commit = 1\n{settings}\n",
+         innodb-flush-log-at-trx-commit = 1\ntmpdir = {folder}\n{settings}\n",
         base = base.display(),
         folder = folder.display(),
     );
@@ -106,15 +105,12 @@ fn template(base: &Path) -> PathBuf {
         .arg("--no-defaults")
         .arg(format!("--basedir={}", base.display()))
         .arg(format!("--datadir={}", data.display()))
-        .args(["--bootstrap", "--character-set-server=utf8mb4", "--innodb-log-file-size=16M"]);
+        .arg(format!("--tmpdir={}", folder.display()))
+        .args(["--character-set-server=utf8mb4", "--innodb-log-file-size=16M"]);
     if rustix::process::geteuid().is_root() {
         command.arg("--user=root");
     }
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(&sql).unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    super::sql_files::bootstrap(&mut command, &sql);
     std::fs::write(folder.join("complete"), "").unwrap();
     data
 }

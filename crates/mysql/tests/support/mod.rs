@@ -171,7 +171,7 @@ pub fn write_defaults(folder: &Path, host: &str, port: u16, number: u8, settings
          loose-mysqlx = OFF\nskip-name-resolve\ninnodb-buffer-pool-size = 32M\nloose-innodb-redo-log-capacity = 16M\n\
          innodb-log-buffer-size = 4M\nperformance-schema-digests-size = 100\nloose-performance-schema-error-size = 0\n\
          innodb-flush-log-at-trx-commit = 2\nsync-binlog = 1\nrelay-log = relay\nrelay-log-recovery = OFF\n\
-         report-host = {host}\nmax-connections = 40\nloose-log-slave-updates = ON\n{settings}\n",
+         report-host = {host}\nmax-connections = 40\ntmpdir = {folder}\nloose-log-slave-updates = ON\n{settings}\n",
         base = base.display(),
         data = data.display(),
         folder = folder.display(),
@@ -248,6 +248,7 @@ fn template() -> PathBuf {
         .arg("--no-defaults")
         .arg(format!("--basedir={}", base.display()))
         .arg(format!("--datadir={}", folder.join("data").display()))
+        .arg(format!("--tmpdir={}", folder.display()))
         .arg(format!("--init-file={}", init.display()))
         .args(["--initialize-insecure", "--skip-log-bin", "--character-set-server=utf8mb4"])
         .args(["--loose-innodb-redo-log-capacity=16M", "--innodb-buffer-pool-size=32M"]);
