@@ -308,8 +308,9 @@ async fn four_servers_at_four_positions_end_equal() -> Result<()> {
     println!("node{} leads {:.0} ms after the death", first + 1, scenario.took.as_secs_f64() * 1e3);
     let told = xenoncli(cluster, first, &["failover", "list", "-o", "json"])?;
     let heads: serde_json::Value = serde_json::from_str(&told)?;
-    // The preferred one may lead by now, by a handover.
-    let id = heads["reports"].as_array().into_iter().flatten().find(|head| head["kind"] == "failover");
+    // The preferred one may lead by now, by a handover; and a candidate that gave up has a report, too.
+    let mut heads = heads["reports"].as_array().into_iter().flatten();
+    let id = heads.find(|head| head["kind"] == "failover" && head["outcome"] == "promoted");
     let id = id.and_then(|head| head["id"].as_str()).with_context(|| format!("a failover in {told}"))?;
     let told = xenoncli(cluster, first, &["failover", "show", id, "--mha"])?;
     println!("{told}");
