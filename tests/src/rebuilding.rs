@@ -7,6 +7,7 @@ use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 use xenon_api::{JobState, JobStatus, RebuildOptions, Reply, Request};
 use xenon_election::Rejoin;
+use xenon_testkit::Family;
 
 /// Says so where agents do not stand still for a test.
 pub fn never_pauses() -> bool {
@@ -73,12 +74,14 @@ impl Story {
     /// It is not within the bound; with the logs.
     pub async fn make_invalid(&self, node: usize) -> Result<()> {
         let mut sql = self.cluster.admin(node).await?;
-        // A careless operator's table, closed again at once so that no client writes there.
-        sql.run(
-            "SET GLOBAL super_read_only = 0; CREATE TABLE app.by_hand (id INT); SET GLOBAL super_read_only = 1",
-            STATEMENT,
-        )
-        .await?;
+        // A careless operator's table. The server stays closed to clients: MariaDB's one lock lets an administrator through.
+        let statements = match self.cluster.base().family {
+            Family::MySql => {
+                "SET GLOBAL super_read_only = 0; CREATE TABLE app.by_hand (id INT); SET GLOBAL super_read_only = 1"
+            }
+            Family::MariaDb => "CREATE TABLE app.by_hand (id INT)",
+        };
+        sql.run(statements, STATEMENT).await?;
         self.cluster
             .wait_until(HEALS, "the node is INVALID", async || {
                 let status = self.cluster.status(node).await.ok()?;
