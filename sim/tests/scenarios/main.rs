@@ -11,6 +11,7 @@ mod leading;
 mod maintenance;
 mod majority;
 mod stopping;
+mod switching;
 
 use std::time::Duration;
 use xenon_api::{NodeStatus, Reply, Request};

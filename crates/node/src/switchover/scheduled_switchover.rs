@@ -132,7 +132,11 @@ impl Switchover {
     }
 
     /// Forgets the scheduled switchover, which is over one way or the other.
-    fn clear_scheduled_switchover(&mut self) -> action::Note {
+    fn clear_scheduled_switchover(&mut self, out: &mut Out) -> action::Note {
+        // Left waiting, it would begin when its blockers are gone.
+        if let Some(wanted) = self.wanted.take_if(|wanted| wanted.reply == Caller::SCHEDULED_SWITCHOVER) {
+            out.answer(wanted.reply, Reply::refused("it is no longer scheduled", "schedule it again"));
+        }
         self.scheduled.under_way = None;
         self.scheduled.note = Note::default();
         action::Note::removed(NoteFile::Planned)
@@ -218,8 +222,7 @@ impl Switchover {
             out.answer(reply, Reply::refused("leadership is being handed over already", hint));
             return;
         }
-        // A switchover that waits for its blockers finds nobody who wants its answer, and gives up.
-        let note = self.clear_scheduled_switchover();
+        let note = self.clear_scheduled_switchover(out);
         let if_not = "restart no agent here before that time, or remove switchover.planned in that folder";
         out.act(Action::Note(note.answering(reply, format!("cancelled: {planned}"), if_not)));
     }
@@ -292,13 +295,12 @@ impl Switchover {
                 Some(Reply::Refused(no)) => {
                     self.fail_appointed(cx, out, format!("{planned} was refused: {no}"))
                 }
-                // Without its receiver it is given up.
                 None if is_over && self.wanted.is_some() => self.drop_appointed(out, planned),
                 None => self.scheduled.under_way = Some(UnderWay::Asked),
             },
             // The reports have it.
             UnderWay::HandingOver if is_over => {
-                let note = self.clear_scheduled_switchover();
+                let note = self.clear_scheduled_switchover(out);
                 out.act(Action::Note(note));
             }
             UnderWay::HandingOver if cx.core.is_handing_over() || standing != Standing::Serves => {
@@ -313,7 +315,7 @@ impl Switchover {
     }
 
     fn drop_appointed(&mut self, out: &mut Out, planned: &PlannedSwitchover) {
-        let note = self.clear_scheduled_switchover();
+        let note = self.clear_scheduled_switchover(out);
         out.act(Action::Note(note));
         let why = "leadership has changed since it was scheduled";
         let text = format!("{planned} is dropped: {why}; if it is still wanted, schedule it again");
@@ -321,7 +323,7 @@ impl Switchover {
     }
 
     fn fail_appointed(&mut self, cx: &Context, out: &mut Out, why: String) {
-        let note = self.clear_scheduled_switchover();
+        let note = self.clear_scheduled_switchover(out);
         out.act(Action::Note(note));
         out.log(EventKind::Warning, why.clone());
         self.scheduled.failed = Some((why, cx.now));
