@@ -298,12 +298,13 @@ impl Election {
         };
         // Its clients would wait for what the target has yet to apply. Lag falls by itself, or two seconds do not
         // help.
-        let lags = report(target).is_some_and(|report| report.unapplied > FEW_TO_APPLY);
+        let long = long_behind(leader, target);
+        let lags = long.is_some() || report(target).is_some_and(|report| report.unapplied > FEW_TO_APPLY);
         if leader.round < *until && (lags || !below.iter().all(hangs)) {
             return;
         }
         let target = target.clone();
-        if let Some(long) = long_behind(leader, &target) {
+        if let Some(long) = long {
             let why =
                 format!("{target} is {long} behind, and writes would be closed until it has applied all");
             return self.undo_handover(&why, out);

@@ -3,6 +3,7 @@
 use crate::core::{Election, Role};
 use crate::effect::Directive;
 use crate::event::State;
+use crate::handover::HandingOver;
 use crate::ids::NodeId;
 use crate::message::{LeaderInfo, Report};
 use crate::record::Record;
@@ -113,6 +114,13 @@ impl Election {
     /// A planned handover is under way here.
     pub fn is_handing_over(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.handover.is_some())
+    }
+
+    /// T1: the target of a handover for which writes are not being closed yet.
+    pub fn preparing_for(&self) -> Option<&NodeId> {
+        let Role::Leader(leader) = &self.role else { return None };
+        let handover = leader.handover.as_ref()?;
+        matches!(handover.stage, HandingOver::Preparing { .. }).then_some(&handover.target)
     }
 
     /// The last directive given.

@@ -1,6 +1,6 @@
 //! `raft disable` on the leader, when its first handover is given up.
 
-use crate::{SECOND, another_serves, of_three, serves_for};
+use crate::{SECOND, another_serves, falls_behind, of_three, others, serves_for};
 use std::cell::Cell;
 
 #[test]
@@ -16,6 +16,20 @@ fn t1_a_target_that_fails_early_is_not_the_last_try() {
         });
     }
     assert!(given_up.get() > 0, "no run has met the target");
+}
+
+#[test]
+fn t1_another_node_is_tried_after_a_target_that_stays_behind() {
+    of_three(|cluster, leader| {
+        cluster.run_for(2 * SECOND);
+        cluster.fault(&format!("disable n{leader} 60000"));
+        cluster.run_until("it begins", SECOND, |it| it.logged(leader, "handing over to") > 0);
+        let (one, other) = others(leader);
+        let is_one = cluster.logged(leader, &format!("handing over to n{one}")) > 0;
+        let (target, third) = if is_one { (one, other) } else { (other, one) };
+        falls_behind(cluster, target, third);
+        assert_eq!(another_serves(cluster, leader, 4 * SECOND), third);
+    });
 }
 
 #[test]

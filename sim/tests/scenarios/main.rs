@@ -82,6 +82,13 @@ pub(crate) fn another_serves(cluster: &mut Scenario, old: usize, within: Duratio
     new
 }
 
+/// The target of a handover is behind for three seconds. The third server hangs for a moment, so that the leader hears of
+/// that before it would close writes.
+pub(crate) fn falls_behind(cluster: &mut Scenario, target: usize, third: usize) {
+    cluster.fault(&format!("applier-slow n{target} 3000"));
+    cluster.fault(&format!("server-hang n{third} 1300"));
+}
+
 /// Ends every fault. This node must go on leading.
 pub(crate) fn heals_below(cluster: &mut Scenario, leader: usize) {
     cluster.heal();

@@ -209,6 +209,19 @@ fn t1_writes_are_not_closed_for_a_target_that_applies_something_long() {
 }
 
 #[test]
+fn t1_a_target_that_is_behind_for_a_moment_is_waited_for() {
+    let mut node = leader_that_hears("n1");
+    hand_over(&mut node, Some("n2"));
+    // It observes its server once a second, and reports the same until then.
+    for _ in 0..5 {
+        hear_of_behind(&mut node, "n2", 1, 1_000);
+        assert!(!node.seen().contains(&"close writes".to_owned()));
+    }
+    hear_of_both(&mut node, "n2");
+    node.did("close writes");
+}
+
+#[test]
 fn t1_an_opened_primary_freezes_before_it_votes() {
     let mut node = Node::leader(2, three(), "n1:1");
     hand_over(&mut node, Some("n2"));

@@ -13,7 +13,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(4500);
 const TRY_INTERVAL: Duration = Duration::from_millis(50);
 /// After a handover that was given up.
 const AGAIN_DELAY: Duration = Duration::from_millis(200);
-/// One that is given up later may have kept clients waiting for two seconds, and is not tried again.
+/// One that is given up later may have kept clients waiting for two seconds, and is not tried again; unless it was only
+/// being prepared, and as much time is left.
 const AGAIN_WINDOW: Duration = Duration::from_secs(2);
 
 /// A leader that is to take no part.
@@ -24,6 +25,8 @@ pub(crate) struct Disabling {
     next: Instant,
     /// Leadership is being handed over.
     begun: bool,
+    /// Writes are not being closed for that yet.
+    is_preparing: bool,
 }
 
 impl Disabling {
@@ -41,6 +44,7 @@ impl Switchover {
             again_until: now + AGAIN_WINDOW,
             next: now,
             begun,
+            is_preparing: false,
         });
         if let Some(before) = before {
             out.answer(
@@ -74,7 +78,10 @@ impl Switchover {
             self.end_disabling(out, refused);
             return None;
         }
-        if leads && disabling.begun && !cx.core.is_handing_over() && cx.now < disabling.again_until {
+        let was_preparing = std::mem::replace(&mut disabling.is_preparing, cx.core.preparing_for().is_some());
+        let may_repeat =
+            cx.now < disabling.again_until || was_preparing && cx.now + AGAIN_WINDOW < disabling.until;
+        if leads && disabling.begun && !cx.core.is_handing_over() && may_repeat {
             (disabling.begun, disabling.next) = (false, cx.now + AGAIN_DELAY);
         }
         if cx.now < disabling.next {
