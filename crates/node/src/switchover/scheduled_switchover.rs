@@ -309,7 +309,7 @@ impl Switchover {
             UnderWay::HandingOver => self.fail_appointed(
                 cx,
                 out,
-                format!("{planned} was given up, and this node still leads; why: xenoncli failover show"),
+                format!("{planned} was given up, and this node still leads; why: xenoncli events"),
             ),
         }
     }
