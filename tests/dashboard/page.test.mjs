@@ -457,6 +457,20 @@ story('switchover: the plan first, then a button that names it; a refusal is tol
   assert.equal(changes().length, 2);
 });
 
+story('a switchover that is given up says so', async (t) => {
+  const { page, server, scene } = await shown(t, healthy());
+  const dialog = page.locator('#action');
+  await page.getByRole('button', { name: 'Switch over…' }).click();
+  await dialog.getByLabel(ids()[1]).check();
+  await dialog.getByRole('button', { name: /dry run/ }).click();
+  await dialog.getByRole('button', { name: 'Make 10.0.0.2:8801 the primary' }).click();
+  await dialog.getByText('It has begun').waitFor();
+  const head = { id: '4-10-0-0-1-8801-given-up', node: ids()[0], outcome: 'given_up', began_unix_ms: Date.now() };
+  scene.reports.unshift({ ...scene.reports[1], ...head });
+  server.happen('handover', 'handover to 10.0.0.2:8801 given up: it took too long');
+  await dialog.getByRole('alert').getByText('given up, and 10.0.0.1:8801 stays the primary').waitFor();
+});
+
 story('a switchover for later: planned in the dialog, shown, and called off', async (t) => {
   const { page, server, scene } = await shown(t, healthy());
   const changes = () => server.asked.filter((one) => one.method !== 'GET' && !one.body?.dry_run);

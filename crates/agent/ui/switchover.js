@@ -175,9 +175,17 @@ function beginNow(actions, form, target) {
   const waitMs = waitS(form) * 1000;
   /** @type {SwitchoverBody} */
   const body = { target, wait_ms: waitMs };
-  const reported = new Set(actions.reports().map((report) => report.id));
-  const progress = () => {
-    if (actions.cluster().primary?.id !== target) {
+  const reportIds = () => new Set(actions.reports().map((report) => report.id));
+  const reported = reportIds();
+  /** @param {Set<string>} earlier   the reports when it began: it may have given handovers up while it waited */
+  const progress = (earlier) => {
+    const primary = actions.cluster().primary?.id;
+    if (primary !== target) {
+      const later = actions.reports().filter((one) => !earlier.has(one.id));
+      if (later.some((one) => one.node === primary && one.outcome === 'given_up')) {
+        const text = `The handover was given up, and ${primary} stays the primary. Its report says why.`;
+        return h('p', { key: 'given-up', class: 'note bad', role: 'alert' }, text);
+      }
       const text = `It has begun: waiting to see ${target} as the primary…`;
       return h('p', { key: 'begun', class: 'note', role: 'status' }, text);
     }
@@ -193,7 +201,10 @@ function beginNow(actions, form, target) {
     `Switching over to ${target}…`,
     PATH,
     { method: 'POST', body, waitMs, changes: true },
-    (change, answer) => finishWith(change, answer, progress),
+    (change, answer) => {
+      const earlier = reportIds();
+      finishWith(change, answer, () => progress(earlier));
+    },
   );
 }
 
