@@ -19,6 +19,8 @@ pub(crate) enum Asker {
     Maintenance,
     /// A cluster is formed; with what it begins with, as a sentence.
     Form { caller: Caller, what: Option<String> },
+    /// The switchover that no blocker keeps waiting any more.
+    Switchover,
     /// mysqld is shut down after the handover.
     Shutdown(Caller),
     /// The agent ends after the handover.

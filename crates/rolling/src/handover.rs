@@ -41,12 +41,14 @@ pub async fn wait_for_primary(
         if let Some((leader, _)) = told.filter(|_| now >= next_page) {
             next_page = now + PAGE_PAUSE;
             // If the old leader is gone, only this node's own state counts.
-            for event in events(agents, leader, seen).await.unwrap_or_default() {
-                seen = event.0;
-                if event.1.contains("given up") {
-                    return Err(Failed::new(format!("{leader}: {}", event.1))
-                        .hint("fix what it names, and try again; xenoncli status shows every node"));
-                }
+            let events = events(agents, leader, seen).await.unwrap_or_default();
+            seen = events.last().map_or(seen, |(seq, _)| *seq);
+            // A switchover that waits may have given earlier handovers up.
+            let mut of_the_last =
+                events.iter().rev().take_while(|(_, text)| !text.contains("handing over to"));
+            if let Some((_, text)) = of_the_last.find(|(_, text)| text.contains("given up")) {
+                return Err(Failed::new(format!("{leader}: {text}"))
+                    .hint("fix what it names, and try again; xenoncli status shows every node"));
             }
         }
         if now >= until {

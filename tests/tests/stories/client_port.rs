@@ -117,7 +117,11 @@ async fn switch_over_and_over((story, mut leader): (Story, usize), count: usize)
     }
     for turn in 0..count {
         let target = (leader + 1) % 3;
-        story.hand_over(leader, target).await?;
+        // The clients never pause, and a former primary applies nothing in its first second: on a busy host the target
+        // may be behind, also after the handover has begun.
+        let (node, wait) = (cluster.node(target)?.endpoint, HEALS.as_secs().to_string());
+        let done = story.xenoncli(leader, &["cluster", "switchover", &node, "--wait", &wait]).await?;
+        ensure!(done.status.success(), "switchover {}: see above\n{}", turn + 1, cluster.picture().await);
         let what = format!("node{} leads, and the others follow it", target + 1);
         cluster
             .wait_until(HEALS, &what, async || {

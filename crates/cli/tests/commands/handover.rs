@@ -1,8 +1,8 @@
-//! `raft trytoleader`.
+//! `raft trytoleader`, and the wait for the end of a handover.
 
 use crate::fixture::{Stage, done, lead, refused};
 use serde_json::json;
-use xenon_api::{EventKind, Request};
+use xenon_api::{Event, EventKind, EventPage, Reply, Request, Response};
 
 #[test]
 fn the_leader_hands_over_and_this_node_serves() {
@@ -40,6 +40,35 @@ fn a_handover_that_is_given_up_says_why() {
             stage.ids()[0]
         )
     );
+}
+
+#[test]
+fn a_handover_that_was_given_up_during_a_wait_is_no_failure() {
+    let stage = Stage::cluster(2);
+    let target = stage.ids()[1].clone();
+    let texts = ["handover to Y given up: Y is 1.1 s behind", "handing over to Y", "closing writes for Y"];
+    let mut events: Vec<Event> = (1..)
+        .zip(texts)
+        .map(|(seq, text)| {
+            let (node, text) = (stage.ids()[0].clone(), text.to_owned());
+            Event { seq, unix_ms: 0, node, kind: EventKind::Handover, text, since_start_ms: None }
+        })
+        .collect();
+    let (change_target, mut has_begun) = (stage.agents[1].setter(), false);
+    stage.agents[0].script(move |request, _| {
+        has_begun |= matches!(request, Request::Switchover { .. });
+        (has_begun && matches!(request, Request::Events { .. })).then(|| {
+            // Only now, so that the events are read first.
+            change_target(&lead);
+            Reply::Ok(Response::Events(EventPage {
+                events: std::mem::take(&mut events),
+                agent_started_unix_ms: 1,
+                gap: false,
+            }))
+        })
+    });
+    let outcome = stage.run(0, &format!("cluster switchover {target} --wait 10"));
+    assert_eq!(outcome.code, 0, "{outcome:?}");
 }
 
 #[test]

@@ -192,6 +192,7 @@ impl Node {
             Asker::PauseEnd => self.switchover.on_pause_ended(out, &reply),
             Asker::Maintenance => {}
             Asker::Form { caller, what } => on_formed(out, reply, caller, what),
+            Asker::Switchover => self.switchover.on_handover_to_switch(cx, out, reply),
             Asker::Shutdown(caller) => self.server.on_handover_to_shut_down(out, reply, caller),
             Asker::Stop => self.switchover.on_handover_to_stop(cx, out, &reply),
             Asker::Disable => self.switchover.on_handover_to_disable(out, reply),

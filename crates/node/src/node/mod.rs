@@ -94,6 +94,8 @@ const CHECKS: &[fn(&mut Node)] = &[
             node.show_change();
         }
     },
+    // Before the checks that may begin another handover.
+    |node| node.switchover.watch_preparation(&context!(node), &mut node.out, node.duties.known()),
     Node::keep_maintenance,
     // Before anything is made of a mysqld that has ended: whoever was told of the pause may have ended it.
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),

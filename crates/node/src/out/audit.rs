@@ -137,6 +137,11 @@ impl Out {
     pub(crate) fn forget_asked(&mut self) {
         self.audit.mover = None;
     }
+
+    /// The same, unless it is not answered: a switchover that waits on explains its next handover, too.
+    pub(crate) fn forget_answered(&mut self) {
+        self.audit.mover.take_if(|asked| asked.answered.is_some());
+    }
 }
 
 fn moves_the_primary(request: &Request) -> bool {

@@ -228,7 +228,7 @@ impl Reports {
                     trace.handover = Some(HandedOver { by, given_up: *given_up });
                 });
                 if *given_up {
-                    out.forget_asked();
+                    out.forget_answered();
                     let trace = out.trace_ends();
                     self.report_given_up(cx, out, trace, what.clone());
                 }

@@ -2,6 +2,7 @@
 
 mod disable;
 pub(crate) mod pause;
+mod preparing;
 mod scheduled_switchover;
 pub(crate) mod stop;
 
@@ -9,6 +10,7 @@ use crate::action::Action;
 use crate::{Asker, Caller, Context, CoreRequest, Out};
 use disable::Disabling;
 use pause::{PauseEnd, Pausing};
+use preparing::Preparing;
 use scheduled_switchover::ScheduledSwitchover;
 use std::time::{Duration, Instant};
 use stop::Stopping;
@@ -25,7 +27,7 @@ const STALE_STATUS_WINDOW: Duration = Duration::from_millis(1_500);
 /// The longest that an operator may have it wait.
 const WAIT_MAX: Duration = Duration::from_secs(3600);
 
-/// A switchover that was asked for and has not begun.
+/// A switchover that was asked for and is not answered.
 pub(crate) struct Wanted {
     target: Option<NodeId>,
     dry_run: bool,
@@ -35,6 +37,7 @@ pub(crate) struct Wanted {
     /// The blockers are checked again until then.
     until: Instant,
     reply: Caller,
+    preparing: Option<Preparing>,
 }
 
 impl Wanted {
@@ -46,7 +49,7 @@ impl Wanted {
         reply: Caller,
     ) -> Wanted {
         let until = cx.now + Duration::from_millis(wait_ms).min(WAIT_MAX);
-        Wanted { target, dry_run, term: cx.core.record().term, asked: cx.now, until, reply }
+        Wanted { target, dry_run, term: cx.core.record().term, asked: cx.now, until, reply, preparing: None }
     }
 }
 
@@ -138,7 +141,9 @@ impl Switchover {
         login: Option<SqlError>,
         purged: &GtidSet,
     ) -> Option<CoreRequest> {
-        let Some(wanted) = self.wanted.take() else { return self.on_work_while_stopping(cx, work) };
+        let Some(wanted) = self.wanted.take_if(|wanted| wanted.preparing.is_none()) else {
+            return self.on_work_while_stopping(cx, work);
+        };
         if out.has_left(wanted.reply) {
             // Whoever asked has given up waiting, and is not to be surprised later.
             return None;
@@ -208,7 +213,8 @@ impl Switchover {
             }
         }
         if in_the_way.is_empty() {
-            return Some((Ask::HandOver { target: wanted.target }, Asker::Caller(wanted.reply)));
+            let target = self.wanted.insert(wanted).target.clone();
+            return Some((Ask::HandOver { target }, Asker::Switchover));
         }
         if cx.now + RETRY_INTERVAL < wanted.until && !wanted.dry_run {
             self.wanted = Some(wanted);
