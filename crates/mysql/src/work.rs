@@ -25,7 +25,7 @@ const ASK: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
        GREATEST(CAST(COALESCE(t.PROCESSLIST_TIME, 0) AS SIGNED) - 1, 0), \
        (SELECT MAX(m.LOCK_TYPE) FROM performance_schema.metadata_locks AS m \
          WHERE m.OWNER_THREAD_ID = t.THREAD_ID AND m.LOCK_STATUS = 'GRANTED' \
-           AND (m.LOCK_TYPE = 'SHARED_NO_READ_WRITE' AND t.PROCESSLIST_COMMAND = 'Sleep' \
+           AND (m.LOCK_TYPE = 'SHARED_NO_READ_WRITE' \
              OR m.OBJECT_TYPE = 'GLOBAL' AND m.LOCK_TYPE = 'SHARED')), \
        COALESCE(x.trx_rows_modified, 0), \
        GREATEST(COALESCE(TIMESTAMPDIFF(SECOND, x.trx_started + INTERVAL 1 SECOND, NOW(6)), 0), 0), \
@@ -61,10 +61,9 @@ impl MysqlClient {
         if is_mariadb {
             work.iter_mut().for_each(|work| work.needs_soft_kill = true);
             for held in self.held_locks(deadline).await? {
-                let idle = work.iter_mut().find(|it| it.session == held.session && it.statement.is_empty());
-                let Some(work) = idle else { continue };
+                let Some(work) = work.iter_mut().find(|it| it.session == held.session) else { continue };
                 work.locks_tables |= held.is_of_table_for_writing();
-                work.holds_writes |= held.is_of_all_writes();
+                work.holds_writes |= work.statement.is_empty() && held.is_of_all_writes();
             }
         }
         Ok(work)

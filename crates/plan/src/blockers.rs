@@ -87,7 +87,10 @@ fn blocker(work: &Work) -> Option<Blocker> {
     let whose = format!("session {session} of {user}");
     let soft = if work.needs_soft_kill { "SOFT " } else { "" };
     let kill = format!("or end it on the primary: KILL {soft}{session}");
-    if work.locks_tables {
+    let word = if work.is_locked_out { String::new() } else { first_word(&work.statement) };
+    let defines = DEFINING.contains(&word.as_str());
+    // Some of these statements take the same lock by themselves.
+    if work.locks_tables && !defines {
         return Some(Blocker {
             what: format!("{whose} holds LOCK TABLES, behind which super_read_only waits"),
             hint: format!("let it UNLOCK TABLES, {kill}"),
@@ -101,8 +104,7 @@ fn blocker(work: &Work) -> Option<Blocker> {
             hint: format!("wait for it (--wait SECONDS), {kill}"),
         });
     }
-    let word = if work.is_locked_out { String::new() } else { first_word(&work.statement) };
-    if DEFINING.contains(&word.as_str()) {
+    if defines {
         return Some(Blocker {
             what: format!("{whose} runs {word} ({seconds} s so far), which super_read_only waits for"),
             hint: format!("wait for it (--wait SECONDS), {kill}"),

@@ -28,6 +28,8 @@ fn t1_ordinary_work_stands_in_nobodys_way() {
 fn t1_what_closing_would_wait_for() {
     assert!(said(running("alter table t add c int", 0)).contains("runs ALTER"));
     assert!(said(running("  UPDATE t SET a = 1", 4)).contains("session 7 of app runs UPDATE (4 s so far)"));
+    let repairs = said(Work { locks_tables: true, ..running("REPAIR TABLE t", 0) });
+    assert!(repairs.contains("runs REPAIR"), "{repairs}");
     let locks = said(Work { locks_tables: true, ..work() });
     assert!(locks.contains("LOCK TABLES") && locks.contains("KILL 7"), "{locks}");
     let backup = said(Work { holds_writes: true, ..work() });

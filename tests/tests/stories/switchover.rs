@@ -179,6 +179,17 @@ async fn what_stands_in_the_way_is_told_and_waited_for() -> Result<()> {
     client.run("LOCK TABLES app.in_the_way WRITE", SHORT).await?;
     let said = refusal(switchover(&story, leader, target, 0).await?)?;
     ensure!(said.contains("holds LOCK TABLES"), "{said}");
+    // Also while its session runs a statement, as one that loads a dump nearly always does.
+    reader.run("DO GET_LOCK('busy', 0)", SHORT).await?;
+    let (ran, plan) = tokio::join!(client.run("DO GET_LOCK('busy', 10)", SHORT), async {
+        let sql = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
+        let runs = async || reader.row::<u64>(sql, SHORT).await.ok().filter(|count| *count > 0);
+        story.cluster.wait_until(SHORT, "its statement runs", runs).await?;
+        let plan = dry_run(&story, leader).await;
+        reader.run("DO RELEASE_LOCK('busy')", SHORT).await.and(plan)
+    });
+    let plan = ran.and(plan)?;
+    ensure!(plan.blockers.iter().any(|found| found.contains("holds LOCK TABLES")), "{plan:?}");
     ensure!(sources(&story, leader).await? == before, "a refused switchover has changed something");
 
     // Without that observation it begins, cannot close writes within its bound, and is given up: the others are back where they were.
