@@ -69,7 +69,8 @@ install: ## Install what `make build` has built into $(PREFIX)/sbin (PREFIX=/usr
 	install -d '$(DESTDIR)$(PREFIX)/sbin'
 	install -m 755 bin/xenon bin/xenoncli '$(DESTDIR)$(PREFIX)/sbin/'
 
-play: setup ## Start a cluster of three real servers here, to look at and to break
+play: ## Start a cluster of three real servers here, to look at and to break
+	@scripts/setup play
 	@$(if $(findstring mariadb,$(ARGS)),$(WITH_MARIADB),$(WITH_MYSQL)) && \
 	cargo build --profile $(PROFILE) -p xenon-agent -p xenon-cli && \
 	exec '$(BIN_DIR)/xenoncli' playground $(ARGS)
@@ -95,21 +96,24 @@ servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQ
 	on mariadb MARIADB_BASEDIR "$$MARIADB_BASEDIR" servers && on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" 'servers mariadb' && \
 	on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" 'servers mysql' && on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR" servers && exit $$failed
 
-nightly: setup ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
+nightly: ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
+	@scripts/setup nightly
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_RELEASED) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	scripts/setup deb && packaging/test && packaging/test-systemd && packaging/test-hosts && \
+	packaging/test && packaging/test-systemd && packaging/test-hosts && \
 	timeout --foreground 9000 cargo nextest run --workspace --cargo-profile $(PROFILE) --profile nightly && \
 	scripts/skipped '$(TARGET)/nextest/nightly/junit.xml' && \
 	$(MAKE) --no-print-directory servers ARGS= && \
 	'$(BIN_DIR)/chaos' --minutes $(if $(filter file,$(origin MINUTES)),60,$(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-chaos: setup ## Break a cluster of real servers in every way, in the order of a seed (MINUTES=… SEED=…)
+chaos: ## Break a cluster of real servers in every way, in the order of a seed (MINUTES=… SEED=…)
+	@scripts/setup chaos
 	@$(WITH_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins && \
 	exec '$(BIN_DIR)/chaos' --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-api-fuzz: setup ## Throw generated requests at the HTTP API of a real agent, and check its answers against openapi.json
+api-fuzz: ## Throw generated requests at the HTTP API of a real agent, and check its answers against openapi.json
+	@scripts/setup network
 	@cargo build --profile $(PROFILE) -p xenon-agent && \
 	XENON_BIN_DIR='$(BIN_DIR)' scripts/schemathesis $(ARGS)
 
@@ -132,15 +136,18 @@ dist: ## Build a package and an archive with static programs, for any x86-64 Lin
 
 bench: override PROFILE = release
 
-bench: setup ## Measure failover, switchover and running cost on real servers, beside the peers
+bench: ## Measure failover, switchover and running cost on real servers, beside the peers
+	@scripts/setup bench
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && \
 	cargo build --release -p xenon-agent -p xenon-cli && \
 	cargo run --release -p xenon-benches --bin bench -- $(ARGS)
 
-address-moves: setup ## Measure how long the service address takes from host to host (as root; network namespaces)
+address-moves: ## Measure how long the service address takes from host to host (as root; network namespaces)
+	@scripts/setup network
 	cargo run --release -p xenon-address --example moves $(ARGS)
 
-model: setup ## Check the election crate in every order of events, and that planted mistakes are found
+model: ## Check the election crate in every order of events, and that planted mistakes are found
+	@scripts/setup build
 	cargo run --profile search -p xenon-checks -- $(ARGS)
 
 sim-scale: ## Elections of 3 to 511 nodes in virtual time: how long they take, and how many messages
@@ -155,8 +162,8 @@ soak: ## Aim faults in virtual time at what they have met least, for an hour (MI
 fuzz: ## Throw bytes at every parser, SECONDS=60 each; fails when one breaks
 	@scripts/fuzz $(SECONDS)
 
-setup: ## Install what building and testing need; nothing when it is there
-	@scripts/setup
+setup: ## Install the missing packages and tools that `make test` needs
+	@scripts/setup test
 
 clean-cache: ## Remove the fetched MySQL server, the test runner and the linters from the cache folder
 	@scripts/mysql clean
