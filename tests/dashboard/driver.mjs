@@ -33,7 +33,7 @@ export async function logIn(page, { user, password } = LOGIN) {
 export async function openPage(
   browser,
   url,
-  { dark = false, width = 1280, height = 900, reducedMotion = 'reduce' } = {},
+  { dark = false, width = 1280, height = 900, reducedMotion = 'reduce', hash = '' } = {},
 ) {
   const context = await browser.newContext({
     viewport: { width, height },
@@ -58,7 +58,7 @@ export async function openPage(
     if (!request.url().startsWith(url) && !request.isNavigationRequest())
       page.mistakes.push(`something from outside: ${request.url()}`);
   });
-  await page.goto(url);
+  await page.goto(url + hash);
   return page;
 }
 

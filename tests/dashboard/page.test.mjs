@@ -76,9 +76,8 @@ story('login: a wrong one is told, a right one is kept in memory only, and loggi
 });
 
 story('a link may bring a login, which does not stay in the address', async (t) => {
-  const { page, server } = await shown(t, healthy(), { login: null });
-  await page.goto('about:blank');
-  await page.goto(`${server.url}#token=reading-token-0123`);
+  // Open the link directly: Chromium logs a CORS error if a late image request is made from about:blank.
+  const { page } = await shown(t, healthy(), { login: null, hash: '#token=reading-token-0123' });
   await page.getByText('read-only login').waitFor();
   assert.ok(!page.url().includes('token'), page.url());
 });
