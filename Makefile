@@ -75,7 +75,7 @@ play: ## Start a cluster of three real servers here, to look at and to break
 	cargo build --profile $(PROFILE) -p xenon-agent -p xenon-cli && \
 	exec '$(BIN_DIR)/xenoncli' playground $(ARGS)
 
-test: setup ## Run every test, real servers included
+test: setup ## Run the main test suite, real servers included (`make nightly` runs the rest)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
