@@ -35,6 +35,8 @@ pub enum Duty {
     ResumeAsPrimary,
     /// T1: the old primary's final set is read when writes are closed.
     CloseBeforeHandingOver,
+    /// T1: writes that pass `read_only` (XA commits, privileged routines) have ended before the final set is read.
+    StopWritesThatPassReadOnly,
     /// W2: what is fetched is applied in the order in which it was written.
     RescueInOrder,
     /// W1: what is rewound is what the new leader lacks.

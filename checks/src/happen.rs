@@ -103,7 +103,12 @@ impl Cluster {
                 may(true, Action::LoseBinlog(at, lost));
             }
         }
-        may(mysqld.writable && state.spent.writes < self.bounds.writes, Action::Write(at));
+        let passes_read_only = mysqld.primary.is_some_and(|primary| primary.open)
+            && !self.duties.keep(Duty::StopWritesThatPassReadOnly);
+        may(
+            (mysqld.writable || passes_read_only) && state.spent.writes < self.bounds.writes,
+            Action::Write(at),
+        );
         let flushed = mysqld.has(Item::Flush { server: mysqld.uuid });
         may(state.spent.flushes < self.bounds.flushes && !flushed, Action::Flush(at));
         may(mysqld.writable && !self.lacked_flushes(node, state).is_empty(), Action::TakeOver(at));

@@ -118,6 +118,12 @@ fn of_handing_over() -> Vec<Run> {
             handing_over().only_stands(&[1]).once(),
             "T1 set",
         ),
+        mutant(
+            "T1 a write passes read_only",
+            Duty::StopWritesThatPassReadOnly,
+            handing_over().only_stands(&[1]).once(),
+            "I2",
+        ),
         mutant("T1 given up, and left closed", Rule::OpenAgain, handing_over(), "T1 undone"),
         mutant("T1 elected while its source may write", Rule::SourceVotesFirst, prepared(), "I2"),
         mutant("T1 votes by what it had when closed", Rule::ClosedUntilOpened, prepared(), "I2"),

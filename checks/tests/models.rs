@@ -108,6 +108,7 @@ fn two_voters() {
 #[test]
 fn a_handover() {
     holds("a handover");
+    are_found(&["T1 a write passes read_only"]);
 }
 
 #[test]

@@ -18,6 +18,8 @@ pub(crate) enum Mutant {
     MarkerBeforeApplying,
     /// T1: writes stay open while the target of a handover is told to campaign.
     HandOverWithoutClosing,
+    /// T1: a handover relies on `read_only` alone, and connected clients commit past it (XA, privileged routines).
+    WritePassesReadOnly,
     /// W1: one transaction more than the tail is cut off.
     CutOneTooMany,
     /// W2: the first of the transactions that were fetched is not executed.
@@ -50,13 +52,14 @@ pub(crate) enum Mutant {
 
 impl Mutant {
     /// All but [`Mutant::FourthVoter`], which takes a rule of the core, too.
-    pub(crate) const ALL: [Mutant; 19] = [
+    pub(crate) const ALL: [Mutant; 20] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
         Mutant::NoSemiSync,
         Mutant::MarkerBeforeApplying,
         Mutant::HandOverWithoutClosing,
+        Mutant::WritePassesReadOnly,
         Mutant::CutOneTooMany,
         Mutant::RescueWithAHole,
         Mutant::CopyKeepsItsUuid,
@@ -80,6 +83,7 @@ impl Mutant {
             Mutant::NoSemiSync => "no-semi-sync",
             Mutant::MarkerBeforeApplying => "marker-before-applying",
             Mutant::HandOverWithoutClosing => "hand-over-without-closing",
+            Mutant::WritePassesReadOnly => "write-passes-read-only",
             Mutant::CutOneTooMany => "cut-one-too-many",
             Mutant::RescueWithAHole => "rescue-with-a-hole",
             Mutant::CopyKeepsItsUuid => "copy-keeps-its-uuid",

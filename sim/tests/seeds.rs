@@ -57,7 +57,8 @@ fn kept_schedules_are_clean() {
 /// Bound of the search for each; most are found within a hundred.
 const MUTANT_SEEDS: u64 = 1_000;
 /// Mistakes that show so soon; the others want more than a test can afford.
-const QUICK_MUTANTS: [&str; 7] = [
+const QUICK_MUTANTS: [&str; 8] = [
+    "write-passes-read-only",
     "freeze-before-vote",
     "compare-positions",
     "compare-data",

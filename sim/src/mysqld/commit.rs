@@ -26,7 +26,9 @@ impl World {
         if server.hung || server.disk_full || server.closing != Closing::No {
             return Write::Silence;
         }
-        if server.read_only || server.super_read_only || server.offline {
+        let passes_read_only =
+            self.setup.mutant == Some(crate::mutants::Mutant::WritePassesReadOnly) && server.pooled.is_some();
+        if (server.read_only || server.super_read_only) && !passes_read_only || server.offline {
             return Write::Refused;
         }
         let gtid = server.next_gtid();
