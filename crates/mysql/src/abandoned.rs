@@ -227,6 +227,11 @@ impl Session {
         self.command.eq_ignore_ascii_case("Killed")
     }
 
+    /// MariaDB shows "Busy" in place of "Killed" when it cannot lock the session to read its state.
+    pub(crate) fn may_be_killed(&self) -> bool {
+        self.is_killed() || self.command.eq_ignore_ascii_case("Busy")
+    }
+
     fn is_harmless(&self) -> bool {
         let state = self.state.to_ascii_lowercase();
         // "Commit" is what MariaDB says of one behind another.

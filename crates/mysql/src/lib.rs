@@ -50,6 +50,7 @@ mod places;
 mod process;
 mod purge;
 mod quarantine;
+mod redact;
 mod replace;
 mod session;
 mod set_globals;
@@ -68,7 +69,7 @@ pub use backup::{
 pub use check_up::{ServerSettings, ServerThread, rights_at, source_at};
 pub use control::{
     Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RescueFiles, SEMI_SYNC_TIMEOUT_MS,
-    Stopped,
+    StillWriting, Stopped,
 };
 pub use copy::{
     CloneFrom, CloneLimits, CloneRequest, Cloned, CopyError, CopyProgress, Donor, FolderFacts, Layout,

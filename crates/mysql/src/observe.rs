@@ -12,6 +12,7 @@ use xenon_plan::observation::{
 
 use crate::dialect::semi_sync_in_new_words;
 use crate::link::{Link, Rows, named, text};
+use crate::redact::without_credentials;
 use crate::{Dialect, SqlError, lag, mariadb};
 
 pub(crate) const WHAT: &str = "observing mysqld";
@@ -172,7 +173,7 @@ async fn tell_worker_error(link: &mut Link, state: &mut ServerState, until: Inst
         Err(error) => return Err(error),
     };
     if let Some((number, message)) = rows.first().and_then(|row| Some((text(row, 0)?, text(row, 1)?))) {
-        replication.applier_error = format!("error {number}: {message}");
+        replication.applier_error = format!("error {number}: {}", without_credentials(&message));
     }
     Ok(())
 }
@@ -210,7 +211,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         // Ended in the middle of a transaction, as the agent does it: the applier resumes at its beginning.
         applier_error: match get(&["Last_SQL_Errno"]).as_str() {
             ENDED_IN_THE_MIDDLE => String::new(),
-            _ => get(&["Last_SQL_Error"]),
+            _ => without_credentials(&get(&["Last_SQL_Error"])),
         },
         seconds_behind: named(row, &["Seconds_Behind_Source", "Seconds_Behind_Master"])
             .map(|text| parse("the delay", &text))

@@ -58,6 +58,13 @@ pub struct Account {
     pub lacks: Vec<Privilege>,
 }
 
+impl Account {
+    /// Returns whether a member's login can match this account's host part.
+    pub fn is_for_any_of(&self, members: &Members) -> bool {
+        self.host == ANY_HOST || members.hosts.iter().flatten().any(|name| lets_in(&self.host, name))
+    }
+}
+
 /// One thing to do about the accounts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Repair {
@@ -124,10 +131,7 @@ pub fn repairs(accounts: &[Account], members: &Members) -> Vec<Repair> {
         repairs
             .extend(Privilege::ALL.map(|privilege| Repair::Grant { host: ANY_HOST.to_owned(), privilege }));
     }
-    let may_be_met = |account: &&Account| {
-        account.host == ANY_HOST || members.hosts.iter().any(|host| is_for(account, host))
-    };
-    for account in accounts.iter().filter(may_be_met) {
+    for account in accounts.iter().filter(|account| account.is_for_any_of(members)) {
         let host = account.host.clone();
         if !account.knows_password {
             repairs.push(Repair::SetPassword { host: host.clone() });

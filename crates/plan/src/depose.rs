@@ -69,7 +69,9 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     if !may_wait && (!seen.sessions_killed || !server.super_read_only) {
         plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
     }
-    if server.offline_mode && seen.offline_is_ours || sent_away {
+    // T1: a server that a handover took offline stays so until clients can find the new primary.
+    let stays_offline = may_wait && !seen.sessions_killed;
+    if server.offline_mode && seen.offline_is_ours && !stays_offline || sent_away {
         plan.push(Step::GoOnline, "nobody can write here any more, and readers need not be kept out");
     }
     Some(server)

@@ -189,7 +189,7 @@ fn repoint(
     // The receiver first: the new primary's marker waits for somebody's acknowledgement, and switching the
     // source side off takes up to a second.
     if replication.applier_running {
-        semi_sync_source_off(server, plan);
+        semi_sync_source_off(server, seen, plan);
     } else {
         start_applier(replication, server, seen, plan);
     }
@@ -236,7 +236,7 @@ fn reset_source(
         }
         if !server.unapplied().is_empty() {
             // S3: a full change throws relay logs away, so they are applied first.
-            semi_sync_source_off(server, plan);
+            semi_sync_source_off(server, seen, plan);
             if !replication.applier_running && !start_applier(replication, server, seen, plan) {
                 return false;
             }
@@ -250,7 +250,7 @@ fn reset_source(
     plan.push(Step::ResetSource { source: source.clone() }, format!("{source} is the primary"));
     // The receiver first, as when re-pointing.
     plan.push(Step::StartReceiver, format!("{source} is the primary"));
-    semi_sync_source_off(server, plan);
+    semi_sync_source_off(server, seen, plan);
     plan.push(Step::StartApplier, format!("{source} is the primary"));
     true
 }
@@ -260,7 +260,7 @@ fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, p
     if !replication.applier_error.is_empty() && !seen.retry_due {
         return false;
     }
-    semi_sync_source_off(server, plan);
+    semi_sync_source_off(server, seen, plan);
     plan.push(Step::StartApplier, "the applier does not run");
     true
 }
@@ -275,10 +275,13 @@ pub(crate) fn tell_broken_applier(seen: &Seen, plan: &mut Plan) {
     }
 }
 
-/// The applier's commits would wait for acknowledgements that nobody sends. Nothing is released by it (D2): the
-/// server is read-only and drained before this step.
-fn semi_sync_source_off(server: &ServerState, plan: &mut Plan) {
+/// The applier's commits would wait for acknowledgements that nobody sends. Switching semi-sync off releases every
+/// waiting commit, including one that passed `read_only`, so the former primary's sessions are ended first (D2).
+fn semi_sync_source_off(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     if !plan.has(&Step::SemiSyncSourceOff) && server.semi_sync_source.is_some_and(|source| source.enabled) {
+        if !seen.sessions_killed && !plan.has(&Step::KillSessions) {
+            plan.push(Step::KillSessions, "clients must look for the new primary before semi-sync goes off");
+        }
         plan.push(Step::SemiSyncSourceOff, "a replica's applier must not wait for acknowledgements");
     }
 }

@@ -323,3 +323,17 @@ fn f2_what_stands_in_the_way_of_the_source_is_forgotten() {
     server_of(&mut seen).takes_in_order = true;
     assert_eq!(steps(&follow("new"), &seen), [Step::ForgetOwn { gtids: set("b:9-10") }]);
 }
+
+#[test]
+fn d2_a_former_primary_stays_offline_and_keeps_semi_sync_until_its_sessions_are_ended() {
+    let mut seen = open_primary();
+    (seen.sessions_may_wait, seen.sessions_killed, seen.offline_is_ours) = (true, false, true);
+    let server = server_of(&mut seen);
+    (server.read_only, server.super_read_only, server.offline_mode) = (true, true, true);
+    let mut order = steps(&follow("b"), &seen);
+    order.retain(|step| matches!(step, Step::KillSessions | Step::SemiSyncSourceOff | Step::GoOnline));
+    assert_eq!(order, [Step::KillSessions, Step::SemiSyncSourceOff]);
+
+    seen.sessions_killed = true;
+    assert!(steps(&follow("b"), &seen).contains(&Step::GoOnline));
+}

@@ -1,1 +1,158 @@
+//! Writes that pass `read_only`: a planned switchover loses none that was acknowledged, and leaves no errant transaction.
 
+use anyhow::{Context, Result, ensure};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Opts, OptsBuilder};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use xenon_testkit::{Family, Sql};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of};
+
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
+const CLIENTS: u64 = 8;
+
+#[derive(Clone, Copy)]
+enum Workload {
+    Xa,
+    Procedure,
+}
+
+impl Workload {
+    async fn insert(self, conn: &mut Conn, id: u64) -> mysql_async::Result<()> {
+        match self {
+            Workload::Xa => {
+                for statement in prepare_xa(id) {
+                    conn.query_drop(statement).await?;
+                }
+                // A transaction manager prepares its other branches meanwhile.
+                sleep(Duration::from_millis(100 + id % 5 * 100)).await;
+                conn.query_drop(format!("XA COMMIT '{id}'")).await
+            }
+            Workload::Procedure => {
+                sleep(Duration::from_millis(20)).await;
+                conn.query_drop(format!("CALL app.put({id})")).await
+            }
+        }
+    }
+}
+
+fn prepare_xa(id: u64) -> [String; 4] {
+    [
+        format!("XA START '{id}'"),
+        format!("INSERT INTO app.fenced VALUES ({id})"),
+        format!("XA END '{id}'"),
+        format!("XA PREPARE '{id}'"),
+    ]
+}
+
+async fn begin(family: Family) -> Result<(Story, usize)> {
+    let mut options = options_of(family, 3)?;
+    options.leads_clients = true;
+    let (story, primary) = Story::begin_with(options, COMES_UP).await?;
+    let mut admin = story.cluster.admin(primary).await?;
+    admin.run("CREATE TABLE app.fenced (id BIGINT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
+    admin
+        .run("CREATE PROCEDURE app.put(x BIGINT) INSERT INTO app.fenced VALUES (x)", STATEMENT_TIMEOUT)
+        .await?;
+    Ok((story, primary))
+}
+
+fn login(story: &Story, address: &str) -> Result<Opts> {
+    let (host, port) = address.rsplit_once(':').context("host and port")?;
+    let app = story.cluster.accounts().app;
+    let options = OptsBuilder::default().ip_or_hostname(host).tcp_port(port.parse()?).prefer_socket(false);
+    Ok(options.user(Some(app.user)).pass(Some(app.password)).into())
+}
+
+/// Switches over, waiting for a lagging target, and returns when the other two nodes follow it.
+async fn switch_over(story: &Story, primary: usize, target: usize) -> Result<()> {
+    let cluster = &story.cluster;
+    let request = xenon_api::Request::Switchover {
+        target: Some(cluster.node(target)?.id()),
+        dry_run: false,
+        wait_ms: 30_000,
+    };
+    cluster.caller().demand(&cluster.node(primary)?.endpoint, request, HEALS).await?;
+    let is_followed = async || cluster.followed_by(2).await.filter(|leader| *leader == target);
+    cluster.wait_until(HEALS, "the other nodes follow the target", is_followed).await.map(drop)
+}
+
+/// Half of the clients connect to the server and half to a client port. Each writes until its first error.
+async fn survives_switchovers(family: Family, workload: Workload) -> Result<()> {
+    let (story, mut primary) = begin(family).await?;
+    let acknowledged = watch::Sender::new(BTreeSet::new());
+    for round in 0..2 {
+        let (old, target) = (story.cluster.node(primary)?, (primary + 1) % 3);
+        let addresses =
+            [format!("{}:{}", old.address, old.mysql_port), story.cluster.node((primary + 2) % 3)?.clients()];
+        let (stop, mut clients) = (watch::Sender::new(false), JoinSet::new());
+        for (client, address) in (0..CLIENTS).zip(addresses.iter().cycle()) {
+            let mut conn = timeout(STATEMENT_TIMEOUT, Conn::new(login(&story, address)?)).await??;
+            let (acknowledged, stop) = (acknowledged.clone(), stop.subscribe());
+            let mut id = (round * CLIENTS + client) * 1_000_001;
+            clients.spawn(async move {
+                while !*stop.borrow() && workload.insert(&mut conn, id).await.is_ok() {
+                    acknowledged.send_if_modified(|ids| ids.insert(id));
+                    id += 1;
+                }
+            });
+        }
+        let wanted = acknowledged.borrow().len() + 30;
+        timeout(HEALS, acknowledged.subscribe().wait_for(|ids| ids.len() >= wanted)).await??;
+        switch_over(&story, primary, target).await?;
+        stop.send_replace(true);
+        timeout(HEALS, clients.join_all()).await?;
+
+        let mut admin = story.cluster.admin(target).await?;
+        let stored =
+            BTreeSet::from_iter(admin.rows::<u64>("SELECT id FROM app.fenced", STATEMENT_TIMEOUT).await?);
+        let lost: Vec<u64> = acknowledged.borrow().difference(&stored).copied().collect();
+        ensure!(lost.is_empty(), "acknowledged rows are missing on the new primary: {lost:?}");
+        let prepared = admin.rows::<mysql_async::Row>("XA RECOVER", STATEMENT_TIMEOUT).await?;
+        ensure!(prepared.is_empty(), "XA transactions were left prepared: {prepared:?}");
+        let log = std::fs::read_to_string(old.agent_log())?;
+        ensure!(!log.contains("INVALID"), "the old primary had errant transactions:\n{log}");
+        let app = story.cluster.accounts().app;
+        let is_online =
+            async || Sql::connect(&old, &app).await.ok()?.run("DO 1", STATEMENT_TIMEOUT).await.ok();
+        story.cluster.wait_until(HEALS, "the old primary accepts readers", is_online).await?;
+        primary = target;
+    }
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn xa_commits_survive_switchovers_on_mysql() -> Result<()> {
+    survives_switchovers(Family::MySql, Workload::Xa).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_of_a_privileged_procedure_survive_switchovers_on_mariadb() -> Result<()> {
+    survives_switchovers(Family::MariaDb, Workload::Procedure).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unfinished_xa_transaction_aborts_the_switchover() -> Result<()> {
+    let (story, primary) = begin(Family::MySql).await?;
+    let (node, target) = (story.cluster.node(primary)?, (primary + 1) % 3);
+    let mut client = Sql::connect(&node, &story.cluster.accounts().app).await?;
+    for statement in prepare_xa(1) {
+        client.run(&statement, STATEMENT_TIMEOUT).await?;
+    }
+    story.hand_over(primary, target).await?;
+    let reason = "1 XA transaction(s) are open or prepared";
+    let is_aborted = async || std::fs::read_to_string(node.agent_log()).ok()?.contains(reason).then_some(());
+    story.cluster.wait_until(HEALS, reason, is_aborted).await?;
+    story.some_more().await?;
+    ensure!(story.cluster.leader().await == Some(primary), "the primary has changed");
+
+    client.run("XA COMMIT '1'", STATEMENT_TIMEOUT).await?;
+    switch_over(&story, primary, target).await?;
+    let ids: Vec<u64> =
+        story.cluster.admin(target).await?.rows("SELECT id FROM app.fenced", STATEMENT_TIMEOUT).await?;
+    ensure!(ids == [1], "the new primary has {ids:?}");
+    story.end(2, Vec::new()).await.map(drop)
+}

@@ -50,6 +50,22 @@ async fn it_is_locked_and_a_switchover_says_so_or_goes_well() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_required_certificate_is_reported_until_the_advice_is_followed() -> Result<()> {
+    let (story, leader) = Story::begin(3).await?;
+    let advice = "ALTER USER 'repl'@'%' REQUIRE NONE";
+    let mut dba = story.cluster.admin(leader).await?;
+    dba.run("ALTER USER repl REQUIRE X509", STATEMENT).await?;
+    story.warning(leader, advice, Instant::now(), HEALS).await?;
+    dba.run(advice, STATEMENT).await?;
+    let is_gone = async || {
+        let warnings = story.cluster.status(leader).await.ok()?.warnings;
+        warnings.iter().all(|warning| !warning.contains(advice)).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "the warning is gone", is_gone).await?;
+    story.end(2, Vec::new()).await.map(drop)
+}
+
 /// As people have made it before there were agents, and an administrator who may not hand on rights.
 #[tokio::test(flavor = "multi_thread")]
 async fn it_cannot_be_completed_and_the_cluster_comes_up() -> Result<()> {

@@ -328,7 +328,7 @@ async fn quiesce(context: &Context) -> (Result<GtidSet, String>, Option<ServerSt
     let closed = async {
         let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await?;
         let executed = control.close_for_handover(QUIESCE_TIMEOUT).await?;
-        if executed.is_none() {
+        if executed.is_err() {
             drop(control);
             // Undone here already, so that the server is read-only no longer than necessary.
             let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await?;
@@ -338,11 +338,10 @@ async fn quiesce(context: &Context) -> (Result<GtidSet, String>, Option<ServerSt
     };
     match closed.await {
         // No observation: clients wait for what comes next.
-        Ok(Some(executed)) => (Ok(executed), None),
-        Ok(None) => (
+        Ok(Ok(executed)) => (Ok(executed), None),
+        Ok(Err(reason)) => (
             Err(format!(
-                "running statements did not end within {} ms (a long transaction, LOCK TABLES, or a commit without \
-                 acknowledgement)",
+                "running statements did not end within {} ms ({reason})",
                 QUIESCE_TIMEOUT.as_millis()
             )),
             context.mysql_client.observe(STATEMENT_TIMEOUT).await.ok(),

@@ -35,6 +35,8 @@ const NATIVE_PLUGIN: &str = "SELECT 1 FROM information_schema.PLUGINS \
 /// Accounts of the user's name, and how a server has them.
 pub(crate) struct Found {
     pub(crate) accounts: Vec<(Account, Kept)>,
+    /// Host parts of the accounts that require a client certificate or a particular cipher.
+    pub(crate) require_certificate: BTreeSet<String>,
     /// `super_read_only`: the tables of accounts cannot be written.
     pub(crate) closed: bool,
     /// Host names in accounts mean nothing to it.
@@ -123,10 +125,11 @@ impl Control {
                 |repair: &Repair| matches!(repair, Repair::Grant { privilege: Privilege::BackupAdmin, .. });
             repairs.retain(|repair| !is_for_clone(repair));
         }
+        let mut ensured =
+            Ensured { repaired: Vec::new(), warnings: certificate_warnings(user, &found, &members) };
         if repairs.is_empty() {
-            return Ok(Ensured::default());
+            return Ok(ensured);
         }
-        let mut ensured = Ensured::default();
         let mut refused: Vec<Refused> = Vec::new();
         self.link()?.run(&what, "SET SESSION sql_log_bin = 0", until).await?;
         for repair in repairs {
@@ -146,7 +149,7 @@ impl Control {
             // What this session writes would be missing on the others.
             self.retire();
         }
-        ensured.warnings = warnings(user, &refused);
+        ensured.warnings.extend(warnings(user, &refused));
         if refused.is_empty() {
             // Its hash is known from here on, and the next promotion need not compute it.
             self.find_accounts(user, password, until).await?;
@@ -212,7 +215,15 @@ impl Control {
             let row = sets.get(3).and_then(|rows| rows.first());
             row.and_then(|row| text(row, index)).as_deref() == Some("1")
         };
-        Ok(Found { accounts, closed: is_on(0), skips_names: is_on(1), lacks_native, is_mariadb: false })
+        let require_certificate = require_certificate(sets.first());
+        Ok(Found {
+            accounts,
+            require_certificate,
+            closed: is_on(0),
+            skips_names: is_on(1),
+            lacks_native,
+            is_mariadb: false,
+        })
     }
 
     /// A refusal of the account's own right comes first, so that a closed server is not opened for nothing.
@@ -236,6 +247,28 @@ impl Control {
         }
         outcome
     }
+}
+
+/// Returns the host parts of the rows of `mysql.user` that require more than `REQUIRE SSL`.
+pub(crate) fn require_certificate(rows: Option<&Rows>) -> BTreeSet<String> {
+    let requires = |row: &&Row| matches!(named(row, &["ssl_type"]).as_deref(), Some("X509" | "SPECIFIED"));
+    rows.into_iter().flatten().filter(requires).filter_map(|row| named(row, &["Host"])).collect()
+}
+
+/// The requirement is an operator's security decision, so the agent reports it and does not remove it.
+fn certificate_warnings(user: &str, found: &Found, members: &Members) -> Vec<String> {
+    let accounts = found.accounts.iter().map(|(account, _)| account);
+    accounts
+        .filter(|account| found.require_certificate.contains(&account.host) && account.is_for_any_of(members))
+        .map(|account| {
+            let account = format!("{}@{}", quoted(user), quoted(&account.host));
+            format!(
+                "the replication account requires a client certificate or a cipher that the agents do not configure, so a \
+                 failover may leave no primary. Run on the primary: ALTER USER {account} REQUIRE NONE (or REQUIRE SSL, if \
+                 replication uses TLS)"
+            )
+        })
+        .collect()
 }
 
 fn is_yes(row: &Row, column: &str) -> bool {

@@ -2,6 +2,7 @@
 
 mod account;
 mod channels;
+mod handover;
 mod marker;
 mod password;
 mod plugins;
@@ -22,8 +23,9 @@ use crate::{Dialect, MysqlClient, SqlError};
 
 pub(crate) use variables::OURS;
 
-pub(crate) use account::{Found, Kept, KnownPasswords};
+pub(crate) use account::{Found, Kept, KnownPasswords, require_certificate};
 pub(crate) use channels::Resting;
+pub use handover::StillWriting;
 pub use marker::MarkerWritten;
 pub use read_only::ReadOnlyOutcome;
 pub use replication::{Applied, Frozen, Stopped};

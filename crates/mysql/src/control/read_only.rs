@@ -5,9 +5,8 @@ use std::time::Duration;
 use tokio::time::sleep_until;
 
 use super::Control;
-use crate::link::{Link, Purpose, Rows, text, until};
-use crate::{MysqlClient, SqlError, mariadb};
-use xenon_gtid::GtidSet;
+use crate::link::{Link, Purpose, Rows, until};
+use crate::{MysqlClient, SqlError};
 
 /// "Query execution was interrupted": KILL QUERY worked.
 const INTERRUPTED: u16 = 1317;
@@ -32,38 +31,16 @@ impl Control {
     /// writes wait, too. When the server does not even answer to that within another second it is
     /// [`SqlError::Timeout`].
     pub async fn set_read_only(&mut self, bound: Duration) -> Result<ReadOnlyOutcome, SqlError> {
-        let closed = self.close(bound, "").await?;
-        Ok(if closed.is_some() { ReadOnlyOutcome::Done } else { ReadOnlyOutcome::TimedOut })
-    }
-
-    /// Closes, and then does `more`, all in one round trip; `None` when the bound passed.
-    async fn close(&mut self, bound: Duration, more: &str) -> Result<Option<Vec<Rows>>, SqlError> {
         let mysql_client = self.mysql_client.clone();
-        match close(self.link()?, &mysql_client, bound, more).await {
-            Ok(sets) => Ok(Some(sets)),
+        match close(self.link()?, &mysql_client, bound).await {
+            Ok(_) => Ok(ReadOnlyOutcome::Done),
             Err(error) if error.is_code(INTERRUPTED) || error.is_code(LOCK_WAIT_TIMEOUT) => {
                 // The session's lock_wait_timeout is still short.
                 self.retire();
-                Ok(None)
+                Ok(ReadOnlyOutcome::TimedOut)
             }
             Err(error) => Err(error),
         }
-    }
-
-    /// T1: [`Control::set_read_only`], and what is executed once that is in force; `None` when the bound passed.
-    pub async fn close_for_handover(&mut self, bound: Duration) -> Result<Option<GtidSet>, SqlError> {
-        let what = "reading what is executed behind super_read_only";
-        self.stop_other_appliers(until(bound)).await?;
-        // In the same round trip: clients wait from here on.
-        let is_mariadb = self.dialect()?.is_mariadb();
-        let executed = if is_mariadb { mariadb::EXECUTED } else { "SELECT @@global.gtid_executed" };
-        let Some(sets) = self.close(bound, &format!("; {executed}")).await? else { return Ok(None) };
-        if is_mariadb {
-            return mariadb::executed(what, self.link()?, sets.last()).map(Some);
-        }
-        let executed = sets.last().and_then(|rows| rows.first()).and_then(|row| text(row, 0));
-        let executed = executed.ok_or_else(|| SqlError::decode(what, "no row"))?;
-        executed.parse().map(Some).map_err(|error| SqlError::decode(what, format!("{error}")))
     }
 
     /// Lets the agent's own account write and nobody else: `super_read_only=0` with `read_only=1` (L2).
@@ -101,7 +78,6 @@ async fn close(
     link: &mut Link,
     mysql_client: &MysqlClient,
     bound: Duration,
-    more: &str,
 ) -> Result<Vec<Rows>, SqlError> {
     let what = "setting super_read_only";
     let bounded = until(bound);
@@ -113,7 +89,7 @@ async fn close(
     let variable = if link.dialect().is_mariadb() { "read_only" } else { "super_read_only" };
     let sql = format!(
         "SET SESSION lock_wait_timeout = {server_bound_s}; SET GLOBAL {variable} = 1; \
-         SET SESSION lock_wait_timeout = 31536000{more}"
+         SET SESSION lock_wait_timeout = 31536000"
     );
     let closing = link.ask(what, sql, last);
     tokio::pin!(closing);

@@ -170,8 +170,8 @@ impl Control {
                 "commits under way do not end, and would be acknowledged to clients though no replica has them",
             ));
         }
-        // super_read_only is in force, so every client's commit has ended; what may wait still is a marker of the
-        // agent's own, for which no client waits.
+        // A marker may still wait, or a commit that passed read_only. The plan has ended the sessions of the former
+        // primary before this step, so their clients get no OK (D2).
         Self::end_acknowledging_replicas(self.link()?, what, until).await?;
         self.set_semi_sync(what, "GLOBAL rpl_semi_sync_source_enabled = 0", until).await.map(drop)
     }

@@ -4,7 +4,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 use xenon_plan::account::{Account, Privilege};
 
-use crate::control::{Control, Found, Kept};
+use crate::control::{Control, Found, Kept, require_certificate};
 use crate::link::{Rows, text};
 use crate::literal::quoted_line;
 use crate::{Secret, SqlError};
@@ -24,7 +24,7 @@ impl Control {
     ) -> Result<Found, SqlError> {
         let user = quoted_line(what, user)?;
         let sql = format!(
-            "SELECT u.Host, u.Repl_slave_priv, u.Repl_client_priv, g.Priv FROM mysql.user u \
+            "SELECT u.Host, u.Repl_slave_priv, u.Repl_client_priv, g.Priv, u.ssl_type FROM mysql.user u \
              JOIN mysql.global_priv g ON g.User = u.User AND g.Host = u.Host WHERE u.User = {user} LIMIT {ACCOUNTS}; \
              SELECT @@global.skip_name_resolve"
         );
@@ -56,7 +56,14 @@ impl Control {
         let skips_names =
             sets.get(1).and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() == Some("1");
         // The agent's own account may write on a server that is read-only.
-        Ok(Found { accounts, closed: false, skips_names, lacks_native: false, is_mariadb: true })
+        Ok(Found {
+            accounts,
+            require_certificate: require_certificate(sets.first()),
+            closed: false,
+            skips_names,
+            lacks_native: false,
+            is_mariadb: true,
+        })
     }
 }
 

@@ -188,7 +188,11 @@ impl Server {
                 self.local.freeze_ticket = *ticket;
                 Kind::Freeze
             }
-            Op::Quiesce(_) => Kind::Quiesce,
+            Op::Quiesce(_) => {
+                // Closing may take a MariaDB server offline. The next observation that finds it online clears this.
+                self.local.offline_is_ours = true;
+                Kind::Quiesce
+            }
             Op::CatchUp(..) => Kind::CatchUp,
             Op::RefetchRelayLogs => Kind::Plan,
             Op::Rescue(..) => Kind::Rescue,

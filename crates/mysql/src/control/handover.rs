@@ -1,0 +1,150 @@
+//! T1: closes a primary for a planned switchover, including the writes that `read_only` does not stop.
+//!
+//! MySQL accepts `XA PREPARE` and `XA COMMIT` under `super_read_only`. MariaDB lets a stored routine write with the
+//! `READ_ONLY ADMIN` privilege of its definer. The final GTID set is read only when neither can happen any more.
+
+use std::fmt;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use xenon_gtid::GtidSet;
+
+use super::{Control, ReadOnlyOutcome};
+use crate::abandoned::sessions;
+use crate::link::{Rows, text, until};
+use crate::{SqlError, mariadb};
+
+const WHAT: &str = "closing writes for a switchover";
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Lists the XA transactions that belong to a session. MySQL 5.7 does not record them by default.
+const OPEN_XA: &str = "SELECT CONCAT(THREAD_ID, ':', EVENT_ID) FROM performance_schema.events_transactions_current \
+     WHERE STATE = 'ACTIVE' AND XID_GTRID IS NOT NULL AND XA_STATE IN ('ACTIVE', 'IDLE')";
+
+/// Finds a routine that runs as its definer, unless that account is known to be bound by `read_only`.
+const PRIVILEGED_ROUTINE: &str = "SELECT 1 FROM information_schema.ROUTINES \
+     WHERE SECURITY_TYPE = 'DEFINER' AND ROUTINE_SCHEMA NOT IN ('mysql', 'sys') AND BINARY DEFINER NOT IN ( \
+       SELECT BINARY REPLACE(GRANTEE, '''', '') FROM information_schema.USER_PRIVILEGES GROUP BY 1 \
+       HAVING SUM(PRIVILEGE_TYPE IN ('READ_ONLY ADMIN', 'SUPER')) = 0) LIMIT 1";
+
+/// The reason why a server could still commit when the time for closing it had passed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StillWriting {
+    /// A statement, a table lock or a commit did not end.
+    Statements,
+    /// This many XA transactions are open or prepared.
+    XaTransactions(usize),
+    /// Clients use XA, and the server refused `XA RECOVER` to the agent.
+    XaNotVisible,
+}
+
+impl fmt::Display for StillWriting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Statements => f.write_str("a long transaction, LOCK TABLES, or a commit without acknowledgement"),
+            Self::XaTransactions(count) => write!(
+                f,
+                "{count} XA transaction(s) are open or prepared; commit them or roll them back, XA RECOVER on the \
+                 primary lists the prepared ones"
+            ),
+            Self::XaNotVisible => f.write_str(
+                "clients use XA, and the agent cannot list prepared transactions; grant XA_RECOVER_ADMIN to the \
+                 account of mysql.admin",
+            ),
+        }
+    }
+}
+
+impl Control {
+    /// Closes the server to writes within `bound`, and returns its final GTID set.
+    ///
+    /// After [`StillWriting`] the caller reopens the server with [`Control::open_for_writes`]. A MariaDB server may be
+    /// offline afterwards, whatever the result.
+    pub async fn close_for_handover(
+        &mut self,
+        bound: Duration,
+    ) -> Result<Result<GtidSet, StillWriting>, SqlError> {
+        self.stop_other_appliers(until(bound)).await?;
+        let is_mariadb = self.dialect()?.is_mariadb();
+        // Asked before closing, because clients wait from then on.
+        let has_privileged_routines = is_mariadb && !self.rows_of(PRIVILEGED_ROUTINE).await?.is_empty();
+        let deadline = until(bound);
+        if self.set_read_only(bound).await? == ReadOnlyOutcome::TimedOut {
+            return Ok(Err(StillWriting::Statements));
+        }
+        let still_writing = match (is_mariadb, has_privileged_routines) {
+            (false, _) => self.drain_xa(deadline).await?,
+            (true, true) => self.disconnect_clients(deadline).await?,
+            (true, false) => None,
+        };
+        if let Some(reason) = still_writing {
+            return Ok(Err(reason));
+        }
+        if is_mariadb {
+            let rows = self.rows_of(mariadb::EXECUTED).await?;
+            return mariadb::executed(WHAT, self.link()?, Some(&rows)).map(Ok);
+        }
+        let rows = self.rows_of("SELECT @@global.gtid_executed").await?;
+        let executed =
+            rows.first().and_then(|row| text(row, 0)).ok_or_else(|| SqlError::decode(WHAT, "no row"))?;
+        executed.parse().map(Ok).map_err(|error| SqlError::decode(WHAT, format!("{error}")))
+    }
+
+    /// Waits until clients have finished the XA transactions that began before closing. Later ones cannot change rows.
+    async fn drain_xa(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
+        let mut open = self.open_xa().await?;
+        loop {
+            // Read after the open ones, so that a transaction that is being prepared is in one of the two lists.
+            let Some(prepared) = self.rows_if_permitted("XA RECOVER").await? else {
+                let counter = self.rows_of("SHOW GLOBAL STATUS LIKE 'Com_xa_start'").await?;
+                let uses_xa = counter.first().and_then(|row| text(row, 1)).is_some_and(|count| count != "0");
+                return Ok(uses_xa.then_some(StillWriting::XaNotVisible));
+            };
+            match open.len() + prepared.len() {
+                0 => return Ok(None),
+                count if Instant::now() >= deadline => return Ok(Some(StillWriting::XaTransactions(count))),
+                _ => sleep(POLL_INTERVAL).await,
+            }
+            let still_open = self.open_xa().await?;
+            open.retain(|transaction| still_open.contains(transaction));
+        }
+    }
+
+    async fn open_xa(&mut self) -> Result<Vec<String>, SqlError> {
+        let rows = self.rows_if_permitted(OPEN_XA).await?;
+        Ok(rows.iter().flatten().filter_map(|row| text(row, 0)).collect())
+    }
+
+    /// Refuses new clients, ends the connected ones, and waits until their last commits have finished.
+    async fn disconnect_clients(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
+        self.set_offline(true, QUERY_TIMEOUT).await?;
+        let mut ending = self.killed_sessions().await?;
+        while !ending.is_empty() {
+            if Instant::now() >= deadline {
+                return Ok(Some(StillWriting::Statements));
+            }
+            sleep(POLL_INTERVAL).await;
+            let left = self.killed_sessions().await?;
+            ending.retain(|id| left.contains(id));
+        }
+        Ok(None)
+    }
+
+    async fn killed_sessions(&mut self) -> Result<Vec<u32>, SqlError> {
+        let all = sessions(self.link()?, WHAT, until(QUERY_TIMEOUT)).await?;
+        Ok(all.iter().filter(|session| session.may_be_killed()).map(|session| session.id).collect())
+    }
+
+    async fn rows_of(&mut self, sql: &str) -> Result<Rows, SqlError> {
+        Ok(self.link()?.ask(WHAT, sql, until(QUERY_TIMEOUT)).await?.pop().unwrap_or_default())
+    }
+
+    /// Returns `None` if the server refuses the statement.
+    async fn rows_if_permitted(&mut self, sql: &str) -> Result<Option<Rows>, SqlError> {
+        match self.rows_of(sql).await {
+            Err(error) if error.answer().is_some() => Ok(None),
+            rows => rows.map(Some),
+        }
+    }
+}
