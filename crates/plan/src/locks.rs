@@ -1,8 +1,8 @@
 //! L2: locks of clients that a promotion waits for.
 //!
 //! On a replica, clients may lock what its applier needs: for a backup, by a long query before an ALTER, by SELECT …
-//! FOR SHARE. That is nobody's business until it is elected. Then nobody serves before the lock is gone, and whoever
-//! holds it loses its session. On the primary, whoever keeps all writes waiting is named and left alone.
+//! FOR SHARE. Such a session is ended only when a promotion waits for that replica. On the primary, a session that keeps
+//! all writes waiting is named and left alone.
 
 use std::collections::BTreeSet;
 
@@ -110,7 +110,7 @@ impl HeldUp {
                 found.iter().find(|wait| wait.session == session).filter(|_| self.told.insert(session));
             let told = wait.map(|wait| {
                 format!(
-                    "session {session} of {} holds {}, which this node's promotion waits for: session killed",
+                    "session {session} of {} holds {}, which the new primary's promotion waits for: session killed",
                     wait.client,
                     wait.what()
                 )

@@ -54,6 +54,7 @@ mod rebuild_phases;
 mod rebuild_streams;
 mod rebuild_turns;
 mod released;
+mod replica_locks;
 mod replication_account;
 mod reports;
 mod rescue;

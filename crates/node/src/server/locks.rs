@@ -3,12 +3,13 @@
 
 use crate::action::{Action, Question};
 
-use crate::Out;
 use crate::server::local::Local;
+use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_gtid::GtidSet;
-use xenon_plan::{HeldUp, LockWait, SqlError, holds_all_writes};
+use xenon_plan::observation::ReceiverState;
+use xenon_plan::{DesiredRole, HeldUp, LockWait, SqlError, holds_all_writes};
 
 /// A promotion that makes no progress for so long is examined, and again after as long. Most are over by then.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -17,6 +18,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Default)]
 pub(crate) struct LockWatch {
     held_up: HeldUp,
+    /// A promotion, of this node or of its leader, waits for this server.
+    delays_promotion: bool,
     asking: bool,
     asked: Option<Instant>,
     /// Who keeps all writes waiting, as long as nothing more is executed than this.
@@ -27,13 +30,14 @@ impl LockWatch {
     /// When the locks are to be examined next.
     pub(super) fn wake_at(&self, local: &Local) -> Option<Instant> {
         let since = self.asked.map_or(local.stuck_since, |at| at.max(local.stuck_since));
-        (local.is_promoting() && local.server.is_some() && !self.asking).then(|| since + CHECK_INTERVAL)
+        (self.delays_promotion && local.server.is_some() && !self.asking).then(|| since + CHECK_INTERVAL)
     }
 
-    /// Ends whoever holds up a promotion, for somebody must serve. On a replica that nobody has elected, clients may
-    /// lock what they like.
-    pub(super) fn check(&mut self, now: Instant, local: &Local, out: &mut Out) {
-        if !local.is_promoting() {
+    /// Ends the sessions that hold up a promotion. At any other time, clients of a replica may lock what they like.
+    pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, out: &mut Out) {
+        let now = cx.now;
+        self.delays_promotion = local.is_promoting() || must_apply_before_acknowledging(cx, local);
+        if !self.delays_promotion {
             self.held_up = HeldUp::default();
         } else if self.wake_at(local).is_some_and(|at| at <= now) {
             self.ask(now, out);
@@ -58,7 +62,7 @@ impl LockWatch {
         self.asking = false;
         // A server without performance schema does not tell.
         let waits = result.unwrap_or_default();
-        if !local.is_promoting() {
+        if !self.delays_promotion {
             let executed = local.server.as_deref().map(|server| server.executed.clone());
             self.all_writes = executed.zip(holds_all_writes(&waits));
             return;
@@ -83,10 +87,24 @@ impl LockWatch {
     }
 }
 
-/// A session that this node's promotion waits for may not be killed.
+/// MariaDB applies its relay logs before it can change its source, and only then acknowledges the new leader's marker.
+fn must_apply_before_acknowledging(cx: &ServerContext, local: &Local) -> bool {
+    matches!(local.role, DesiredRole::Replica { acknowledge: true, .. })
+        && cx.core.followed().is_some_and(|(_, leader)| !leader.open)
+        && local.server.as_deref().is_some_and(|server| {
+            server.relay_logs_end_with_source
+                && server
+                    .replication
+                    .as_ref()
+                    .is_some_and(|replication| replication.receiver == ReceiverState::Stopped)
+                && !server.unapplied().is_empty()
+        })
+}
+
+/// A session that a promotion waits for may not be killed.
 pub(crate) fn not_ended(why: &str) -> String {
     format!(
-        "the promotion of this node waits for a session that the agent may not kill: {why}. Kill it by hand, and GRANT \
+        "a promotion waits for a session on this node that the agent may not kill: {why}. Kill it by hand, and GRANT \
          SYSTEM_USER, CONNECTION_ADMIN ON *.* TO the account of mysql.admin"
     )
 }

@@ -84,7 +84,7 @@ impl Server {
     /// Asks the server what is due beside observations. Called in every turn, after the plan.
     pub(crate) fn ask_what_is_due(&mut self, cx: &ServerContext, out: &mut Out) {
         self.check_connections(cx, out);
-        self.locks.check(cx.now, &self.local, out);
+        self.locks.check(cx, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.watch.faults.disk, out);
     }
 

@@ -1,0 +1,38 @@
+//! A lock on a MariaDB replica that was not elected must not keep the new primary from opening.
+
+use anyhow::{Result, ensure};
+use std::time::Duration;
+use xenon_api::Request;
+use xenon_testkit::{Family, Fault, Whom};
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options_of};
+
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_lock_on_the_only_acknowledging_replica_is_ended_in_a_failover() -> Result<()> {
+    let (story, primary) = Story::begin_with(options_of(Family::MariaDb, 3)?, COMES_UP).await?;
+    let cluster = &story.cluster;
+    // Both replicas are locked, so that one that is not elected has a lock whichever wins.
+    let mut dumps = Vec::new();
+    for replica in [(primary + 1) % 3, (primary + 2) % 3] {
+        let lock = async || {
+            let mut dump = cluster.admin(replica).await.ok()?;
+            dump.run("LOCK TABLES app.history READ", STATEMENT_TIMEOUT).await.ok().map(|()| dump)
+        };
+        dumps.push(cluster.wait_until(HEALS, "the table is locked", lock).await?.value);
+    }
+    story.some_more().await?;
+    for dump in &mut dumps {
+        dump.run("DO 1", STATEMENT_TIMEOUT).await?;
+    }
+
+    // The old primary stays down, so it cannot acknowledge the marker.
+    let request = Request::Monitor { on: false };
+    cluster.caller().demand(&cluster.node(primary)?.endpoint, request, STATEMENT_TIMEOUT).await?;
+    let killed = story.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
+    story.taken_over(killed.at, SERVES_AGAIN).await?;
+    for dump in &mut dumps {
+        ensure!(dump.run("DO 1", STATEMENT_TIMEOUT).await.is_err(), "a session kept its lock");
+    }
+    story.end(1, vec![primary]).await.map(drop)
+}
