@@ -383,9 +383,13 @@ impl Reports {
             ReportOutcome::GivenUp => "list",
         };
         if report.head.outcome == ReportOutcome::Promoted {
-            // One that was only suspended was not promoted again.
-            let timing = Some(timing_of(&report)).filter(|timing| !timing.phases.is_empty());
-            self.last_promotion = timing.or(self.last_promotion.take());
+            let timing = timing_of(&report);
+            if !timing.phases.is_empty() {
+                self.last_promotion = Some(timing);
+            } else if let Some(promotion) = &mut self.last_promotion {
+                // A leader that was only suspended is not promoted again, but it has ended a newer outage.
+                promotion.outage_ms = timing.outage_ms;
+            }
             self.trace_context.reported.clone_from(&report.head.old_primary);
         }
         out.act(Action::KeepReport(Box::new(report)));
