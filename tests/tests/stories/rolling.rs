@@ -18,7 +18,7 @@ async fn xenoncli(story: &Story, node: usize, words: &[&str]) -> Result<String> 
     let output = story.xenoncli(node, words).await?;
     let said =
         [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-    ensure!(output.status.success(), "{words:?} failed\n{}", story.cluster.picture().await);
+    ensure!(output.status.success(), "{words:?} failed: {said}\n{}", story.cluster.picture().await);
     Ok(said)
 }
 
@@ -27,6 +27,8 @@ async fn a_variable_for_all_restarts_all_servers_and_moves_clients_once() -> Res
     let (story, leader) = Story::begin(3).await?;
     let before: Vec<_> = (0..3).map(|node| story.cluster.mysqld(node)).collect::<Result<_>>()?;
     let begun = Instant::now();
+    let refused = xenoncli(&story, leader, &["rolling", "set", "innodb_flush_log_at_trx_commit=2"]).await;
+    ensure!(refused.as_ref().is_err_and(|error| format!("{error:#}").contains("power loss")), "{refused:?}");
     let settings = ["rolling", "set", "max_connections=444", "innodb_read_io_threads=5"];
     xenoncli(&story, (leader + 1) % 3, &[&settings[..], &["--dry-run"]].concat()).await?;
     for (node, mysqld) in before.iter().enumerate() {

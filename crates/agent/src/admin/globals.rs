@@ -38,7 +38,9 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
 /// For all nodes: what this one's server would do with the values, or why they are not set on every node alike.
 pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Reply {
     let (names, values) = of_assignments(assignments);
-    if let Some(refused) = values.iter().find_map(|value| set_elsewhere(&context.config, value)) {
+    if let Some(refused) =
+        values.iter().find_map(|value| set_elsewhere(&context.config, value).or_else(|| risks_data(value)))
+    {
         return refused;
     }
     match context.mysql_client.check_globals(&values, QUERY_TIMEOUT).await {
@@ -52,6 +54,22 @@ pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Re
         }
         Err(error) => not_set(&error, &names),
     }
+}
+
+/// Refuses a value with which every node could lack rows (S3), so that none could be elected.
+fn risks_data(value: &GlobalValue) -> Option<Reply> {
+    let (GlobalTo::Number(to) | GlobalTo::Text(to)) = &value.value else { return None };
+    let power_loss = "a power loss could lose acknowledged transactions on every node";
+    let skipped = "every replica could skip transactions, and would need a rebuild";
+    let (safe, risk): (&[&str], _) = match value.name.to_ascii_lowercase().as_str() {
+        "sync_binlog" | "innodb_flush_log_at_trx_commit" => (&["1"], power_loss),
+        "replica_exec_mode" | "slave_exec_mode" => (&["STRICT", "0"], skipped),
+        "replica_skip_errors" | "slave_skip_errors" => (&["OFF", ""], skipped),
+        _ => return None,
+    };
+    let hint = format!("keep {} at {}", value.name, safe.first()?);
+    let is_safe = safe.iter().any(|safe| to.eq_ignore_ascii_case(safe));
+    (!is_safe).then(|| Reply::refused(format!("with this value of {}, {risk}", value.name), hint))
 }
 
 /// Why a value would not last on this node, or cut replicas off.
@@ -124,6 +142,23 @@ fn not_set(error: &SqlError, names: &[String]) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_that_risk_data_are_not_set_on_all_nodes() {
+        for (name, safe, risky) in [
+            ("innodb_flush_log_at_trx_commit", "1", "2"),
+            ("SYNC_BINLOG", "1", "1000"),
+            ("replica_exec_mode", "strict", "IDEMPOTENT"),
+            ("slave_skip_errors", "OFF", "1062"),
+        ] {
+            let is_refused = |value| {
+                risks_data(&GlobalValue { name: name.to_owned(), value, persist: true, at_start: false })
+                    .is_some()
+            };
+            assert!(is_refused(GlobalTo::Text(risky.to_owned())), "{name}");
+            assert!(!is_refused(GlobalTo::Text(safe.to_owned())) && !is_refused(GlobalTo::Default), "{name}");
+        }
+    }
 
     #[test]
     fn what_does_not_last_or_cuts_replicas_off_is_not_set_on_all_nodes() {
