@@ -12,6 +12,7 @@ use super::{Control, Stopped};
 use crate::SqlError;
 use crate::link::{named, text, until};
 use crate::literal::quoted;
+use crate::mariadb::replay_options;
 
 /// The channel's name; small letters, as in the names of its files.
 const CHANNEL: &str = "xenon_rescue";
@@ -133,9 +134,8 @@ impl Control {
         let link = self.link()?;
         if link.dialect().is_mariadb() {
             let sql = format!(
-                "CHANGE MASTER '{CHANNEL}' TO MASTER_HOST = 'xenon-rescue', MASTER_USE_GTID = no, RELAY_LOG_FILE = {}, \
-                 RELAY_LOG_POS = 4; START SLAVE '{CHANNEL}' SQL_THREAD",
-                quoted(&name_of(&files.file(1)))
+                "CHANGE MASTER '{CHANNEL}' TO MASTER_HOST = 'xenon-rescue', {}; START SLAVE '{CHANNEL}' SQL_THREAD",
+                replay_options(&name_of(&files.file(1)), 4)
             );
             return link.run(what, sql, until).await;
         }

@@ -20,6 +20,9 @@ pub struct RelayRest {
     /// an error, unless it was started `UNTIL RELAY_LOG_FILE = …, RELAY_LOG_POS = …`. Where nothing follows, it would wait
     /// for more before it looks at that.
     pub until: Option<(String, u64)>,
+    /// The path and offset of a partly written event that directly follows the last whole transaction. The newest file
+    /// is never named, because a running server has it open for writing.
+    pub torn_event: Option<(PathBuf, u64)>,
     /// All whole transactions from there on. With one it has all that the same server wrote before.
     pub received: GtidSet,
 }
@@ -63,10 +66,14 @@ pub fn relay_rest(
     Ok(from_to.map(|(from, to)| {
         let behind = files.iter().zip(&summaries).skip_while(|(path, _)| *path != to.file);
         let is_torn = behind.into_iter().any(|(_, summary)| matches!(summary.end, End::Torn(_)));
+        let has_torn_event = files.iter().zip(&summaries).rev().skip(1).any(|(path, summary)| {
+            path == to.file && matches!(summary.end, End::Torn(tear) if tear.at == to.offset)
+        });
         RelayRest {
             file: name(from),
             offset: from.offset,
             until: is_torn.then(|| (name(to), to.offset)),
+            torn_event: has_torn_event.then(|| (to.file.to_owned(), to.offset)),
             received,
         }
     }))

@@ -26,5 +26,5 @@ mod writes;
 
 pub(crate) use notes::Notes;
 pub(crate) use observe::{observe, tell_position};
-pub(crate) use replication::end_receiver;
+pub(crate) use replication::{end_receiver, replay_options};
 pub(crate) use writes::{EXECUTED, NOTHING, executed, write_nothing};

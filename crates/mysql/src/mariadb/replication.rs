@@ -4,10 +4,11 @@
 //! acknowledged, so it is applied first (S3): from the first transaction that is not applied, which is found in the
 //! files.
 
+use std::path::Path;
 use std::time::Duration;
 
 use mysql_async::Row;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{last_of_domains, uuid_of};
 use xenon_plan::observation::{ReceiverState, SourceAddress};
@@ -89,6 +90,38 @@ async fn level_with_binlog(link: &mut Link, what: &str, until: Instant) -> Resul
     Ok(position)
 }
 
+/// Returns the options of `CHANGE MASTER` that position the applier in a relay log file.
+///
+/// The source's log name is a placeholder. Parallel workers compare its numeric extension after each transaction, and
+/// crash the server (signal 11 in `compare_log_name`) when the name is empty, as it is on a new channel and after a
+/// restart. The server clears the placeholder when replication is pointed at a source again.
+pub(crate) fn replay_options(file: &str, offset: u64) -> String {
+    format!(
+        "MASTER_USE_GTID = no, MASTER_LOG_FILE = 'xenon-replay.000000', MASTER_LOG_POS = 4, \
+         RELAY_LOG_FILE = {}, RELAY_LOG_POS = {offset}",
+        quoted(file)
+    )
+}
+
+/// Truncates a relay log file before a partly written event, which was never acknowledged.
+///
+/// The applier reads one more event before it checks `UNTIL`. When that read fails, parallel workers abandon the
+/// complete transactions in their queues. A failure here is only logged, because a serial applier is not affected.
+async fn remove_torn_event(path: &Path, offset: u64, until: Instant) {
+    let truncate =
+        async { tokio::fs::OpenOptions::new().write(true).open(path).await?.set_len(offset).await };
+    let file = path.display();
+    match timeout_at(until, truncate).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        Ok(()) => tracing::info!(%file, offset, "removed a partly written event from the end of a relay log"),
+        Err(error) => tracing::warn!(
+            %file,
+            %error,
+            "cannot remove a partly written event from a relay log; if the applier stops with a read error, \
+             set slave_parallel_threads = 0 until it has caught up"
+        ),
+    }
+}
+
 impl Control {
     /// Whether receiver and applier run; `None` without a source. A receiver that is leaving is waited for: it would
     /// stand in the way of what comes next, or end in the middle of it.
@@ -128,11 +161,10 @@ impl Control {
             let rest =
                 notes.rest(&position.data_dir, &position.relay_index, &position.from_source, true).await?;
             if let Some(rest) = rest {
-                let place = format!(
-                    "CHANGE MASTER TO MASTER_USE_GTID = no, RELAY_LOG_FILE = {}, RELAY_LOG_POS = {}",
-                    quoted(&rest.file),
-                    rest.offset
-                );
+                if let Some((path, offset)) = &rest.torn_event {
+                    remove_torn_event(path, *offset, until).await;
+                }
+                let place = format!("CHANGE MASTER TO {}", replay_options(&rest.file, rest.offset));
                 link.run(what, place, until).await?;
                 if let Some((file, offset)) = rest.until {
                     start.push_str(&format!(
