@@ -240,7 +240,7 @@ async fn server_mariadb_leads_follows_and_keeps_what_it_has_received() {
 
     // A new term, on the other one. The old primary is closed, and follows from where it is.
     let executed = one.client.control(LONG).await.unwrap().close_for_handover(LONG).await.unwrap();
-    assert_eq!(executed, Some(all));
+    assert_eq!(executed, Ok(all));
     assert_eq!(lead(&two, 5, 0).await, MarkerWritten::Written);
     two.sql("INSERT INTO test.t VALUES (100)").unwrap();
     let state = two.client.observe(LONG).await.unwrap();

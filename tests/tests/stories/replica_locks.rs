@@ -12,27 +12,23 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 async fn a_read_lock_on_the_only_acknowledging_replica_is_ended_in_a_failover() -> Result<()> {
     let (story, primary) = Story::begin_with(options_of(Family::MariaDb, 3)?, COMES_UP).await?;
     let cluster = &story.cluster;
-    // Both replicas are locked, so that one that is not elected has a lock whichever wins.
-    let mut dumps = Vec::new();
-    for replica in [(primary + 1) % 3, (primary + 2) % 3] {
-        let lock = async || {
-            let mut dump = cluster.admin(replica).await.ok()?;
-            dump.run("LOCK TABLES app.history READ", STATEMENT_TIMEOUT).await.ok().map(|()| dump)
-        };
-        dumps.push(cluster.wait_until(HEALS, "the table is locked", lock).await?.value);
+    let mut dump = cluster.admin((primary + 1) % 3).await?;
+    let mut writer = cluster.admin(primary).await?;
+    writer.run("CREATE TABLE app.dumped (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
+    let lock = async || dump.run("LOCK TABLES app.dumped READ", STATEMENT_TIMEOUT).await.ok();
+    cluster.wait_until(HEALS, "the table is locked", lock).await?;
+    // With this backlog the other replica is preferred in every election.
+    for id in 0..300 {
+        writer.run(&format!("INSERT INTO app.dumped VALUES ({id})"), STATEMENT_TIMEOUT).await?;
     }
     story.some_more().await?;
-    for dump in &mut dumps {
-        dump.run("DO 1", STATEMENT_TIMEOUT).await?;
-    }
+    dump.run("DO 1", STATEMENT_TIMEOUT).await?;
 
     // The old primary stays down, so it cannot acknowledge the marker.
     let request = Request::Monitor { on: false };
     cluster.caller().demand(&cluster.node(primary)?.endpoint, request, STATEMENT_TIMEOUT).await?;
     let killed = story.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
     story.taken_over(killed.at, SERVES_AGAIN).await?;
-    for dump in &mut dumps {
-        ensure!(dump.run("DO 1", STATEMENT_TIMEOUT).await.is_err(), "a session kept its lock");
-    }
+    ensure!(dump.run("DO 1", STATEMENT_TIMEOUT).await.is_err(), "the session kept its lock");
     story.end(1, vec![primary]).await.map(drop)
 }
