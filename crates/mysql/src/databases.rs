@@ -30,6 +30,23 @@ pub struct Tables {
 }
 
 impl MysqlClient {
+    /// Returns the id of a client session that can change data without the binary log, as the import of a dump does.
+    /// Returns `None` on a read-only server, and where the performance schema does not show session variables.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub async fn unlogged_session(&self, deadline: Duration) -> Result<Option<u64>, SqlError> {
+        let sql = "SELECT t.PROCESSLIST_ID FROM performance_schema.variables_by_thread v \
+             JOIN performance_schema.threads t ON t.THREAD_ID = v.THREAD_ID \
+             WHERE NOT @@global.read_only AND v.VARIABLE_NAME = 'sql_log_bin' AND v.VARIABLE_VALUE = 'OFF' \
+             AND t.CONNECTION_TYPE IS NOT NULL LIMIT 1";
+        match self.ask_once("looking for a running import", |_| sql.to_owned(), deadline).await {
+            Ok(sets) => Ok(sets.iter().flatten().find_map(|row| text(row, 0)?.parse().ok())),
+            Err(SqlError::Server { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// The databases that hold a table, a view, a routine or an event. Those of the server itself and of MySQL Shell
     /// are left out, and so are empty ones.
     ///

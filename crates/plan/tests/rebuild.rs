@@ -118,7 +118,8 @@ fn a_recent_replica_gives_and_the_primary_only_when_nobody_else_can() {
 #[test]
 fn who_cannot_give_is_named_with_the_reason() {
     type Spoil = fn(&mut Candidate);
-    let table: [(Spoil, &str); 11] = [
+    let table: [(Spoil, &str); 12] = [
+        (|c| c.lacked_purged = set(&format!("{UUID}:11")), "in no binary log"),
         (|c| c.id = "me".to_owned(), "this node itself"),
         (|c| c.silent = Some("refused".to_owned()), "does not answer: refused"),
         (|c| c.alive = false, "no server that answers"),

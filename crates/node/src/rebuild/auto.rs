@@ -83,7 +83,8 @@ impl Rebuild {
         let since =
             auto.need.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
         auto.need = Some((need.clone(), since, now));
-        if now - since < Duration::from_secs(need.patience_s()) {
+        let only_copy = self.gaps.unlogged.only_copy(cx);
+        if only_copy.is_none() && now - since < Duration::from_secs(need.patience_s()) {
             return;
         }
         // A backup may be too old to replicate from there: that was the operator's attempt, and a copy of another node
@@ -94,6 +95,7 @@ impl Rebuild {
         let ended = |how| last.is_some_and(|job| job.journal.ended == Some(how));
         auto.given_up |= ended(Ended::Failed);
         let waits = waits_for_a_person(policy, ended(Ended::Cancelled), auto.given_up).map(str::to_owned);
+        let waits = only_copy.or(waits);
         if waits.is_some() {
             if auto.told != waits {
                 auto.told.clone_from(&waits);
@@ -121,7 +123,7 @@ impl Rebuild {
             .filter(|possible_loss| possible_loss.rows)
             .map(|possible_loss| possible_loss.reason.as_str());
         let need = Need::of(&cx.server.faults().folder, cx.server.observed(), &record.errant, lost_rows);
-        need.or_else(|| self.gaps.need())
+        need.or_else(|| self.gaps.need()).or_else(|| self.gaps.unlogged.need())
     }
 
     /// A rebuild that was cancelled or given up counts only for the need of that time, which is over.

@@ -157,6 +157,9 @@ impl Rebuild {
             let what = "this node leads now, and a leader is never rebuilt";
             return self.on_check_refused(cx, out, Refused::new(what, "hand over first"));
         }
+        if self.spare_only_copy(cx, out) {
+            return;
+        }
         if self.job.as_ref().is_some_and(|job| job.journal.automatic) && !self.still_needed(cx, out) {
             return;
         }
@@ -175,7 +178,7 @@ impl Rebuild {
     /// down.
     fn still_needed(&mut self, cx: &Context, out: &mut Out) -> bool {
         // One that lacks databases without GTIDs replicates as well as any.
-        if !follows_well(cx) || self.gaps.need().is_some() {
+        if !follows_well(cx) || self.gaps.need().is_some() || self.gaps.unlogged.need().is_some() {
             if let Some(job) = &mut self.job {
                 job.well_since = None;
             }
@@ -214,12 +217,23 @@ impl Rebuild {
         true
     }
 
+    /// Cancels an automatic rebuild that would replace the only copy of some data. Returns whether it did.
+    pub(super) fn spare_only_copy(&mut self, cx: &Context, out: &mut Out) -> bool {
+        let may_cancel = self.job.as_ref().is_some_and(|job| job.journal.automatic && !job.core_is_told);
+        let Some(why) = self.gaps.unlogged.only_copy(cx).filter(|_| may_cancel) else { return false };
+        self.cancel_automatic(cx, out, format!("this node keeps its data: {why}"));
+        true
+    }
+
     fn end_needless(&mut self, cx: &Context, out: &mut Out) {
+        let text = "no rebuild is needed any more: this node has its data, and no errant transactions";
+        self.cancel_automatic(cx, out, text.to_owned());
+    }
+
+    fn cancel_automatic(&mut self, cx: &Context, out: &mut Out, text: String) {
         if let Some(job) = &mut self.job {
             // No operator has said so: should it be needed again, the policy begins another.
             (job.journal.ended, job.journal.outlived) = (Some(Ended::Cancelled), true);
-            let text = "no rebuild is needed any more: this node has its data, and no errant transactions"
-                .to_owned();
             job.line(text.clone());
             out.log(EventKind::Job, text);
         }

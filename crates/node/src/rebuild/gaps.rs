@@ -3,13 +3,14 @@
 //! it is rebuilt if it lacks some. Those of a member are compared now and then. What it lacks then is for an operator to
 //! judge, since it may be there on purpose.
 
+use super::unlogged::Unlogged;
 use crate::action::Action;
 use crate::{Context, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::State;
-use xenon_gtid::Uuid;
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rebuild::Need;
 
 /// Between two comparisons. What clients create between the two answers has arrived by the next one.
@@ -29,13 +30,15 @@ const RESTLESS_MAX: u32 = 30;
 /// Names that a sentence has.
 const NAMES_SHOWN: usize = 3;
 
-/// What a server lacks of the leader's data though it has all GTIDs.
+/// What a server lacks of the leader's data and cannot get by replication.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Lacked {
     /// Databases, and tables as `database.table`.
     pub names: BTreeSet<String>,
     /// Why tables were not compared; `None` when they were.
     pub not_compared: Option<String>,
+    /// The part of the leader's `gtid_purged` that the server has not executed. If there is any, no names are compared.
+    pub purged: GtidSet,
 }
 
 /// What this server lacks though it has all GTIDs.
@@ -59,6 +62,9 @@ pub(crate) struct Gaps {
     restless: u32,
     next: Option<Instant>,
     asking: bool,
+    /// The server had all GTIDs when the comparison began, so a missing name is not replication lag.
+    compares_names: bool,
+    pub(super) unlogged: Unlogged,
     /// What was missing in the last comparison, and in how many in a row.
     missing: BTreeMap<String, u32>,
 }
@@ -104,6 +110,13 @@ impl Gaps {
             let (due, is_newcomer) = (self.lacks_something(), self.is_newcomer);
             *self = Gaps { server: Some(server.server_uuid), due, is_newcomer, ..Gaps::default() };
         }
+        if self.unlogged.observe(cx)
+            && !self.asking
+            && let Some((leader, _)) = cx.core.followed()
+        {
+            (self.asking, self.compares_names) = (true, false);
+            out.act(Action::CompareData { leader: leader.clone() });
+        }
         let state = cx.core.state();
         if matches!(state, State::Learner | State::Idle) && !self.is_over {
             (self.due, self.is_newcomer) = (true, true);
@@ -127,13 +140,20 @@ impl Gaps {
             return;
         }
         let leader = leader.clone();
-        self.asking = true;
+        (self.asking, self.compares_names) = (true, true);
         out.act(Action::CompareData { leader });
     }
 
     /// What this server lacks of the leader's data; `None`: one of the two does not say.
     pub(super) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
         self.asking = false;
+        if let Some(found) = found.as_ref().filter(|found| !found.purged.is_empty()) {
+            self.next = Some(now + CHECK_INTERVAL);
+            return self.unlogged.on_leader_purged(&found.purged);
+        }
+        if !self.compares_names {
+            return;
+        }
         let ended = match found {
             Some(found) => self.note(found),
             None => {
@@ -183,7 +203,7 @@ mod tests {
     }
 
     fn lacks(text: &str) -> Lacked {
-        Lacked { names: names(text), not_compared: None }
+        Lacked { names: names(text), ..Lacked::default() }
     }
 
     fn need(gaps: &Gaps) -> String {
@@ -225,7 +245,7 @@ mod tests {
     #[test]
     fn what_was_not_compared_is_said_in_the_end() {
         let mut gaps = Gaps::default();
-        let databases = Lacked { names: names(""), not_compared: Some("too many".to_owned()) };
+        let databases = Lacked { not_compared: Some("too many".to_owned()), ..Lacked::default() };
         for _ in 1..INCOMPLETE_MAX {
             assert_eq!(gaps.note(databases.clone()), None);
         }

@@ -18,6 +18,7 @@ pub(crate) mod others;
 mod restore;
 mod serves;
 pub(crate) mod status;
+mod unlogged;
 pub(crate) mod work;
 
 pub use job::bytes;
@@ -253,6 +254,9 @@ impl Rebuild {
             return None;
         }
         if cx.core.state() == State::Candidate || is_cutting {
+            return None;
+        }
+        if self.spare_only_copy(cx, out) {
             return None;
         }
         // Of a server that does not answer nothing is known.

@@ -37,13 +37,22 @@ pub fn rebuilds((id, status): &Polled) -> Option<&NodeId> {
     is_given_to(status.as_ref().ok()?).map(|_| id)
 }
 
+/// Returns the part of the leader's `gtid_purged` that `member` has not executed.
+fn lacked_purged(order: &CheckRequest, statuses: &[Polled], member: &NodeStatus) -> GtidSet {
+    let leader = statuses.iter().find(|(id, _)| order.leader.as_ref() == Some(id));
+    let leader = leader.and_then(|(_, status)| status.as_ref().ok());
+    leader.map(|leader| leader.mysql.purged.subtract(&member.mysql.executed)).unwrap_or_default()
+}
+
 /// `waited`: a leader that is still closed gets no acknowledgements, perhaps for want of this very node.
 pub fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
     let well = |status: &NodeStatus| {
         let follows = status.mysql.replication.as_ref().is_some_and(|r| r.io_running && r.sql_running);
         let role = match status.state.as_str() {
             "LEADER" => status.mysql.writable || waited,
-            "FOLLOWER" => follows,
+            // Replicas that the primary rejects after an import keep what they have acknowledged, and must not wait for
+            // each other. A replica that still acknowledges lets them go first.
+            "FOLLOWER" => follows || !order.is_well && !lacked_purged(order, statuses, status).is_empty(),
             // What it has acknowledged it has, whatever it has besides (F2).
             "INVALID" => true,
             _ => false,
@@ -92,6 +101,7 @@ pub fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candidate> {
                 leads: order.leader.as_ref() == Some(id) || status.state == "LEADER",
                 idle: status.state == "IDLE",
                 executed: status.mysql.executed.clone(),
+                lacked_purged: lacked_purged(order, statuses, status),
                 follows: replication.is_some_and(|r| r.io_running && r.sql_running),
                 lag_s: replication.and_then(|r| r.seconds_behind),
                 unapplied: replication

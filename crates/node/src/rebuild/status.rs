@@ -68,6 +68,6 @@ impl Rebuild {
 
     /// Why a rebuild that is needed does not begin.
     pub(crate) fn warning(&self) -> Option<String> {
-        self.auto.warning()
+        self.auto.warning().or_else(|| self.gaps.unlogged.warning())
     }
 }

@@ -22,6 +22,8 @@ pub struct Candidate {
     pub idle: bool,
     /// `gtid_executed`: that is what a copy of the member has.
     pub executed: GtidSet,
+    /// The part of the leader's `gtid_purged` that the member lacks: a copy of it could never replicate.
+    pub lacked_purged: GtidSet,
     /// Receiver and applier run; true of a leader.
     pub follows: bool,
     /// Seconds behind its source; `None` = not known.
@@ -118,6 +120,12 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
     }
     if let Some(busy) = &candidate.busy {
         return Some(format!("is busy: {busy}"));
+    }
+    if !candidate.lacked_purged.is_empty() {
+        return Some(format!(
+            "lacks transactions that the primary has in no binary log: {}",
+            crate::brief(&candidate.lacked_purged)
+        ));
     }
     if !candidate.leads && !candidate.follows {
         return Some("does not replicate".to_owned());

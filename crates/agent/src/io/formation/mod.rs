@@ -30,11 +30,17 @@ pub(super) async fn inspect(context: Arc<Context>, newcomers: Newcomers, known: 
 
 /// W5. The leader is asked first: what clients create between the two answers has arrived here by the second.
 pub(super) async fn compare_data(context: Arc<Context>, leader: NodeId) {
+    let purged = super::rebuild::lacked_purged(&context, &leader).await.unwrap_or_default();
+    if !purged.is_empty() {
+        context.report(Input::Lacked(Some(Lacked { purged, ..Lacked::default() }))).await;
+        return;
+    }
     let theirs = data_of(&context, &leader).await;
     let own = data_of(&context, &context.me).await;
     let found = own.zip(theirs).map(|((own, own_limit), (theirs, their_limit))| Lacked {
         names: lacked(&own, &theirs),
         not_compared: their_limit.or(own_limit),
+        purged,
     });
     context.report(Input::Lacked(found)).await;
 }

@@ -1,8 +1,11 @@
 //! W4: the phases of a rebuild or a restore, one task each; and the donor's side. The node decides when each begins.
 
 mod check;
+mod import;
 mod journal;
 mod restore;
+
+pub(super) use import::lacked_purged;
 
 pub(crate) use journal::{Kept, load};
 
@@ -236,6 +239,9 @@ fn in_words(checked: &Checked) -> String {
 /// Another agent wants to copy this node's data.
 pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, caller: Caller) {
     let DonorRequest { mut facts, data_dir, streams } = order;
+    if let Some(refusal) = import::refuse_while_importing(&context).await {
+        return context.answer(caller, refusal).await;
+    }
     let checked = if streams {
         let places = context.kit_places();
         let (checked, tools) =

@@ -1,0 +1,106 @@
+//! W5: GTIDs that are in no binary log. A default `mysqldump` file adds its GTIDs to `gtid_purged` and loads its rows
+//! with `sql_log_bin=0`, so only a copy can bring them to another node. A connected replica reports no error.
+
+use crate::Context;
+use std::time::{Duration, Instant};
+use xenon_election::Report;
+use xenon_gtid::GtidSet;
+use xenon_plan::brief;
+use xenon_plan::rebuild::Need;
+
+/// How long GTIDs must be missing before the leader is asked whether it can send them.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Tracks unlogged GTIDs in both directions: those that only this server has, and those that it lacks.
+#[derive(Default)]
+pub(super) struct Unlogged {
+    /// The last observed `gtid_purged`, remembered while mysqld is down.
+    purged: GtidSet,
+    /// GTIDs that the leader had at the last check, did not write itself, and has not sent.
+    awaited: GtidSet,
+    /// The part of the leader's `gtid_purged` that this server lacks.
+    lacked: GtidSet,
+    /// This server is the primary, and has rejected every replica for lacking part of `purged`.
+    rejects_all_replicas: bool,
+    next_check: Option<Instant>,
+}
+
+impl Unlogged {
+    /// Takes the latest observation. Returns whether the leader should be asked for its `gtid_purged`.
+    pub(super) fn observe(&mut self, cx: &Context) -> bool {
+        let (Some(server), Some(config)) = (cx.server.observed(), &cx.core.record().config) else {
+            return false;
+        };
+        // Data without a marker was never part of this cluster: the operator who added the node chose to replace it.
+        if self.purged != server.purged && server.executed.last_number(&config.cluster).is_some() {
+            self.purged.clone_from(&server.purged);
+        }
+        // MariaDB has no gtid_purged.
+        if server.takes_in_order || self.next_check.is_some_and(|at| at > cx.now) {
+            return false;
+        }
+        self.next_check = Some(cx.now + CHECK_INTERVAL);
+        self.rejects_all_replicas = rejects_all_replicas(cx, &server.purged.without_uuid(&config.cluster));
+        let missing = cx.core.followed().and_then(|(_, leader)| {
+            Some(leader.received.subtract(&server.received()).without_uuid(&leader.server_uuid?))
+        });
+        let missing = missing.unwrap_or_default().without_uuid(&config.cluster);
+        let is_overdue = missing.intersects(&self.awaited);
+        self.lacked = self.lacked.intersect(&missing);
+        self.awaited = missing;
+        is_overdue && self.lacked.is_empty()
+    }
+
+    pub(super) fn on_leader_purged(&mut self, purged: &GtidSet) {
+        self.lacked = self.awaited.intersect(purged);
+    }
+
+    /// Returns the need for a rebuild if the leader has GTIDs that it cannot send.
+    pub(super) fn need(&self) -> Option<Need> {
+        (!self.lacked.is_empty()).then(|| Need::CannotFollow {
+            error: format!(
+                "the primary has {} in no binary log (a dump was imported there, or the logs were purged)",
+                brief(&self.lacked)
+            ),
+        })
+    }
+
+    /// Returns the way out of a deadlock: commits wait for a rebuilt replica, and CLONE waits for those commits. Crash
+    /// recovery completes them without acknowledging them to clients, and the pause prevents a failover meanwhile.
+    pub(super) fn warning(&self) -> Option<String> {
+        self.rejects_all_replicas.then(|| {
+            "no replica can connect, because each lacks transactions that are in no binary log here. Waiting commits \
+             block a copy of this server. If the rebuild makes no progress, stop all clients that write until a \
+             replica is rebuilt, and run on this node: xenoncli cluster pause; kill -9 its mysqld; and when mysqld \
+             answers again: xenoncli cluster resume"
+                .to_owned()
+        })
+    }
+
+    /// Returns why only an operator may replace this node's data, if it has errant GTIDs that are in no binary log.
+    pub(super) fn only_copy(&self, cx: &Context) -> Option<String> {
+        let record = cx.core.record();
+        let gtids = record.errant.intersect(&self.purged).without_uuid(&record.config.as_ref()?.cluster);
+        (!gtids.is_empty() && !cx.server.faults().folder.is_lost()).then(|| {
+            format!(
+                "it is not rebuilt automatically, because it may have the only copy of {}, which no binary log \
+                 contains (an imported dump, for example). Copy the data that you need to the primary (mysqldump \
+                 --set-gtid-purged=OFF), then run: xenoncli rebuild {}",
+                brief(&gtids),
+                cx.core.id()
+            )
+        })
+    }
+}
+
+fn rejects_all_replicas(cx: &Context, purged: &GtidSet) -> bool {
+    let is_rejected = |report: &Report| {
+        report.receiver_errno != 0
+            && report.position.as_ref().is_some_and(|position| !position.data.contains_set(purged))
+    };
+    let mut replicas = cx.core.heard_reports().filter(|report| report.server_uuid.is_some()).peekable();
+    cx.core.is_open_leader()
+        && cx.core.degraded().is_none()
+        && replicas.peek().is_some()
+        && replicas.all(is_rejected)
+}
