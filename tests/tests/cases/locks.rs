@@ -14,7 +14,8 @@ pub(crate) const HELD: &str = "SELECT IF(COUNT(*) > 0, 'held', 'free') FROM perf
 const REPORT: &str =
     "CREATE TABLE app.report (id INT PRIMARY KEY, n INT); INSERT INTO app.report VALUES (1, 1)";
 const ROWS: &str = "SELECT CAST(COUNT(*) AS CHAR) FROM app.report";
-pub(crate) const ENDED: &str = "Its session is ended if that replica is elected and has to wait for it, and only then. The events name it.";
+pub(crate) const ENDED: &str =
+    "Its session is ended only if the promotion of a new primary waits for it. The events name it.";
 
 cases! {
     a_read_lock_on_all_replicas: Case {

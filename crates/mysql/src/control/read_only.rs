@@ -74,11 +74,7 @@ impl Control {
     }
 }
 
-async fn close(
-    link: &mut Link,
-    mysql_client: &MysqlClient,
-    bound: Duration,
-) -> Result<Vec<Rows>, SqlError> {
+async fn close(link: &mut Link, mysql_client: &MysqlClient, bound: Duration) -> Result<Vec<Rows>, SqlError> {
     let what = "setting super_read_only";
     let bounded = until(bound);
     // Room for the KILL and the answer to it.
