@@ -186,17 +186,3 @@ fn a_mariadb_leader_that_lags_opens_as_soon_as_it_has_applied_all() {
         cluster.run_until("it opens", SECOND / 2, |it| it.is_open(lags));
     }
 }
-
-#[test]
-fn d4_the_status_has_the_latest_outage_when_the_same_leader_reopens() {
-    of_three(|cluster, leader| {
-        let ((first, second), before) = (others(leader), state(cluster, leader));
-        cluster.fault(&format!("split n{first} all 6000"));
-        cluster.fault(&format!("split n{second} all 60000"));
-        cluster.run_until("the primary closes", 3 * SECOND, |it| !it.is_open(leader));
-        cluster.run_for(9 * SECOND);
-        assert_eq!(state(cluster, leader), before);
-        let outage_ms = status(cluster, leader).last_promotion.and_then(|promotion| promotion.outage_ms);
-        assert!(outage_ms.is_some_and(|ms| ms > 4_000.0), "{outage_ms:?}");
-    });
-}

@@ -161,6 +161,8 @@ async fn an_outage_without_an_election_has_a_clock_and_a_report() -> Result<()> 
     let ReportHead { kind, old_primary, outage_at_most_ms, cause, .. } = &report.head;
     ensure!(*kind == ReportKind::Start && old_primary.as_ref() == Some(&name), "{report:?}");
     ensure!(outage_at_most_ms.is_some_and(|ms| ms > 1_500.0) && cause.contains("no majority"), "{report:?}");
-    ensure!(status.last_promotion == before.last_promotion, "it was not promoted again: {status:?}");
+    let mut expected = before.last_promotion;
+    expected.iter_mut().for_each(|promotion| promotion.outage_ms = *outage_at_most_ms);
+    ensure!(status.last_promotion == expected, "not the same promotion with the latest outage: {status:?}");
     Ok(())
 }
