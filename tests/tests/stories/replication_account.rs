@@ -36,6 +36,7 @@ async fn it_has_expired_everywhere_when_the_primary_dies() -> Result<()> {
 async fn it_is_locked_and_a_switchover_says_so_or_goes_well() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut dba = story.cluster.admin(leader).await?;
+    story.cluster.wait_for_successor(HEALS).await?;
     dba.run("ALTER USER repl ACCOUNT LOCK", STATEMENT).await?;
     story.some_more().await?;
     let plan = xenoncli(&story.cluster, leader, &["cluster", "switchover", "--dry-run"]);
