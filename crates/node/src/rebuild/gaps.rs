@@ -30,7 +30,7 @@ const RESTLESS_MAX: u32 = 30;
 /// Names that a sentence has.
 const NAMES_SHOWN: usize = 3;
 
-/// What a server lacks of the leader's data and cannot get by replication.
+/// The leader's data that a server lacks and cannot get by replication.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Lacked {
     /// Databases, and tables as `database.table`.
