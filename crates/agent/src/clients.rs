@@ -132,6 +132,7 @@ impl ClientPorts {
         let routes = Routes {
             primary: routes.primary.map(target),
             replicas: routes.replicas.into_iter().map(target).collect(),
+            draining: false,
         };
         self.routes.send_if_modified(|known| {
             let is_new = *known != routes;

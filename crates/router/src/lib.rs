@@ -27,10 +27,12 @@ mod reply;
 mod routes;
 mod server;
 mod session;
+mod sessions;
 mod state;
 mod statement;
 mod tls;
 
 pub use listener::{Counts, Options, Port, Router};
 pub use routes::{Routes, Target};
+pub use sessions::{PinReason, PinnedSession};
 pub use tls::{TlsError, tls_from_files, tls_of_its_own};

@@ -6,6 +6,7 @@ use crate::key::Key;
 use crate::passwords::Passwords;
 use crate::routes::{Routes, Target};
 use crate::session::Session;
+use crate::sessions::{Entry, PinnedSession};
 use rustix::net::sockopt;
 use rustls::ServerConfig;
 use std::collections::HashMap;
@@ -117,11 +118,17 @@ pub(crate) struct Shared {
     tls: Option<TlsAcceptor>,
     slots: Arc<Semaphore>,
     next: AtomicU32,
+    entries: Mutex<HashMap<u32, Entry>>,
+    pub(crate) stopping: watch::Sender<bool>,
     /// By a session's number here, its number at the server.
     threads: Mutex<HashMap<u32, u32>>,
 }
 
 impl Shared {
+    pub(crate) fn entries(&self) -> MutexGuard<'_, HashMap<u32, Entry>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn threads(&self) -> MutexGuard<'_, HashMap<u32, u32>> {
         self.threads.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -158,6 +165,8 @@ impl Router {
             slots: Arc::new(Semaphore::new(options.sessions_max)),
             next: AtomicU32::new(FIRST_ID),
             threads: Mutex::default(),
+            entries: Mutex::default(),
+            stopping: watch::Sender::new(false),
             options,
         };
         Router { shared: Arc::new(shared) }
@@ -174,10 +183,46 @@ impl Router {
         }
     }
 
-    /// Serves the clients that come to this port, for ever.
+    /// Resolves when the routes are draining and no session of the write port needs the old primary any more.
+    pub async fn drained(&self) {
+        let is_drained = || {
+            self.shared.routes.borrow().draining && !self.shared.entries().values().any(|entry| entry.busy)
+        };
+        while !is_drained() {
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// The sessions of the write port that a switchover would close.
+    pub fn pinned_sessions(&self) -> Vec<PinnedSession> {
+        let pinned = |(id, entry): (&u32, &Entry)| {
+            Some(PinnedSession {
+                id: *id,
+                user: entry.user.clone(),
+                client: entry.client,
+                reason: entry.pin?,
+            })
+        };
+        self.shared.entries().iter().filter_map(pinned).collect()
+    }
+
+    /// Stops accepting clients and closes each session at its next transaction boundary. Resolves when none is left.
+    pub async fn shut_down(&self) {
+        self.shared.stopping.send_replace(true);
+        while self.counts().sessions > 0 {
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// Serves the clients that come to this port, until the router shuts down.
     pub async fn serve(&self, listener: TcpListener, port: Port) {
+        let mut stopping = self.shared.stopping.subscribe();
         loop {
-            match listener.accept().await {
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                _ = stopping.wait_for(|stopping| *stopping) => return,
+            };
+            match accepted {
                 Ok((stream, from)) => {
                     let shared = Arc::clone(&self.shared);
                     tokio::spawn(client(shared, port, stream, from));
@@ -221,10 +266,15 @@ async fn client(shared: Arc<Shared>, port: Port, mut stream: TcpStream, from: So
         return;
     };
     let proxied = proxied.map(|here| (from, here));
+    if port == Port::Primary {
+        let user = String::from_utf8_lossy(&greeted.1.user).into_owned();
+        shared.entries().insert(id, Entry { user, client: from, busy: false, pin: None });
+    }
     let begun = Box::pin(Session::begin(Arc::clone(&shared), port, id, greeted, proxied)).await;
     let end = match begun {
         Ok(session) => Box::pin(session.run()).await,
         Err(end) => end,
     };
+    shared.entries().remove(&id);
     tracing::debug!(%from, why = end.0, "a session has ended");
 }

@@ -29,4 +29,6 @@ pub struct Routes {
     pub primary: Option<Target>,
     /// Where reads go: replicas that are fresh enough. Without one, the primary.
     pub replicas: Vec<Target>,
+    /// A planned switchover is under way: sessions of the write port finish their transaction, then wait.
+    pub draining: bool,
 }

@@ -94,6 +94,7 @@ impl Session {
             routes,
             proxied,
         };
+        session.hold().await;
         session.enter(number).await?;
         Ok(session)
     }
@@ -121,7 +122,14 @@ impl Session {
             self.client.shrink();
             self.server.iter_mut().for_each(|server| server.link.shrink());
             let turn = async {
-                let head = self.idle().await?;
+                let in_transaction = self.state.in_transaction;
+                self.publish(in_transaction);
+                let mut stopping = self.shared.stopping.subscribe();
+                let head = tokio::select! {
+                    _ = stopping.wait_for(|stopping| *stopping), if !in_transaction => return Err(End("the agent stops")),
+                    head = self.idle() => head?,
+                };
+                self.hold().await;
                 self.on_command(head).await
             };
             if let Err(end) = turn.await {
@@ -132,6 +140,24 @@ impl Session {
         self.shared.forget(self.id);
         self.client.close().await;
         end
+    }
+
+    fn publish(&self, busy: bool) {
+        if let Some(entry) = self.shared.entries().get_mut(&self.id) {
+            entry.busy = busy;
+            entry.pin = self.state.stays_without_transaction().map(|_| crate::PinReason::UnknownState);
+        }
+    }
+
+    /// Waits for the end of a drain, unless a transaction is open.
+    async fn hold(&mut self) {
+        self.publish(true);
+        if self.port == Port::Primary && !self.state.in_transaction && self.routes.borrow().draining {
+            self.publish(false);
+            let ended = self.routes.wait_for(|routes| !routes.draining);
+            drop(tokio::time::timeout(self.shared.options.wait, ended).await);
+            self.publish(true);
+        }
     }
 
     async fn answer(&mut self, number: u8, content: &[u8]) -> Result<(), End> {
