@@ -132,13 +132,17 @@ impl ClientPorts {
         let routes = Routes {
             primary: routes.primary.map(target),
             replicas: routes.replicas.into_iter().map(target).collect(),
-            draining: false,
+            draining: routes.draining,
         };
         self.routes.send_if_modified(|known| {
             let is_new = *known != routes;
             *known = routes;
             is_new
         });
+    }
+
+    pub(crate) fn router(&self) -> Router {
+        self.router.clone()
     }
 
     /// What clients have met.

@@ -6,7 +6,7 @@ use crate::callers::Callers;
 use crate::clients::ClientPorts;
 use crate::http::Outlet;
 use crate::input::Input;
-use crate::io::Io;
+use crate::io::{Io, drain};
 use crate::metrics::Measured;
 use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::Notes;
@@ -68,6 +68,15 @@ impl Driver {
             }
         }
         self.supervisor.stopping();
+        if let Some(router) = self.router() {
+            // Sessions that are still open at the limit end with the process.
+            let limit = Duration::from_millis(self.io.context.config.client.drain_ms);
+            let _ = tokio::time::timeout(limit, router.shut_down()).await;
+        }
+    }
+
+    fn router(&self) -> Option<xenon_router::Router> {
+        self.clients.as_ref().map(ClientPorts::router)
     }
 
     async fn on_input(&mut self, input: Input) {
@@ -191,6 +200,12 @@ impl Driver {
                 Action::KeepReport(report) => self.events.keep_report(*report),
                 Action::Amend { node, follow_up, back } => {
                     tokio::spawn(self.events.clone().amend(node, follow_up, back));
+                }
+                Action::AwaitDrain { caller, timeout } => {
+                    tokio::spawn(drain::await_drain(self.io.context.clone(), self.router(), caller, timeout));
+                }
+                Action::ListPinned { caller } => {
+                    tokio::spawn(drain::list_pinned(self.io.context.clone(), self.router(), caller));
                 }
                 action => self.io.carry_out(action),
             }

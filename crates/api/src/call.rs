@@ -1,6 +1,7 @@
 //! Requests of the command line to an agent, and of agents to each other.
 
 use crate::account::{NewAccount, Password};
+use crate::client_port::DrainId;
 use crate::event::EventQuery;
 use crate::job::{BackupOptions, GivenCopy, JobKind, RebuildOptions, RestoreOptions};
 use crate::maintenance::Maintenance;
@@ -93,6 +94,20 @@ pub enum Request {
     },
     /// Cancel the scheduled switchover (leader only).
     CancelSwitchover,
+    /// Between agents: hold new transactions at the client port, and answer when the open ones have finished.
+    DrainClients {
+        /// The handover attempt.
+        drain: DrainId,
+        /// How long the leader waits for the answer, milliseconds.
+        timeout_ms: u64,
+    },
+    /// Between agents: the handover was aborted, and clients continue on the same primary.
+    ReleaseClients {
+        /// The handover attempt.
+        drain: DrainId,
+    },
+    /// Between agents: list the sessions at the client port that cannot move.
+    PinnedSessions,
     /// T4: no node campaigns, and no leader steps down for a lost lease (leader only).
     Pause,
     /// T4: the same until a time, at which the leader ends it. Not a part of [`Request::Pause`]: an older agent would
@@ -277,6 +292,9 @@ impl Request {
             Request::ForceMajority { dry_run: false, .. } => "cluster force-majority",
             Request::SurvivorFacts => "survivor facts",
             Request::HandOver { .. } => "handover",
+            Request::DrainClients { .. } => "drain clients",
+            Request::ReleaseClients { .. } => "release clients",
+            Request::PinnedSessions => "pinned sessions",
             Request::Switchover { dry_run: true, .. } => "cluster switchover --dry-run",
             Request::Switchover { dry_run: false, .. } => "cluster switchover",
             Request::PlanSwitchover { .. } => "cluster switchover",
@@ -385,7 +403,7 @@ impl Request {
         format!("{}{about}", self.name())
     }
 
-    /// The request changes nothing.
+    /// The request is a query or routine traffic between agents, so it is left out of the audit log.
     pub fn is_read_only(&self) -> bool {
         matches!(
             self,
@@ -408,6 +426,9 @@ impl Request {
                 | Request::MayRebuild { .. }
                 | Request::Copies { .. }
                 | Request::InMaintenance(_)
+                | Request::DrainClients { .. }
+                | Request::ReleaseClients { .. }
+                | Request::PinnedSessions
                 | Request::CheckGlobals { .. }
                 | Request::Switchover { dry_run: true, .. }
                 | Request::Rebuild(RebuildOptions { dry_run: true, .. })

@@ -3,6 +3,7 @@
 #[cfg(doc)]
 use crate::Request;
 use crate::account::Account;
+use crate::client_port::PinnedSession;
 use crate::data::FormationFacts;
 use crate::doctor::CheckUp;
 use crate::event::EventPage;
@@ -79,6 +80,11 @@ pub enum Response {
     Formation(Box<FormationFacts>),
     /// To [`Request::Switchover`] with `dry_run`.
     Switchover(SwitchoverPlan),
+    /// To [`Request::PinnedSessions`].
+    PinnedSessions {
+        /// The sessions, in no particular order.
+        sessions: Vec<PinnedSession>,
+    },
     /// To [`Request::SurvivorFacts`].
     Survivor(Box<SurvivorFacts>),
     /// To [`Request::ForceMajority`] with `dry_run`.

@@ -19,6 +19,8 @@ const ELECTION_MIN_MS: u64 = 100;
 const TIME_MAX_MS: u64 = 86_400_000;
 /// The longest pause between two purges of binary logs: 31 days.
 const INTERVAL_MAX_MS: u64 = 31 * TIME_MAX_MS;
+/// The longest drain of the client ports.
+const DRAIN_MAX_MS: u64 = 5000;
 /// The most addresses that follow the primary.
 const SERVICE_ADDRESSES: usize = 8;
 /// A shorter shared secret could be guessed offline.
@@ -415,6 +417,11 @@ impl Check<'_> {
 
     fn client(&mut self, config: &Config) {
         let client = &config.client;
+        if client.drain_ms > DRAIN_MAX_MS {
+            let what =
+                format!("{} ms does not fit into the 10 s that a switchover may take", client.drain_ms);
+            self.error("client.drain", what, format!("give at most {DRAIN_MAX_MS}"));
+        }
         if client.listen.is_none() && client.read_listen.is_none() {
             if self.gives("client") && self.fits("client.listen") && self.fits("client.read-listen") {
                 self.warn(

@@ -164,6 +164,9 @@ section! {
         "read-lag" read_lag_ms: u64 = 5000,
         /// How long a client waits for a primary, milliseconds.
         "wait" wait_ms: u64 = 10_000,
+        /// How long a planned switchover or a stopping agent waits for open transactions at the client ports,
+        /// milliseconds, at most 5000. New transactions are held meanwhile. A switchover uses the leader's value.
+        "drain" drain_ms: u64 = 2000,
         /// Clients at once, at both ports together.
         "max-connections" max_connections: u32 = 2000,
         /// PEM file with the certificate for clients; together with `tls-key`. Without it one is made at every start.

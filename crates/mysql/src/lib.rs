@@ -26,6 +26,7 @@ mod accounts;
 mod acknowledging;
 mod backup;
 mod check_up;
+mod client_activity;
 mod commits;
 mod connections;
 mod control;

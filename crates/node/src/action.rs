@@ -13,7 +13,7 @@ use crate::server::harmless::Reading;
 use crate::server::op::Op;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use xenon_api::{CopyMethod, Envelope, EventKind, Reply, Report, Request};
+use xenon_api::{CopyMethod, DrainId, Envelope, EventKind, Reply, Report, Request};
 use xenon_election::{GroupConfig, NodeId, Record};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rewind::Tail;
@@ -234,6 +234,29 @@ pub enum Action {
         target: Option<(String, u16)>,
         /// The node whose binary log outside readers would need.
         history: Option<NodeId>,
+        /// For a dry run: the nodes whose client ports are asked for sessions that cannot move.
+        dry_run_ports: Option<Vec<NodeId>>,
+    },
+    /// Ask these nodes to drain their client ports, and report when all have answered or the time has passed.
+    DrainPorts {
+        /// The handover attempt.
+        drain: DrainId,
+        /// The nodes, this one included.
+        ports: Vec<NodeId>,
+        /// The longest wait, milliseconds.
+        timeout_ms: u64,
+    },
+    /// Answer the caller when this node's client port has drained.
+    AwaitDrain {
+        /// The leader's call.
+        caller: Caller,
+        /// The longest wait.
+        timeout: Duration,
+    },
+    /// Answer the caller with the sessions at this node's client port that cannot move.
+    ListPinned {
+        /// The leader's call.
+        caller: Caller,
     },
     /// Ask the servers of members whose agents are silent from whom they replicate.
     AskSources {

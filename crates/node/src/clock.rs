@@ -7,7 +7,7 @@ use xenon_config::Timers;
 use xenon_election::{Delay, Term, Timer};
 
 /// How long a planned handover may take before it is undone. Closing writes has its own, shorter bound.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// T1: short, since an operator's change of the config is refused until then.
 const CLIENTS_FIRST_DELAY: Duration = Duration::from_millis(25);
 /// Heartbeat rounds whose sending time is kept: more than fit into a lease.

@@ -16,19 +16,20 @@ use crate::server::disk::DiskAttempt;
 use crate::server::harmless::Reading;
 use crate::server::local::Mysqld;
 use crate::server::op::{Done, StepReport};
+use crate::switchover::Preflight;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Instant;
-use xenon_api::{Call, Envelope, Reply, StreamRequest};
+use xenon_api::{Call, DrainId, Envelope, Reply, StreamRequest};
 use xenon_election::NodeId;
-use xenon_gtid::{GtidSet, Uuid};
+use xenon_gtid::Uuid;
 use xenon_plan::health::Probe;
 use xenon_plan::observation::ServerState;
 use xenon_plan::purge::PurgeAnswer;
 use xenon_plan::{
     AcknowledgingList, Committing, Connections, Judged, LockWait, LogPaths, Purged, ServerPaths, SqlError,
-    ToPersist, Work,
+    ToPersist,
 };
 
 /// One thing that happened.
@@ -138,13 +139,13 @@ pub enum Input {
     /// W5: databases and tables of the leader that this server lacks; `None`: one of them does not say.
     Lacked(Option<Lacked>),
     /// What clients are doing at the primary (T1).
-    Work {
-        /// What each client does.
-        work: Result<Vec<Work>, SqlError>,
-        /// Why the replication account is refused by the target's server.
-        login: Option<SqlError>,
-        /// What the target has purged, where outside readers may need it.
-        purged: GtidSet,
+    Preflight(Box<Preflight>),
+    /// The client ports have drained, or the time for that has passed (T1).
+    PortsDrained {
+        /// The handover attempt.
+        drain: DrainId,
+        /// The nodes that did not finish in time.
+        late: Vec<NodeId>,
     },
     /// Where the server keeps its logs (V4).
     Logs(Box<LogPaths>),

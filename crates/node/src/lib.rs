@@ -65,3 +65,5 @@ pub use server::observation::{configured_unfit, wish};
 pub use server::op::{Done, Op, OperationOutcome, StepOutcome, StepReport, Surroundings};
 pub use server::tail::SERVE_TIMEOUT as TAIL_SERVE_TIMEOUT;
 pub use start::{Notes, Start};
+pub use switchover::Preflight;
+pub use switchover::activity::ClientActivity;

@@ -39,6 +39,7 @@ mod startup;
 mod step;
 pub mod takeover;
 mod twin;
+pub mod xa;
 
 pub use answers::{BinlogPlace, Committing, Ensured, Judged, LogPaths, Purged, Search, ServerPaths};
 pub use applier::{ApplierWatch, relay_log_is_torn};

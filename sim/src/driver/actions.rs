@@ -60,10 +60,18 @@ impl World {
             Action::ListBlockers { pause, .. } => {
                 let server = &self.nodes[at].mysqld;
                 let work = server.lets_agent_in().then(|| server.work()).ok_or_else(|| why_not(server));
-                let work = Input::Work { work, login: None, purged: Default::default() };
+                let (purged, activity) = Default::default();
+                let work =
+                    Input::Preflight(Box::new(xenon_node::Preflight { work, login: None, purged, activity }));
                 let pause = u64::try_from(pause.as_micros()).unwrap_or(0);
                 self.tell_agent(at, pause + 2 * MS, work);
             }
+            // Simulated nodes have no client ports. Some drains take their full time, so that faults can strike during one.
+            Action::DrainPorts { drain, timeout_ms, .. } => {
+                let delay = if drain.term % 5 == 0 { timeout_ms * MS } else { 0 };
+                self.tell_agent(at, delay, Input::PortsDrained { drain, late: Vec::new() });
+            }
+            Action::AwaitDrain { .. } | Action::ListPinned { .. } => {}
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {
                     let server = &self.nodes[node_of(id.as_str())?];

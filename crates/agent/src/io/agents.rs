@@ -10,7 +10,9 @@ use xenon_channel::ChannelError;
 use xenon_election::{GroupConfig, NodeId};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysql::{rights_at, source_at};
-use xenon_node::{FollowUp, Input, SurvivorAnswer, SurvivorQuestion, purge_answer};
+use xenon_node::{
+    ClientActivity, FollowUp, Input, Preflight, SurvivorAnswer, SurvivorQuestion, purge_answer,
+};
 
 /// How long an agent may take to accept a notification.
 const TELL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -48,9 +50,11 @@ pub(super) async fn list_blockers(
     pause: Duration,
     target: Option<(String, u16)>,
     history: Option<NodeId>,
+    dry_run_ports: Option<Vec<NodeId>>,
 ) {
     tokio::time::sleep(pause).await;
-    let (work, purged, login) = tokio::join!(
+    let (activity, work, purged, login) = tokio::join!(
+        Box::pin(client_activity(&context, dry_run_ports)),
         context.mysql_client.work(STATUS_TIMEOUT),
         async {
             match history {
@@ -64,7 +68,20 @@ pub(super) async fn list_blockers(
             rights_at(&host, port, user, password, context.replication_ssl, STATUS_TIMEOUT).await.err()
         }
     );
-    context.report(Input::Work { work, login, purged }).await;
+    context.report(Input::Preflight(Box::new(Preflight { work, login, purged, activity }))).await;
+}
+
+/// A query that fails counts as no activity. The XA check is repeated, strictly, when writes are closed.
+async fn client_activity(context: &Context, dry_run_ports: Option<Vec<NodeId>>) -> ClientActivity {
+    let prepared_xa = context.mysql_client.unfenced_xa(STATUS_TIMEOUT).await.unwrap_or_default();
+    let Some(ports) = dry_run_ports else {
+        return ClientActivity { prepared_xa, ..ClientActivity::default() };
+    };
+    let (pinned, tables) = tokio::join!(
+        super::drain::pinned_sessions(context, &ports),
+        context.mysql_client.shadow_tables(STATUS_TIMEOUT)
+    );
+    ClientActivity { prepared_xa, pinned, schema_changes: tables.unwrap_or_default() }
 }
 
 /// The GTIDs that a node has purged; empty when it does not answer.

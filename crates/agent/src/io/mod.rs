@@ -7,6 +7,7 @@ pub(crate) mod binlog;
 mod context;
 pub(crate) mod copy;
 mod disks;
+pub(crate) mod drain;
 mod duties;
 pub(crate) mod formation;
 mod hooks;
@@ -159,8 +160,11 @@ impl Io {
             Action::DescribeDonor { order, caller } => {
                 tokio::spawn(rebuild::describe_donor(context, *order, caller));
             }
-            Action::ListBlockers { pause, target, history } => {
-                tokio::spawn(agents::list_blockers(context, pause, target, history));
+            Action::ListBlockers { pause, target, history, dry_run_ports } => {
+                tokio::spawn(agents::list_blockers(context, pause, target, history, dry_run_ports));
+            }
+            Action::DrainPorts { drain, ports, timeout_ms } => {
+                tokio::spawn(drain::drain_ports(context, drain, ports, timeout_ms));
             }
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
@@ -201,6 +205,8 @@ impl Io {
             | Action::TraceBegins { .. }
             | Action::KeepReport(_)
             | Action::Amend { .. }
+            | Action::AwaitDrain { .. }
+            | Action::ListPinned { .. }
             | Action::Stream { .. } => {}
         }
     }

@@ -8,7 +8,7 @@ use crate::out::done;
 use crate::report::follow_up::FollowUp;
 use crate::switchover::Wanted;
 use crate::switchover::pause::cannot_end_then;
-use crate::{Asker, Caller, Context};
+use crate::{Action, Asker, Caller, Context};
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{NodeId, Request as Ask, State};
 
@@ -82,6 +82,14 @@ impl Node {
                     return self.switchover.plan_switchover(cx, out, planned, reply);
                 }
             },
+            Request::DrainClients { drain, timeout_ms } => {
+                return self.drain.hold(cx, out, drain, timeout_ms, reply);
+            }
+            Request::ReleaseClients { drain } => {
+                self.drain.release(drain);
+                done("clients are released")
+            }
+            Request::PinnedSessions => return out.act(Action::ListPinned { caller: reply }),
             Request::CancelSwitchover => match cx.must_lead() {
                 Some(refused) => refused,
                 None => return self.switchover.cancel_switchover(cx, out, reply),

@@ -102,7 +102,7 @@ impl Node {
                         self.then(rest, Event::Frozen { ticket, result: Err(reason) });
                     }
                 }
-                Effect::Quiesce { ticket } => self.operate(Op::Quiesce(ticket)),
+                Effect::Quiesce { ticket } => self.drain.begin(&context!(self), &mut self.out, ticket),
                 Effect::CatchUp { ticket, set } => self.operate(Op::CatchUp(ticket, set)),
                 Effect::Rescue { ticket, from, lacks } => {
                     self.out.trace(|trace| trace.on_rescue(&lacks));

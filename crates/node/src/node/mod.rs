@@ -29,9 +29,11 @@ use crate::report::Reports;
 use crate::server::Server;
 use crate::server::locks::not_ended;
 use crate::server::observation::{configured_unfit, server_view, wish};
+use crate::server::op::Op;
 use crate::server::process::on_not_killed;
 use crate::start::Start;
 use crate::switchover::Switchover;
+use crate::switchover::drain::Drain;
 use effects::Pending;
 use std::sync::Arc;
 use std::time::Instant;
@@ -74,6 +76,7 @@ pub struct Node {
     recovery: Recovery,
     rebuild: Rebuild,
     switchover: Switchover,
+    drain: Drain,
     maintenance: MaintenanceWatch,
     peers: Peers,
     members: Members,
@@ -111,6 +114,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     Node::drive_rebuild,
     Node::mend_relay_log,
     Node::replan,
+    |node| node.drain.check(&context!(node), &mut node.out),
     |node| node.recovery.compare_tables(&context!(node), &mut node.out),
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.duties.check(&context!(node), &mut node.out),
@@ -174,6 +178,7 @@ impl Node {
             recovery: Recovery::new(notes.rewind),
             rebuild: Rebuild::default(),
             switchover: Switchover::new(notes.planned.transpose(), notes.pause_end),
+            drain: Drain::default(),
             maintenance: MaintenanceWatch::new(notes.maintenance),
             peers: Peers::default(),
             members: Members::default(),
@@ -242,6 +247,7 @@ impl Node {
             self.duties.wake_at(),
             self.address.wake_at(self.now),
             self.switchover.wake_at(self.now, self.unix_ms),
+            self.drain.holds_until(),
             self.maintenance.wake_at(self.now, self.unix_ms),
         ]
         .into_iter()
@@ -326,8 +332,13 @@ impl Node {
                 self.ask_core_if(request);
             }
             Input::Lacked(found) => self.rebuild.on_lacked(self.now, out, found),
-            Input::Work { work, login, purged } => {
-                let request = self.switchover.on_work(cx, out, self.duties.known(), work, login, &purged);
+            Input::PortsDrained { drain, late } => {
+                if let Some(ticket) = self.drain.on_drained(cx, out, drain, &late) {
+                    self.operate(Op::Quiesce(ticket));
+                }
+            }
+            Input::Preflight(preflight) => {
+                let request = self.switchover.on_work(cx, out, self.duties.known(), *preflight);
                 self.ask_core_if(request);
             }
             Input::Logs(places) => self.server.on_logs(out, *places),

@@ -22,6 +22,8 @@ pub struct ClientServer {
 pub struct ClientRoutes {
     /// The primary, from its election on.
     pub primary: Option<ClientServer>,
+    /// A planned switchover is about to close the primary, so new transactions must wait.
+    pub draining: bool,
     /// Replicas that are fresh enough; the node's own alone, when it is.
     pub replicas: Vec<ClientServer>,
     /// The version of the node's own server, when it is known.
@@ -50,6 +52,7 @@ impl Node {
         ClientRoutes {
             replicas: if self.reads_are_fresh() { vec![own(0, false)] } else { self.fresh_members() },
             primary,
+            draining: self.drain.holds_until().is_some(),
             version: self.server.observed().map(|server| server.version.clone()),
         }
     }

@@ -1,6 +1,8 @@
 //! `cluster switchover`: a planned handover (T1), after a check for what blocks it.
 
+pub(crate) mod activity;
 mod disable;
+pub(crate) mod drain;
 pub(crate) mod pause;
 mod preparing;
 mod scheduled_switchover;
@@ -8,10 +10,12 @@ pub(crate) mod stop;
 
 use crate::action::Action;
 use crate::{Asker, Caller, Context, CoreRequest, Out};
+use activity::{ClientActivity, xa_blocker};
 use disable::Disabling;
 use pause::{PauseEnd, Pausing};
 use preparing::Preparing;
 use scheduled_switchover::ScheduledSwitchover;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use stop::Stopping;
 use xenon_api::{Refusal, Reply, Response, SwitchoverPlan};
@@ -38,6 +42,8 @@ pub(crate) struct Wanted {
     until: Instant,
     reply: Caller,
     preparing: Option<Preparing>,
+    /// The XA transactions that were prepared at every check so far.
+    prepared_xa: Option<BTreeSet<String>>,
 }
 
 impl Wanted {
@@ -49,8 +55,30 @@ impl Wanted {
         reply: Caller,
     ) -> Wanted {
         let until = cx.now + Duration::from_millis(wait_ms).min(WAIT_MAX);
-        Wanted { target, dry_run, term: cx.core.record().term, asked: cx.now, until, reply, preparing: None }
+        Wanted {
+            target,
+            dry_run,
+            term: cx.core.record().term,
+            asked: cx.now,
+            until,
+            reply,
+            preparing: None,
+            prepared_xa: None,
+        }
     }
+}
+
+/// The facts that decide whether a switchover can begin.
+#[derive(Debug)]
+pub struct Preflight {
+    /// The sessions at the primary.
+    pub work: Result<Vec<Work>, SqlError>,
+    /// The error with which the target's server refuses the replication account.
+    pub login: Option<SqlError>,
+    /// The GTIDs that the target has purged, if outside readers may need them.
+    pub purged: GtidSet,
+    /// Client activity that outlasts single statements.
+    pub activity: ClientActivity,
 }
 
 /// Everything that moves the primary on purpose, or keeps it where it is.
@@ -125,23 +153,20 @@ impl Switchover {
         let history = wanted
             .filter(|wanted| wanted.dry_run && has_readers)
             .and_then(|wanted| Some(cx.core.plan_handover(wanted.target.as_ref()).ok()?.target));
-        out.act(Action::ListBlockers { pause, target, history });
+        let dry_run_ports = wanted.filter(|wanted| wanted.dry_run).map(|_| drain::reachable_ports(cx));
+        out.act(Action::ListBlockers { pause, target, history, dry_run_ports });
     }
 
     /// What clients are doing is known: begin, wait, or refuse.
-    ///
-    /// `purged`: what the target has purged, where outside readers may need it.
     #[must_use]
     pub(crate) fn on_work(
         &mut self,
         cx: &Context,
         out: &mut Out,
         duties: Option<&Duties>,
-        work: Result<Vec<Work>, SqlError>,
-        login: Option<SqlError>,
-        purged: &GtidSet,
+        Preflight { work, login, purged, activity }: Preflight,
     ) -> Option<CoreRequest> {
-        let Some(wanted) = self.wanted.take_if(|wanted| wanted.preparing.is_none()) else {
+        let Some(mut wanted) = self.wanted.take_if(|wanted| wanted.preparing.is_none()) else {
             return self.on_work_while_stopping(cx, work);
         };
         if out.has_left(wanted.reply) {
@@ -158,6 +183,9 @@ impl Switchover {
             );
             return None;
         }
+        let prepared_xa = wanted.prepared_xa.get_or_insert_with(|| activity.prepared_xa.clone());
+        prepared_xa.retain(|xid| activity.prepared_xa.contains(xid));
+        let unfinished_xa = xa_blocker(prepared_xa);
         let mut in_the_way = Vec::new();
         match cx.core.plan_handover(wanted.target.as_ref()) {
             Err(no) if !may_pass(cx, wanted.target.as_ref()) => {
@@ -170,9 +198,9 @@ impl Switchover {
                 out.answer(wanted.reply, Reply::Refused(told(no)));
                 return None;
             }
-            // An account that has just been made, or is being repaired, is not long in coming.
+            // Lag, an account that is being repaired and a prepared XA transaction usually pass within moments.
             Ok(plan)
-                if (plan.behind.is_some() || login.is_some())
+                if (plan.behind.is_some() || login.is_some() || unfinished_xa.is_some())
                     && cx.now.duration_since(wanted.asked) < STALE_STATUS_WINDOW =>
             {
                 self.wanted = Some(wanted);
@@ -184,9 +212,11 @@ impl Switchover {
                 let mut found: Vec<Refusal> = known.cloned().map(told).collect();
                 found.extend(login.map(|error| could_not_follow(cx, &plan.target, &error)));
                 found.extend(blockers_of(work));
+                found.extend(unfinished_xa);
                 let own = cx.server.observed().map(|server| &server.purged);
                 let lacks = own.map_or_else(GtidSet::new, |own| purged.subtract(own));
                 let mut notes = duties.cloned().unwrap_or_default().left_behind(plan.target.as_str(), &lacks);
+                notes.extend(activity.notes());
                 notes.extend(is_upgraded_last(cx, &plan));
                 notes.extend(plan.left_behind.iter().map(|id| {
                     format!(
@@ -210,6 +240,7 @@ impl Switchover {
                 in_the_way.extend(login.map(|error| could_not_follow(cx, &plan.target, &error)));
                 in_the_way.extend(plan.behind.map(told));
                 in_the_way.extend(blockers_of(work));
+                in_the_way.extend(unfinished_xa);
             }
         }
         if in_the_way.is_empty() {
@@ -310,6 +341,12 @@ fn steps_of(cx: &Context, plan: &HandoverPlan) -> Vec<String> {
             }
             false => format!("{id} does not follow {me} now; it follows {target} once it can"),
         });
+    }
+    if cx.config.client.listen.is_some() {
+        let limit = cx.config.client.drain_ms;
+        steps.push(format!(
+            "the client ports hold new transactions, and wait up to {limit} ms for the open ones"
+        ));
     }
     steps.push(format!(
         "{me} closes writes (super_read_only), for at most 2 s; if that fails, it stays the primary"

@@ -1,0 +1,49 @@
+//! Client activity that outlasts single statements, and its description in the plan of a switchover.
+
+use std::collections::BTreeSet;
+use xenon_api::{PinnedSession, Refusal};
+use xenon_election::NodeId;
+use xenon_plan::xa::list_xids;
+
+/// Further sessions are counted and not listed.
+const LISTED_MAX: usize = 20;
+
+/// Long-lived client activity that a switchover would interrupt.
+#[derive(Debug, Clone, Default)]
+pub struct ClientActivity {
+    /// Prepared XA transactions that the primary would still commit after it is closed.
+    pub prepared_xa: BTreeSet<String>,
+    /// Sessions that cannot move, with the node of their client port. Collected for a dry run only.
+    pub pinned: Vec<(NodeId, PinnedSession)>,
+    /// Helper tables of online schema change tools. Collected for a dry run only.
+    pub schema_changes: Vec<String>,
+}
+
+impl ClientActivity {
+    /// Returns the notes for a dry run.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let sessions = self.pinned.iter().take(LISTED_MAX).map(|(node, session)| {
+            let PinnedSession { id, user, client, reason } = session;
+            format!("session {id} of {user} from {client} at the client port of {node} cannot move and will be closed: {reason}")
+        });
+        let unlisted = self.pinned.len().saturating_sub(LISTED_MAX);
+        let more = (unlisted > 0).then(|| format!("{unlisted} more session(s) cannot move"));
+        let changes = self.schema_changes.iter().map(|table| {
+            format!(
+                "the table {table} looks like an online schema change in progress (pt-online-schema-change or gh-ost). A \
+                 switchover can abort the tool and leave its table and triggers behind: let it finish first"
+            )
+        });
+        sessions.chain(more).chain(changes).collect()
+    }
+}
+
+/// Returns the blocker for XA transactions that stay prepared.
+pub(super) fn xa_blocker(xids: &BTreeSet<String>) -> Option<Refusal> {
+    (!xids.is_empty()).then(|| {
+        Refusal::new(
+            format!("{} XA transaction(s) are prepared and not finished: {}", xids.len(), list_xids(xids)),
+            "wait for the transaction manager (--wait SECONDS), or run XA COMMIT or XA ROLLBACK on the primary",
+        )
+    })
+}

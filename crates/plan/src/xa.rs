@@ -1,0 +1,57 @@
+//! Prepared XA transactions that their transaction manager has not finished.
+
+use std::collections::BTreeSet;
+
+/// Further XIDs are counted and not listed.
+const LISTED_MAX: usize = 5;
+
+/// Formats an XID as `XA COMMIT` accepts it. Parts that are not plain text are written in hexadecimal.
+pub fn xid_literal(gtrid: &[u8], bqual: &[u8], format_id: i64) -> String {
+    let part = |bytes: &[u8]| match bytes
+        .iter()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:".contains(byte))
+    {
+        true => format!("'{}'", String::from_utf8_lossy(bytes)),
+        false => format!("X'{}'", bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()),
+    };
+    match (bqual, format_id) {
+        ([], 1) => part(gtrid),
+        _ => format!("{},{},{format_id}", part(gtrid), part(bqual)),
+    }
+}
+
+/// Lists the first XIDs for a message.
+pub fn list_xids(xids: &BTreeSet<String>) -> String {
+    let listed = xids.iter().take(LISTED_MAX).map(String::as_str).collect::<Vec<_>>().join(" and ");
+    match xids.len().saturating_sub(LISTED_MAX) {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}
+
+/// Tracks the XIDs that were prepared at two consecutive observations of the primary.
+#[derive(Debug, Clone, Default)]
+pub struct UnfinishedXa {
+    last_seen: BTreeSet<String>,
+    unfinished: BTreeSet<String>,
+}
+
+impl UnfinishedXa {
+    /// Takes the result of `XA RECOVER`.
+    pub fn observe(&mut self, prepared: BTreeSet<String>) {
+        self.unfinished = &self.last_seen & &prepared;
+        self.last_seen = prepared;
+    }
+
+    /// Returns the warning for the operator, if any XID is unfinished.
+    pub fn warning(&self) -> Option<String> {
+        (!self.unfinished.is_empty()).then(|| {
+            format!(
+                "{} XA transaction(s) stay prepared on the primary and hold their locks: {}. Run XA COMMIT or XA ROLLBACK \
+                 for each on this node, never on a replica",
+                self.unfinished.len(),
+                list_xids(&self.unfinished)
+            )
+        })
+    }
+}
