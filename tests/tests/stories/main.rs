@@ -16,6 +16,7 @@ mod dashboard;
 mod data_folder;
 mod disks;
 mod doctor;
+mod drain;
 mod fencing;
 mod follower_killed;
 mod form;
