@@ -106,9 +106,9 @@ nightly: ## Run what `make test` leaves out, some 90 minutes, then break one clu
 	$(MAKE) --no-print-directory servers ARGS= && \
 	'$(BIN_DIR)/chaos' --minutes $(if $(filter file,$(origin MINUTES)),60,$(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-chaos: ## Break a cluster of real servers in every way, in the order of a seed (MINUTES=… SEED=…)
+chaos: ## Break a cluster of real servers in every way, in the order of a seed (MINUTES=… SEED=… XENON_SERVER=mariadb)
 	@scripts/setup chaos
-	@$(WITH_MYSQL) && \
+	@$(if $(filter mariadb,$(XENON_SERVER)),$(WITH_MARIADB) XENON_BIN_DIR='$(BIN_DIR)',$(WITH_MYSQL)) && \
 	cargo build --profile $(PROFILE) --workspace --bins && \
 	exec '$(BIN_DIR)/chaos' --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 

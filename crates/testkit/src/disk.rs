@@ -47,7 +47,8 @@ impl Volume {
     fn size_mib(self) -> u64 {
         match self {
             Self::Data | Self::Binlog => 2048,
-            Self::Record => 8,
+            // Quarantined transactions accumulate here.
+            Self::Record => 500,
         }
     }
 

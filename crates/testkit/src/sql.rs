@@ -89,7 +89,10 @@ impl Sql {
     }
 
     /// As [`Sql::rows`], with the error as the server gave it.
-    pub(crate) async fn ask<T: FromRow + Send + 'static>(
+    ///
+    /// # Errors
+    /// As [`Sql::rows`].
+    pub async fn ask<T: FromRow + Send + 'static>(
         &mut self,
         statement: &str,
         deadline: Duration,
