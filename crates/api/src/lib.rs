@@ -12,6 +12,7 @@ mod doctor;
 mod event;
 mod history;
 mod job;
+mod legacy;
 mod maintenance;
 mod majority;
 mod metadata;
@@ -58,6 +59,7 @@ pub use status::{
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
 pub use together::as_of_one_moment;
 pub use xenon_plan::rebuild::CopyMethod;
+pub use xenon_plan::{Code, Command, Severity, Warning};
 
 use serde::{Deserialize, Serialize};
 use xenon_election::{Message, NodeId};

@@ -7,6 +7,7 @@ use crate::planned::PlannedSwitchover;
 use serde::{Deserialize, Serialize};
 use xenon_election::{NodeId, Rejoin, Standing};
 use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::{Code, Warning};
 
 /// One node's whole status.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -71,6 +72,14 @@ pub struct NodeStatus {
     pub counters: Counters,
     /// Why this node may not lead; `None` when it may.
     pub unfit: Option<String>,
+    /// The code for `unfit`. Agents of version 0.1 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub unfit_code: Option<Code>,
+    /// The node's position and its knowledge of the last primary, while it knows no leader.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<serde_json::Map<String, serde_json::Value>>"))]
+    pub election: Option<Box<crate::SurvivorFacts>>,
     /// Errant transactions: those that the leader does not have.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub errant: GtidSet,
@@ -79,6 +88,9 @@ pub struct NodeStatus {
     /// Warnings for the operator.
     #[serde(rename = "troubles")]
     pub warnings: Vec<String>,
+    /// The same warnings with their codes. Agents of version 0.1 send only `troubles`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Warning>,
     /// What the agent does, or is about to do, to repair the node's data. What that repairs is not among `troubles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
@@ -116,6 +128,16 @@ impl NodeStatus {
     pub const DEGRADED: &str = "DEGRADED: ";
     /// How the warning begins that nobody is elected for now.
     pub const PAUSED: &str = "the cluster is paused";
+
+    /// Returns whether this node is the elected leader.
+    pub fn leads(&self) -> bool {
+        self.state == xenon_election::State::Leader.word()
+    }
+
+    /// Returns whether clients can write to this node's server.
+    pub fn takes_writes(&self) -> bool {
+        self.mysql.alive && self.mysql.writable
+    }
 
     /// This node's own maintenance, if it is in one.
     pub fn own_maintenance(&self) -> Option<&Maintenance> {

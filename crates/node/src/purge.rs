@@ -8,7 +8,7 @@ use crate::action::Action;
 use crate::{Context, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use xenon_api::{EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Response};
+use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Response, Warning};
 use xenon_config::Config;
 use xenon_election::{GroupConfig, NodeId, State};
 use xenon_plan::disk::Disk;
@@ -89,9 +89,12 @@ impl Purge {
         server.binlog_position.saturating_sub(counted)
     }
 
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
         let warnings = if self.is_on() { self.watch.warnings() } else { Vec::new() };
-        warnings.into_iter().map(|warning| warning.text).collect()
+        warnings
+            .into_iter()
+            .map(|warning| Code::BinlogsHeld.warning(warning.text).about(warning.node))
+            .collect()
     }
 
     /// Asks the other members when a round is due.
@@ -163,8 +166,7 @@ impl Purge {
         out.act(Action::Purge { within });
     }
 
-    /// Logs each member and stage once. Lasting warnings are told apart without their numbers, so two members would be
-    /// one there.
+    /// Logs each member and stage once.
     fn log_warnings(&mut self, out: &mut Out) {
         let before = std::mem::take(&mut self.told_warnings);
         for warning in self.watch.warnings() {

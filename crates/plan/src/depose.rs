@@ -5,6 +5,7 @@ use crate::health::Verdict;
 use crate::observation::ServerState;
 use crate::role::{Address, Process, Seen};
 use crate::step::{Plan, Step};
+use crate::warning::Code;
 
 /// Steps that leave a server read-only with no application session. Returns the server when it takes further
 /// statements; `None` when nothing more can be asked of it now.
@@ -23,7 +24,8 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
             // A stalled disk can make every replica miss its probes at once. None of them writes for clients, so D3
             // gives no reason to send them all through crash recovery.
             plan.warnings.push(
-                "mysqld hangs; it is closed to clients, so it is left to come back by itself".to_owned(),
+                Code::ServerUnresponsive
+                    .warning("mysqld hangs; it is closed to clients, so it is left to come back by itself"),
             );
         }
         return None;
@@ -48,9 +50,9 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
         if seen.term_stands {
             // An agent that was restarted and cannot observe its server does not know that it leads. Until another
             // node campaigns, its clients may be served by right, and nobody else would serve them.
-            plan.warnings.push(format!(
+            plan.warnings.push(Code::NotFenced.warning(format!(
                 "{why}, and it may be open: it is left to its clients until another node campaigns"
-            ));
+            )));
         } else {
             plan.push(Step::KillMysqld, format!("{why}, so it cannot be closed any other way: {reason}"));
         }
@@ -107,11 +109,8 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
     }
     match seen.health {
         Verdict::Hung => {
-            plan.warnings.push(
-                "mysqld hangs while no majority is heard; nothing that it does can be acknowledged, so it is left \
-                 alone"
-                    .to_owned(),
-            );
+            plan.warnings.push(Code::ServerUnresponsive.warning("mysqld hangs while no majority is heard; nothing that it does can be acknowledged, so it is left \
+                 alone"));
             return;
         }
         Verdict::Dying if may_be_open(seen) => {

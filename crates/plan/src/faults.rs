@@ -3,6 +3,7 @@
 use crate::commits::Standstill;
 use crate::disk::Disk;
 use crate::step::brief;
+use crate::warning::{Code, Warning};
 use xenon_gtid::GtidSet;
 
 /// Where the process works, compared with where its data folder should be.
@@ -95,59 +96,64 @@ impl Faults {
     }
 
     /// What an operator should know, and do.
-    pub fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
         match &self.folder {
-            Folder::Moved(to) => warnings.push(format!(
+            Folder::Moved(to) => warnings.push(Code::DataDirectoryLost.warning(format!(
                 "the data folder {} was moved to {to} under the running mysqld: move it back, or stop mysqld \
                  (xenoncli mysql shutdown) and rebuild this node",
                 self.data_folder
-            )),
-            Folder::Deleted => warnings.push(format!(
+            ))),
+            Folder::Deleted => warnings.push(Code::DataDirectoryLost.warning(format!(
                 "the data folder {} was deleted under the running mysqld: what it has exists only in the files that \
                  it holds open, and is gone when it ends; rebuild this node",
                 self.data_folder
-            )),
-            Folder::Missing => warnings.push(format!(
+            ))),
+            Folder::Missing => warnings.push(Code::DataDirectoryLost.warning(format!(
                 "the data folder {} holds no data, so mysqld is not started: it was deleted or moved away, or its \
                  disk is not mounted. Bring it back, or rebuild this node",
                 self.data_folder
-            )),
+            ))),
             Folder::Unknown | Folder::Right => {}
         }
         if self.disk.cannot_serve().is_some() || matches!(self.disk, Disk::Low { .. } | Disk::Slow { .. }) {
+            let code =
+                if self.disk.cannot_serve().is_some() { Code::DiskFailing } else { Code::DiskPressure };
             let hint = self.disk.hint();
             let hint = if hint.is_empty() { String::new() } else { format!("; {hint}") };
-            warnings.push(format!("the disk of {} {}{hint}", self.disk_folder, self.disk));
+            warnings.push(
+                code.warning(format!("the disk of {} {}{hint}", self.disk_folder, self.disk))
+                    .about(&self.disk_folder),
+            );
         }
         if let Some(Standstill::Wedged { .. }) = self.standstill
             && let Some(why) = self.cannot_serve()
         {
-            warnings.push(format!("{why}; its own log and SHOW ENGINE INNODB STATUS may tell why"));
+            warnings.push(
+                Code::CommitsStalled
+                    .warning(format!("{why}; its own log and SHOW ENGINE INNODB STATUS may tell why")),
+            );
         }
         if let Some(set) = &self.unreleased {
-            warnings.push(format!(
+            warnings.push(Code::AcknowledgementLost.warning(format!(
                 "enough voters have {}, and its commits wait all the same: an acknowledgement was lost (MySQL bugs \
                  104015, 101056)",
                 brief(set)
-            ));
+            )));
         }
         match &self.locked_out {
-            Some(LockedOut::Full) => warnings.push(
-                "mysqld has no free connection, not even for this agent: raise max_connections, give it an \
-                 admin_address, or take SUPER and CONNECTION_ADMIN from the clients' accounts"
-                    .to_owned(),
-            ),
-            Some(LockedOut::Refused(why)) => warnings.push(format!(
+            Some(LockedOut::Full) => warnings.push(Code::AgentLockedOut.warning("mysqld has no free connection, not even for this agent: raise max_connections, give it an \
+                 admin_address, or take SUPER and CONNECTION_ADMIN from the clients' accounts").about("connections")),
+            Some(LockedOut::Refused(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
                 "mysqld does not let this agent in, which can neither observe nor change it: {why}. Give the account \
                  of mysql.admin the password of mysql.passwd again (ALTER USER), or correct the file and restart the \
                  agent"
-            )),
-            Some(LockedOut::NoWay(why)) => warnings.push(format!(
+            )).about("login")),
+            Some(LockedOut::NoWay(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
                 "mysqld runs, but this agent cannot connect to it, and can neither observe nor change it: {why}. If \
                  its socket's file was removed, restart mysqld; else set mysql.socket, or mysql.host and mysql.port, \
                  to where it listens"
-            )),
+            )).about("socket")),
             None => {}
         }
         warnings

@@ -5,6 +5,7 @@ use crate::health::Verdict;
 use crate::observation::ServerState;
 use crate::role::{Process, Seen};
 use crate::step::Plan;
+use crate::warning::Code;
 
 /// Why the local server could not be a primary; `None` when it could.
 pub fn unfit(seen: &Seen) -> Option<String> {
@@ -132,7 +133,9 @@ pub fn lacks_rows(server: &ServerState) -> Option<Danger> {
 /// Whatever this node is to be: at the next failover it is too late to hear of it.
 pub(crate) fn tell_settings(seen: &Seen, plan: &mut Plan) {
     let Some(server) = &seen.server else { return };
-    plan.warnings.extend(dangers(server).map(|why| format!("this node should not be the primary: {why}")));
+    plan.warnings.extend(dangers(server).map(|why| {
+        Code::UnsafeSetting.warning(format!("this node should not be the primary: {why}")).about(why.check)
+    }));
 }
 
 /// What the applier has stopped with, now or at its last attempt.

@@ -5,6 +5,7 @@ use crate::fitness::broken_applier;
 use crate::observation::{ReceiverState, Replication, ServerState, SourceAddress};
 use crate::role::{Seen, Variables};
 use crate::step::{Plan, Step, brief};
+use crate::warning::{Code, Command, Warning};
 use xenon_gtid::GtidSet;
 
 pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan: &mut Plan) {
@@ -153,7 +154,8 @@ fn repoint(
     let elsewhere = in_vain || !has_source(source, replication, seen);
     if elsewhere && !replication.applier_running {
         if !start_applier(replication, server, seen, plan) {
-            plan.warnings.push("this node follows no one until its applier runs again".to_owned());
+            plan.warnings
+                .push(Code::NotReplicating.warning("this node follows no one until its applier runs again"));
         }
         // S3: relay logs survive a change of source only while the applier runs, and one that has just been
         // started may stop at once again, on the transaction on which it stopped before.
@@ -184,7 +186,10 @@ fn repoint(
             plan.warnings.push(told_receiver_error(&replication.receiver_error));
         }
     } else if replication.receiver == ReceiverState::Connecting && !replication.receiver_error.is_empty() {
-        plan.warnings.push(format!("the receiver cannot connect: {}", replication.receiver_error));
+        plan.warnings.push(
+            Code::SourceUnreachable
+                .warning(format!("the receiver cannot connect: {}", replication.receiver_error)),
+        );
     }
     // The receiver first: the new primary's marker waits for somebody's acknowledgement, and switching the
     // source side off takes up to a second.
@@ -196,14 +201,15 @@ fn repoint(
     true
 }
 
-fn told_receiver_error(error: &str) -> String {
+fn told_receiver_error(error: &str) -> Warning {
     if lacks_purged(error) {
-        return format!(
+        let message = format!(
             "this node needs a rebuild: the primary has purged binlogs that this node has not received (it was gone \
              for too long, see raft.purge-binlog-wait); rebuild it: xenoncli mysql rebuildme. The receiver: {error}"
         );
+        return Code::ReceiverStopped.warning(message).about("purged").with_command(Command::RebuildMe);
     }
-    format!("the receiver has stopped: {error}")
+    Code::ReceiverStopped.warning(format!("the receiver has stopped: {error}"))
 }
 
 /// The source says that it does not have any more what this server would get next.
@@ -268,10 +274,10 @@ fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, p
 /// Whatever this node is to be: with a broken applier it falls behind, and cannot lead.
 pub(crate) fn tell_broken_applier(seen: &Seen, plan: &mut Plan) {
     if let Some(error) = broken_applier(seen) {
-        plan.warnings.push(format!(
+        plan.warnings.push(Code::ApplierStopped.warning(format!(
             "the applier has stopped: {error}. This node falls behind and may not lead until the cause is repaired \
              (the applier is tried again every few seconds) or the node is rebuilt"
-        ));
+        )));
     }
 }
 
@@ -287,12 +293,12 @@ fn semi_sync_source_off(server: &ServerState, seen: &Seen, plan: &mut Plan) {
 }
 
 pub(crate) fn plan_invalid(errant: &GtidSet, seen: &Seen, plan: &mut Plan) {
-    plan.warnings.push(format!(
+    plan.warnings.push(Code::ErrantTransactions.warning(format!(
         "INVALID: the leader does not have {} ({} transaction(s)); this node does not replicate until it is rebuilt, \
          or an operator has dealt with them",
         brief(errant),
         errant.count()
-    ));
+    )));
     let why = "this node has errant transactions";
     let Some(server) = depose::plan(why, seen, plan) else { return };
     stop_receiver("a node with errant transactions does not replicate", server, plan);

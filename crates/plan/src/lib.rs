@@ -39,6 +39,7 @@ mod startup;
 mod step;
 pub mod takeover;
 mod twin;
+mod warning;
 pub mod xa;
 
 pub use answers::{BinlogPlace, Committing, Ensured, Judged, LogPaths, Purged, Search, ServerPaths};
@@ -64,6 +65,7 @@ pub use start_command::{AfterFailure, StartCommand};
 pub use startup::{ToPersist, is_switched, startup_names, startup_value, to_persist};
 pub use step::{Plan, Planned, Step, brief, named};
 pub use twin::Twin;
+pub use warning::{Code, Command, Severity, Warning};
 
 /// The next steps towards `role`, given what was observed.
 pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {

@@ -4,6 +4,7 @@
 //! FOR SHARE. Such a session is ended only when a promotion waits for that replica. On the primary, a session that keeps
 //! all writes waiting is named and left alone.
 
+use crate::warning::{Code, Warning};
 use std::collections::BTreeSet;
 
 /// Somebody waits for a lock, and a client's session has it, or stands before it in the queue.
@@ -122,14 +123,15 @@ impl HeldUp {
 }
 
 /// Who keeps all writes of an open primary waiting, for an operator.
-pub fn holds_all_writes(waits: &[LockWait]) -> Option<String> {
+pub fn holds_all_writes(waits: &[LockWait]) -> Option<Warning> {
     let wait = waits.iter().find(|wait| wait.is_of_all_writes() && wait.is_in_the_way())?;
     let LockWait { session, client, .. } = wait;
-    Some(format!(
+    let message = format!(
         "all writes wait for session {session} of {client}, which holds {}, for a backup perhaps. They go on when it \
          releases that; to end it, on the primary: KILL {session}",
         wait.what()
-    ))
+    );
+    Some(Code::WritesLocked.warning(message).about(client))
 }
 
 #[cfg(test)]
@@ -196,7 +198,7 @@ mod tests {
     #[test]
     fn a_read_lock_on_the_primary_is_named() {
         let backup = LockWait { ours: false, ..wait("GLOBAL", "INTENTION_EXCLUSIVE", "SHARED") };
-        assert!(holds_all_writes(&[backup]).is_some_and(|told| told.contains("KILL 7")));
+        assert!(holds_all_writes(&[backup]).is_some_and(|told| told.message.contains("KILL 7")));
         assert_eq!(holds_all_writes(&[wait("TABLE", "SHARED_WRITE", "SHARED_READ_ONLY")]), None);
     }
 }

@@ -4,6 +4,7 @@ use crate::health::Verdict;
 use crate::observation::{ReceiverState, SemiSyncSource, ServerState};
 use crate::role::{Address, Process, Seen, Variables};
 use crate::step::{Plan, Step, brief};
+use crate::warning::Code;
 use xenon_gtid::{Gtid, GtidSet, SourceInterval, Uuid};
 
 /// Whether the server is the open primary of `term`: the marker executed and writes open.
@@ -210,11 +211,8 @@ fn semi_sync(wait: Wait, server: &ServerState, plan: &mut Plan) {
         && server.is_writable()
         && server.semi_sync_source.is_some_and(has_given_up)
     {
-        plan.warnings.push(
-            "commits succeed here without an acknowledgement: semi-sync is enabled, and MySQL has switched it off by \
-             itself (Rpl_semi_sync_source_status). It is switched on again; mysqld's error log says why it went off"
-                .to_owned(),
-        );
+        plan.warnings.push(Code::SemiSyncOff.warning("commits succeed here without an acknowledgement: semi-sync is enabled, and MySQL has switched it off by \
+             itself (Rpl_semi_sync_source_status). It is switched on again; mysqld's error log says why it went off"));
     }
     let on = Step::SemiSyncSourceOn { acknowledgements, only_while_connected };
     let switched_off = plan.has(&Step::SemiSyncSourceOff);
@@ -317,11 +315,11 @@ fn follow_nobody(server: &ServerState, plan: &mut Plan) {
         return;
     }
     if !server.unapplied().is_empty() {
-        plan.warnings.push(format!(
+        plan.warnings.push(Code::PrimaryReplicates.warning(format!(
             "replication was started on the primary by hand, and {} received transaction(s) are not applied; their \
              relay logs are kept. When they are not wanted: RESET REPLICA ALL",
             server.unapplied().count()
-        ));
+        )));
         return;
     }
     plan.push(Step::ForgetSource, why);

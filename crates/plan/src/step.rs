@@ -3,6 +3,7 @@
 use crate::account::Members;
 use crate::observation::SourceAddress;
 use crate::role::Variables;
+use crate::warning::Warning;
 use std::fmt;
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
@@ -239,7 +240,7 @@ pub struct Plan {
     /// The steps. The executor stops at the first that fails and asks for a new plan.
     pub steps: Vec<Planned>,
     /// The warnings for an operator.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 impl Plan {

@@ -102,7 +102,7 @@ fn lost_acknowledgements_are_released_by_a_later_transaction() {
     assert_eq!(steps(&primary(), &seen), [release(1_012)], "far ahead of what is known");
     let plan = plan(&primary(), &seen);
     assert!(why(&plan, "release-commits").contains("a later one releases them"), "{plan:?}");
-    assert!(plan.warnings.join("").contains("lost"), "{plan:?}");
+    assert!(plan.warnings.iter().any(|it| it.code == xenon_plan::Code::AcknowledgementLost), "{plan:?}");
     // Its own earlier one counts.
     server_of(&mut seen).executed = set("a:1-10,a:1012,m:1-5");
     assert_eq!(steps(&primary(), &seen), [release(2_012)]);

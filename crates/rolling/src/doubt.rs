@@ -2,7 +2,7 @@
 
 use super::{Answer, leader, words};
 use std::collections::BTreeMap;
-use xenon_api::{MemberStatus, NodeStatus};
+use xenon_api::{Code, MemberStatus, NodeStatus};
 use xenon_election::Standing;
 
 /// Whose servers are on their way to what they should be.
@@ -68,13 +68,11 @@ pub(super) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit:
     if let Some(planned) = words::planned(primary) {
         return firm(planned);
     }
-    for warning in there().flat_map(|status| &status.warnings) {
-        if warning.starts_with(NodeStatus::PAUSED) {
-            return firm(warning.clone());
-        }
-        if warning.starts_with(NodeStatus::DEGRADED) {
-            return Some(Doubt { text: warning.clone(), passes: is_under_way });
-        }
+    if let Some(pause) = there().find_map(|status| status.warning(Code::Paused)) {
+        return firm(pause.message);
+    }
+    if let Some(degraded) = there().find_map(|status| status.warning(Code::Degraded)) {
+        return Some(Doubt { text: degraded.message, passes: is_under_way });
     }
     there().find_map(|status| {
         let member = primary.members.iter().find(|member| member.id == status.id);

@@ -83,6 +83,9 @@ pub(crate) fn full() -> Measured {
         errant: executed,
         doing: Vec::new(),
         warnings: vec!["something".to_owned()],
+        findings: Vec::new(),
+        unfit_code: None,
+        election: None,
         repair: None,
         purge: PurgeStatus {
             on: true,

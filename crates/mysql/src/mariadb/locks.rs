@@ -277,6 +277,9 @@ mod tests {
             session(7, "backup", "Sleep", "", ""),
         ];
         let waits = found(&sessions, &BTreeSet::new(), &[lock(7, "BACKUP_FTWRL2", None)], &|_| false);
-        assert!(holds_all_writes(&waits).is_some_and(|told| told.contains("session 7 of backup@localhost")));
+        assert!(
+            holds_all_writes(&waits)
+                .is_some_and(|told| told.message.contains("session 7 of backup@localhost"))
+        );
     }
 }

@@ -9,6 +9,7 @@ use crate::server::op::{Done, Op, OperationOutcome, StepReport};
 use crate::server::steps::AfterStep;
 use std::path::PathBuf;
 use std::time::Instant;
+use xenon_api::Code;
 use xenon_election::{Event, LocalView, State};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Judged, SqlError};
@@ -71,9 +72,12 @@ impl Node {
 
     pub(super) fn replan(&mut self) {
         if self.server.may_plan_now(&server_context!(self)) {
-            let not_rewound = self.recovery.not_rewound(&context!(self));
-            let others = [self.outside.not_kept.clone(), self.rebuild.gaps().warning()];
-            self.server.replan(&server_context!(self), &mut self.out, not_rewound, others);
+            let others = [
+                self.recovery.not_rewound(&context!(self)).map(|text| Code::RewindRefused.warning(text)),
+                self.outside.not_kept.as_ref().map(|text| Code::EventsNotSaved.warning(text)),
+                self.rebuild.gaps().warning().map(|text| Code::UnloggedData.warning(text)),
+            ];
+            self.server.replan(&server_context!(self), &mut self.out, others.into_iter().flatten());
         }
     }
 

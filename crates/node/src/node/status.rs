@@ -5,11 +5,11 @@ use crate::context::{context, server_context};
 use std::fmt::Display;
 use std::path::Path;
 use xenon_api::{
-    Explanation, MemberStatus, MysqlStatus, MysqldStatus, NodeExplanation, NodeStatus, ReplicationStatus,
-    SurvivorFacts,
+    Code, Command, Explanation, MemberStatus, MysqlStatus, MysqldStatus, NodeExplanation, NodeStatus,
+    ReplicationStatus, SurvivorFacts, Warning,
 };
 use xenon_config::Config;
-use xenon_election::{Explained, ExplainedNode, NodeId, Rejoin};
+use xenon_election::{Explained, ExplainedNode, NodeId, Rejoin, State};
 use xenon_plan::observation::{ReceiverState, Replication};
 use xenon_plan::rebuild::Phase;
 
@@ -50,14 +50,17 @@ impl Node {
             agents_down: self.members.agents_down().to_vec(),
             planned_switchover: self.switchover.scheduled().planned().cloned(),
             maintenance: self.maintenance.all(&context!(self)),
-            kept_back,
+            kept_back: kept_back.into_iter().map(|warning| warning.message).collect(),
             possible_loss: record.possible_loss.as_ref().map(|possible_loss| possible_loss.reason.clone()),
             rejoin: config.map(|config| config.rejoin).unwrap_or_default(),
             counters: self.reports.counters(),
             unfit: self.core.unfit(),
+            unfit_code: self.unfit_code(),
+            election: self.core.leader().is_none().then(|| Box::new(self.survivor_facts())),
             errant: record.errant.clone(),
             doing: self.server.doing().to_vec(),
-            warnings,
+            warnings: warnings.iter().map(|warning| warning.message.clone()).collect(),
+            findings: warnings,
             repair,
             purge: self.purge.status(self.server.observed()),
             holds_binlogs: self.rebuild.holds_binlogs(),
@@ -108,7 +111,7 @@ impl Node {
 
     /// Warnings of plans, of elections and of the agent. Of a server whose data is being replaced (`repaired`) only
     /// those that will still hold afterwards.
-    fn warnings(&self, repaired: bool) -> Vec<String> {
+    fn warnings(&self, repaired: bool) -> Vec<Warning> {
         let record = self.core.record();
         let degraded = self
             .core
@@ -127,41 +130,54 @@ impl Node {
                 .map(|at| format!(" until {}", (self.agent.calendar)(at)));
             format!("{}{}: {what}", NodeStatus::PAUSED, until.unwrap_or_default())
         });
-        let rebuild = self.rebuild.warning().filter(|_| !repaired);
-        let (http, not_reached) = (self.outside.http.clone(), self.outside.not_reached.clone());
-        // What keeps the new data from following is for an operator.
-        let is_of_its_data = !repaired || self.rebuild.phase() == Some(Phase::Follow);
-        let of_server = self.server.warnings().iter().filter(|_| is_of_its_data).cloned();
-        let of_server = of_server.chain(self.duties.warnings(context!(self).now_ms()));
-        let lasting = of_server.chain(self.purge.warnings()).chain(self.address.warnings());
-        let planned = self.switchover.scheduled().warning(self.now);
-        let compared = self.recovery.warning(self.core.id());
-        let start_command = self.address.start_command_warning();
-        let leaderless = self.formation.warning().cloned();
-        [
-            not_reached,
-            leaderless,
-            degraded,
-            possible_loss,
-            paused,
-            rebuild,
-            http,
-            planned,
-            compared,
-            start_command,
-        ]
-        .into_iter()
-        .flatten()
-        .chain(self.members.majority_warnings(&context!(self)))
-        .chain(self.core.too_old_to_follow())
-        .chain(lasting)
-        .collect()
+        let cx = context!(self);
+        let mut all = Vec::new();
+        all.extend(coded(Code::PeerPortClosed, self.outside.not_reached.clone()));
+        all.extend(coded(Code::FormationRefused, self.formation.warning().cloned()));
+        all.extend(coded(Code::Degraded, degraded));
+        all.extend(coded(Code::PossibleLoss, possible_loss));
+        all.extend(coded(Code::Paused, paused).map(|it| it.with_command(Command::Resume)));
+        // A blocked rebuild stays visible while the repair is pending.
+        all.extend(self.rebuild.warning().filter(|it| !repaired || it.code == Code::RebuildBlocked));
+        all.extend(coded(Code::HttpUnavailable, self.outside.http.clone()));
+        let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
+        all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
+        all.extend(coded(Code::TablesDiffer, self.recovery.warning(self.core.id())));
+        all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
+        all.extend(self.members.majority_warnings(&cx));
+        all.extend(coded(Code::ServerTooOld, self.core.too_old_to_follow()));
+        // An operator must see why the new data does not replicate.
+        if !repaired || self.rebuild.phase() == Some(Phase::Follow) {
+            all.extend_from_slice(self.server.warnings());
+        }
+        all.extend(coded(Code::PrimaryDuties, self.duties.warnings(cx.now_ms())));
+        all.extend(self.purge.warnings());
+        all.extend(coded(Code::ServiceAddress, self.address.warnings()));
+        all
+    }
+
+    /// Classifies the reason why this node may not lead.
+    fn unfit_code(&self) -> Option<Code> {
+        self.core.unfit()?;
+        let (record, id) = (self.core.record(), self.core.id());
+        let Some(config) = &record.config else { return Some(Code::NeverLeads) };
+        Some(match () {
+            () if self.core.state() == State::Stopped => Code::Disabled,
+            () if !config.is_voter(id) || config.is_witness(id) || self.config.raft.witness => {
+                Code::NeverLeads
+            }
+            () if self.core.is_paused() => Code::Paused,
+            () if !record.errant.is_empty() => Code::ErrantTransactions,
+            () if record.possible_loss.as_ref().is_some_and(|it| it.rows || it.holes) => Code::PossibleLoss,
+            () if self.core.unfit_server().is_none() && config.priority(id) == 0 => Code::NeverLeads,
+            () => Code::CannotLead,
+        })
     }
 
     /// The warnings, and those that are kept back while this node is in maintenance: not what concerns all nodes.
-    fn in_maintenance(&self, warnings: Vec<String>) -> (Vec<String>, Vec<String>) {
+    fn in_maintenance(&self, warnings: Vec<Warning>) -> (Vec<Warning>, Vec<Warning>) {
         let is_shown =
-            |warning: &String| NodeStatus::is_mode(warning) || self.formation.warning() == Some(warning);
+            |warning: &Warning| warning.code.is_cluster_mode() || warning.code == Code::FormationRefused;
         match self.maintenance.own(&context!(self)).is_some() && !context!(self).leads() {
             true => warnings.into_iter().partition(is_shown),
             false => (warnings, Vec::new()),
@@ -219,6 +235,10 @@ impl Node {
         // Notes of duties outlive the agent, and have the name only.
         self.members.survivor_facts(&context!(self), self.reports.primary().or_else(|| self.duties.primary()))
     }
+}
+
+fn coded(code: Code, messages: impl IntoIterator<Item = String>) -> impl Iterator<Item = Warning> {
+    messages.into_iter().map(move |message| code.warning(message))
 }
 
 fn replication_status(replication: &Replication) -> ReplicationStatus {

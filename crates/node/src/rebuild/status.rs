@@ -2,7 +2,7 @@
 
 use super::Rebuild;
 use crate::Context;
-use xenon_api::{BackupStatus, JobKind, JobStatus};
+use xenon_api::{BackupStatus, Code, JobKind, JobStatus, Warning};
 use xenon_plan::rebuild::Ended;
 
 /// How the last job of its kind stands, for counters.
@@ -67,7 +67,8 @@ impl Rebuild {
     }
 
     /// Why a rebuild that is needed does not begin.
-    pub(crate) fn warning(&self) -> Option<String> {
-        self.auto.warning().or_else(|| self.gaps.unlogged.warning())
+    pub(crate) fn warning(&self) -> Option<Warning> {
+        let needed = self.auto.warning().map(|text| Code::RebuildNeeded.warning(text));
+        needed.or_else(|| self.gaps.unlogged.warning().map(|text| Code::UnloggedData.warning(text)))
     }
 }

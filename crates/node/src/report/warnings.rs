@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use xenon_api::{Code, Warning};
 
 /// A warning that was not seen for so long is over. One that comes back sooner (an applier that is tried again every
 /// few seconds) was never gone.
@@ -21,22 +22,18 @@ pub(crate) enum WarningChange {
 /// Warnings that were logged, and last.
 #[derive(Debug, Default)]
 pub(crate) struct LastingWarnings {
-    told: BTreeMap<String, (String, Instant)>,
+    /// The latest message and when it was seen, by code and subject.
+    told: BTreeMap<(Code, String), (String, Instant)>,
 }
 
 impl LastingWarnings {
     /// Takes the warnings as they are at this moment; gives what has changed.
-    pub(crate) fn update(&mut self, now: Instant, warnings: &[String]) -> Vec<WarningChange> {
-        let mut news = Vec::new();
-        for text in warnings {
-            if self.told.len() >= WARNINGS_MAX {
-                break;
-            }
-            let told = self.told.insert(without_numbers(text), (text.clone(), now));
-            if told.is_none() {
-                news.push(WarningChange::Begins(text.clone()));
-            }
-        }
+    pub(crate) fn update(&mut self, now: Instant, warnings: &[Warning]) -> Vec<WarningChange> {
+        let key = |warning: &Warning| (warning.code, warning.subject.clone());
+        let (known, new): (Vec<_>, Vec<_>) = warnings.iter().partition(|it| self.told.contains_key(&key(it)));
+        let new = &new[..new.len().min(WARNINGS_MAX.saturating_sub(self.told.len()))];
+        let mut news: Vec<_> = new.iter().map(|it| WarningChange::Begins(it.message.clone())).collect();
+        self.told.extend(known.iter().chain(new).map(|it| (key(it), (it.message.clone(), now))));
         self.told.retain(|_, (text, seen)| {
             let lasts = now.saturating_duration_since(*seen) < OVER_GRACE;
             if !lasts {
@@ -48,21 +45,27 @@ impl LastingWarnings {
     }
 }
 
-/// Seconds that go up, and transactions that become more, do not make it another warning.
-pub(crate) fn without_numbers(text: &str) -> String {
-    text.chars().filter(|letter| !letter.is_ascii_digit()).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn announces_another_subject_with_the_same_code() {
+        let mut lasting = LastingWarnings::default();
+        let now = Instant::now();
+        for client in ["dump@db1", "dump@db2"] {
+            let warning = Code::WritesLocked.warning(client).about(client);
+            assert_eq!(lasting.update(now, &[warning]), [WarningChange::Begins(client.to_owned())]);
+        }
+    }
 
     #[test]
     fn told_when_it_begins_and_when_it_is_over_not_in_between() {
         let mut lasting = LastingWarnings::default();
         let begin = Instant::now();
         let mut at = |seconds: u64, warnings: &[&str]| {
-            let warnings: Vec<String> = warnings.iter().map(|&text| text.to_owned()).collect();
+            let code = |text| if text == "is full" { Code::DiskFailing } else { Code::ServerUnresponsive };
+            let warnings: Vec<_> = warnings.iter().map(|&text| code(text).warning(text)).collect();
             lasting.update(begin + Duration::from_secs(seconds), &warnings)
         };
         assert_eq!(at(0, &["hangs for 3 s"]), [WarningChange::Begins("hangs for 3 s".to_owned())]);

@@ -4,6 +4,7 @@ use super::op::DRAIN_TIMEOUT;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use xenon_api::Warning;
 use xenon_election::{LocalView, Ticket};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::account::AccountWatch;
@@ -109,7 +110,7 @@ pub(crate) struct Local {
     /// An operator asked for a restart of mysqld, which has not ended yet.
     pub(super) restart: Option<Restart>,
     pub(super) doing: Vec<String>,
-    pub(super) warnings: Vec<String>,
+    pub(super) warnings: Vec<Warning>,
     /// Another member's server has the `server_uuid` of this one.
     pub(super) twin: Twin,
     /// When the server last answered as the primary.

@@ -6,7 +6,7 @@ use crate::action::{Action, Question};
 use crate::server::local::Local;
 use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
+use xenon_api::{EventKind, Warning};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::{DesiredRole, HeldUp, LockWait, SqlError, holds_all_writes};
@@ -23,7 +23,7 @@ pub(crate) struct LockWatch {
     asking: bool,
     asked: Option<Instant>,
     /// Who keeps all writes waiting, as long as nothing more is executed than this.
-    all_writes: Option<(GtidSet, String)>,
+    all_writes: Option<(GtidSet, Warning)>,
 }
 
 impl LockWatch {
@@ -80,7 +80,7 @@ impl LockWatch {
     }
 
     /// The warning that somebody keeps all writes of the primary waiting.
-    pub(super) fn warning(&self, local: &Local) -> Option<String> {
+    pub(super) fn warning(&self, local: &Local) -> Option<Warning> {
         let (then, told) = self.all_writes.as_ref()?;
         let stands_still = local.server.as_deref().is_some_and(|server| server.executed == *then);
         (stands_still && local.promoted.is_some()).then(|| told.clone())

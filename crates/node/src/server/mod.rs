@@ -32,6 +32,7 @@ use non_members::NonMemberWatch;
 use startup::Startup;
 use std::path::PathBuf;
 use std::time::Instant;
+use xenon_api::Warning;
 use xenon_config::Config;
 use xenon_gtid::GtidSet;
 use xenon_plan::health::Health;
@@ -186,7 +187,7 @@ impl Server {
         &self.local.doing
     }
 
-    pub(crate) fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> &[Warning] {
         &self.local.warnings
     }
 

@@ -3,7 +3,7 @@
 use super::Server;
 use super::op::Surroundings;
 use crate::ServerContext;
-use crate::report::warnings::without_numbers;
+use xenon_api::Code;
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;
 
@@ -32,9 +32,8 @@ impl Server {
     /// What a promotion that is under way waits for: shown at once in the status, until the next plan.
     pub(crate) fn on_awaited(&mut self, what: String) {
         if self.local.role_is_primary() && self.local.promoted.is_none() {
-            let same = without_numbers(&what);
-            self.local.warnings.retain(|told| without_numbers(told) != same);
-            self.local.warnings.push(what);
+            self.local.warnings.retain(|warning| warning.code != Code::PromotionWaiting);
+            self.local.warnings.push(Code::PromotionWaiting.warning(what));
         }
     }
 }

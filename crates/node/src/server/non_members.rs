@@ -4,7 +4,7 @@ use super::local::Local;
 use crate::action::{Action, Question};
 use crate::{Out, ServerContext};
 use std::time::Instant;
-use xenon_api::EventKind;
+use xenon_api::{Code, EventKind, Warning};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, DesiredRole, NonMembers, SqlError};
 
@@ -23,8 +23,10 @@ impl NonMemberWatch {
         if self.waits_for_one { 0 } else { self.watch.extra() }
     }
 
-    pub(super) fn warning(&self) -> Option<String> {
-        self.danger().map(|danger| danger.to_string()).or_else(|| self.watch.warning())
+    pub(super) fn warning(&self) -> Option<Warning> {
+        let danger =
+            self.danger().map(|danger| Code::ForeignReplica.warning(danger.to_string()).about(danger.check));
+        danger.or_else(|| self.watch.warning().map(|text| Code::ForeignReplica.warning(text)))
     }
 
     /// Where commits cannot wait for more acknowledgements, such a replica stands in for a voter.

@@ -6,6 +6,7 @@ use super::op::Op;
 use crate::action::Action;
 use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
+use xenon_api::{Code, Warning};
 use xenon_election::{Directive, Election, Event, Ticket};
 use xenon_gtid::Uuid;
 use xenon_plan::health::Verdict;
@@ -255,14 +256,13 @@ impl Server {
         self.local.op.is_none() && !cx.config.raft.witness && !cx.rebuild_holds_role
     }
 
-    /// Level-triggered: what is, what is wanted, what is next. `not_rewound` and `others` are warnings of other rooms,
+    /// Level-triggered: what is, what is wanted, what is next. `others` are warnings of other rooms,
     /// which are shown and logged with those of the server.
     pub(crate) fn replan(
         &mut self,
         cx: &ServerContext,
         out: &mut Out,
-        not_rewound: Option<String>,
-        others: [Option<String>; 2],
+        others: impl IntoIterator<Item = Warning>,
     ) {
         let now = cx.now;
         let seen = self.seen(cx);
@@ -275,25 +275,34 @@ impl Server {
             self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();
         if is_starting && cx.now.duration_since(self.local.started) > LONG_START_TIMEOUT {
             let seconds = cx.now.duration_since(self.local.started).as_secs();
-            warnings.push(format!(
+            warnings.push(Code::SlowStart.warning(format!(
                 "mysqld has not answered for {seconds} s: crash recovery may take long, see its error log; {}",
                 self.local.observe_error
-            ));
+            )));
         }
         if self.local.health.verdict() == Verdict::Serving {
-            warnings.extend(self.watch.blind(now, &self.local.observe_error));
+            warnings.extend(
+                self.watch
+                    .blind(now, &self.local.observe_error)
+                    .map(|text| Code::ObservationFailing.warning(text)),
+            );
         }
-        warnings.extend(self.not_promoted(cx));
-        warnings.extend(self.local.account.warnings().iter().cloned());
-        warnings.extend(self.watch.stays.clone());
-        warnings.extend(self.crash_loop(cx.now, cx.core));
-        warnings.extend(not_rewound);
-        warnings.extend(self.watch.found_open(now));
-        warnings.extend(self.startup.warning(cx.config));
+        warnings.extend(self.not_promoted(cx).map(|text| Code::PromotionFailed.warning(text)));
+        warnings
+            .extend(self.local.account.warnings().iter().map(|text| Code::ReplicationAccount.warning(text)));
+        warnings.extend(self.watch.stays.clone().map(|text| Code::PrimaryCannotServe.warning(text)));
+        warnings.extend(self.crash_loop(cx.now, cx.core).map(|text| Code::CrashLoop.warning(text)));
+        warnings.extend(self.watch.found_open(now).map(|text| Code::FoundWritable.warning(text)));
+        warnings.extend(self.startup.warning(cx.config).map(|text| Code::MayStartWritable.warning(text)));
         warnings.extend(self.non_members.warning());
-        warnings.extend(self.history.room().and_then(|room| room.warning()));
+        warnings.extend(
+            self.history
+                .room()
+                .and_then(|room| room.warning())
+                .map(|text| Code::ConnectionsExhausted.warning(text)),
+        );
         warnings.extend(self.locks.warning(&self.local));
-        warnings.extend(others.into_iter().flatten());
+        warnings.extend(others);
         self.local.warnings = warnings;
         let waits_for_recovery =
             !self.local.is_running() && !self.local.in_transit && self.local.monitor && !cx.is_recovered;

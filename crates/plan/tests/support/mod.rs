@@ -217,5 +217,5 @@ pub(crate) fn why(plan: &Plan, name: &str) -> String {
 }
 
 pub(crate) fn warnings(role: &DesiredRole, seen: &Seen) -> String {
-    plan(role, seen).warnings.join("; ")
+    plan(role, seen).warnings.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }

@@ -9,7 +9,9 @@ use crate::{Asker, Caller, Context, CoreRequest, Out};
 use plan::Left;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use xenon_api::{Envelope, EventKind, LastPrimary, MajorityPlan, Refusal, Reply, Response, SurvivorFacts};
+use xenon_api::{
+    Code, Envelope, EventKind, LastPrimary, MajorityPlan, Refusal, Reply, Response, SurvivorFacts, Warning,
+};
 use xenon_election::{Message, NodeId, Request as Ask, Term};
 use xenon_gtid::GtidSet;
 
@@ -134,14 +136,17 @@ impl Members {
     }
 
     /// Lost members that run again, and members that are missing for long.
-    pub(crate) fn majority_warnings(&self, cx: &Context) -> Vec<String> {
+    pub(crate) fn majority_warnings(&self, cx: &Context) -> Vec<Warning> {
         let config = cx.core.record().config.as_ref();
         let runs = move |(id, at): &(&NodeId, &Instant)| {
             cx.now.duration_since(**at) < RETURNED_WINDOW
                 && config.is_some_and(|config| config.given_up().any(|lost| lost == *id))
         };
-        let back = self.majority.returned.iter().filter(runs).map(|(id, _)| returned(id));
-        back.chain(self.missing_majority(cx)).collect()
+        let back = self.majority.returned.iter().filter(runs).map(|(id, _)| {
+            let add = xenon_api::Command::AddMember { node: id.to_string() };
+            Code::LostMemberReturned.warning(returned(id)).about(id.as_str()).with_command(add)
+        });
+        back.chain(self.missing_majority(cx).map(|text| Code::NoQuorum.warning(text))).collect()
     }
 
     /// Only a node that asks for votes would hear the others if they were there.

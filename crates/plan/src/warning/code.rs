@@ -1,0 +1,188 @@
+//! Stable codes of warnings and findings. Each code has a row in `docs/troubleshooting.md`.
+
+use super::Severity;
+use serde::{Deserialize, Serialize};
+
+macro_rules! codes {
+    ($($(#[$doc:meta])* $variant:ident $name:literal $severity:ident;)*) => {
+        /// The kind of a warning or finding. A released code keeps its name and meaning.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        pub enum Code {
+            $($(#[$doc])* #[serde(rename = $name)] $variant,)*
+            /// A code from a newer agent, or a warning from an agent that sends only text.
+            #[serde(rename = "other", other)]
+            Other,
+        }
+
+        impl Code {
+            /// Every code of this version.
+            pub const ALL: &[Code] = &[$(Code::$variant,)* Code::Other];
+
+            /// Returns the name that JSON, metrics and the manual use.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Code::$variant => $name,)*
+                    Code::Other => "other",
+                }
+            }
+
+            /// Returns the default severity.
+            pub fn severity(self) -> Severity {
+                match self {
+                    $(Code::$variant => Severity::$severity,)*
+                    Code::Other => Severity::Warning,
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    // The server and its host
+    /// The data directory was moved, deleted or is not mounted.
+    DataDirectoryLost "data-directory-lost" Critical;
+    /// A disk of the server is full, read-only or stalled.
+    DiskFailing "disk-failing" Critical;
+    /// A disk of the server is nearly full or slow.
+    DiskPressure "disk-pressure" Warning;
+    /// mysqld does not run.
+    ServerDown "server-down" Critical;
+    /// mysqld runs and does not answer.
+    ServerUnresponsive "server-unresponsive" Critical;
+    /// mysqld has been starting for a long time.
+    SlowStart "slow-start" Warning;
+    /// mysqld exits repeatedly.
+    CrashLoop "crash-loop" Critical;
+    /// The agent cannot connect or log in to mysqld.
+    AgentLockedOut "agent-locked-out" Critical;
+    /// mysqld answers probes, but the agent's status queries fail.
+    ObservationFailing "observation-failing" Warning;
+    /// Clients use all connections.
+    ConnectionsExhausted "connections-exhausted" Warning;
+    /// A server setting would lose rows if this node were the primary.
+    UnsafeSetting "unsafe-setting" Warning;
+    /// The agent cannot make mysqld start read-only.
+    MayStartWritable "may-start-writable" Warning;
+    /// Somebody made a replica writable.
+    FoundWritable "found-writable" Warning;
+    /// The agent cannot verify that the server is read-only.
+    NotFenced "not-fenced" Critical;
+
+    // The primary
+    /// Commits make no progress inside the server.
+    CommitsStalled "commits-stalled" Critical;
+    /// A session holds a lock that blocks all writes.
+    WritesLocked "writes-locked" Critical;
+    /// Commits wait although enough replicas have them.
+    AcknowledgementLost "acknowledgement-lost" Warning;
+    /// The server switched semi-sync off by itself.
+    SemiSyncOff "semi-sync-off" Warning;
+    /// A replica that is not a member acknowledges commits.
+    ForeignReplica "foreign-replica" Warning;
+    /// Somebody started replication on the primary.
+    PrimaryReplicates "primary-replicates" Warning;
+    /// The primary is faulty and has no successor.
+    PrimaryCannotServe "primary-cannot-serve" Critical;
+    /// A promotion waits for a step to finish.
+    PromotionWaiting "promotion-waiting" Warning;
+    /// This node was elected and could not be promoted.
+    PromotionFailed "promotion-failed" Warning;
+    /// Scheduled events, external channels or binlog readers did not follow the primary.
+    PrimaryDuties "primary-duties" Warning;
+
+    // Replication and data
+    /// The applier stopped with an error.
+    ApplierStopped "applier-stopped" Critical;
+    /// The receiver stopped with an error.
+    ReceiverStopped "receiver-stopped" Critical;
+    /// The receiver cannot connect to the primary.
+    SourceUnreachable "source-unreachable" Critical;
+    /// A replica does not replicate.
+    NotReplicating "not-replicating" Critical;
+    /// The replication account is missing or lacks privileges.
+    ReplicationAccount "replication-account" Warning;
+    /// A replica applies transactions late.
+    ReplicationLag "replication-lag" Warning;
+    /// A replica has not received many transactions.
+    ReceiverLag "receiver-lag" Warning;
+    /// A member's server is too old to replicate from the primary.
+    ServerTooOld "server-too-old" Warning;
+    /// Binary logs are kept for a member, or were purged without it.
+    BinlogsHeld "binlogs-held" Warning;
+    /// A node has transactions that the primary lacks.
+    ErrantTransactions "errant-transactions" Critical;
+    /// A crashed primary could not be rewound.
+    RewindRefused "rewind-refused" Warning;
+    /// A node may have lost transactions that it acknowledged.
+    PossibleLoss "possible-loss" Warning;
+    /// Table contents differ from the primary's.
+    TablesDiffer "tables-differ" Warning;
+    /// The primary has data that is in no binary log.
+    UnloggedData "unlogged-data" Warning;
+    /// A node must be rebuilt and waits for an operator.
+    RebuildNeeded "rebuild-needed" Critical;
+    /// A rebuild is due and cannot start or continue.
+    RebuildBlocked "rebuild-blocked" Critical;
+    /// An agent repairs its server's data.
+    Repairing "repairing" Warning;
+
+    // Members and elections
+    /// Commits wait for no replica.
+    Degraded "degraded" Critical;
+    /// Elections are paused.
+    Paused "paused" Critical;
+    /// Fewer than a majority of the voters are reachable.
+    NoQuorum "no-quorum" Critical;
+    /// No replica could take over if the primary failed now.
+    NoFailover "no-failover" Critical;
+    /// Only the primary has the current data.
+    SingleCopy "single-copy" Critical;
+    /// The cluster has one member with data.
+    SingleNode "single-node" Note;
+    /// By configuration, the loss of the primary's host needs an operator.
+    ManualFailover "manual-failover" Note;
+    /// An operator disabled the node.
+    Disabled "disabled" Critical;
+    /// The node's role or priority excludes it from leading.
+    NeverLeads "never-leads" Note;
+    /// The node's server could not become the primary.
+    CannotLead "cannot-lead" Critical;
+    /// A node does not answer.
+    NodeDown "node-down" Critical;
+    /// An agent does not answer while its server runs.
+    AgentDown "agent-down" Critical;
+    /// The configured endpoint differs from the one in the node's record.
+    EndpointChanged "endpoint-changed" Critical;
+    /// The node is no longer a member.
+    Removed "removed" Warning;
+    /// The node belongs to another cluster.
+    ForeignCluster "foreign-cluster" Warning;
+    /// A member that was declared lost runs again.
+    LostMemberReturned "lost-member-returned" Warning;
+    /// The first election was refused.
+    FormationRefused "formation-refused" Warning;
+
+    // The agent
+    /// The agent cannot listen for its peers.
+    PeerPortClosed "peer-port-closed" Warning;
+    /// The agent cannot serve the HTTP API.
+    HttpUnavailable "http-unavailable" Warning;
+    /// The agent cannot write its event log.
+    EventsNotSaved "events-not-saved" Warning;
+    /// A service address cannot be managed.
+    ServiceAddress "service-address" Warning;
+    /// The leader's start command failed.
+    HookFailed "hook-failed" Warning;
+    /// A scheduled switchover did not happen.
+    SwitchoverFailed "switchover-failed" Warning;
+
+    // Notes
+    /// A node is in maintenance.
+    Maintenance "maintenance" Note;
+    /// A switchover is scheduled.
+    SwitchoverScheduled "switchover-scheduled" Note;
+    /// A node sends a copy of its data.
+    ServingCopy "serving-copy" Note;
+    /// Clients could not write before the current primary opened.
+    RecentOutage "recent-outage" Note;
+}

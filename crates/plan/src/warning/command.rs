@@ -1,0 +1,81 @@
+//! Commands that resolve a warning or finding.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A command for an operator. `Display` gives the command line.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "action", rename_all = "kebab-case")]
+pub enum Command {
+    /// Starts the agent.
+    StartAgent,
+    /// Restarts the agent.
+    RestartAgent,
+    /// Starts mysqld and its monitor.
+    StartServer,
+    /// Lets a disabled node take part again.
+    Enable,
+    /// Ends a pause.
+    Resume,
+    /// Replaces the data of the node on which it runs.
+    RebuildMe,
+    /// Replaces a node's data.
+    Rebuild {
+        /// The node's endpoint.
+        node: String,
+    },
+    /// Adds a member.
+    AddMember {
+        /// The node's endpoint.
+        node: String,
+    },
+    /// Ends a node's maintenance.
+    EndMaintenance {
+        /// The node's endpoint.
+        node: String,
+    },
+    /// Campaigns with errant transactions, which become the cluster's.
+    LeadWithErrant,
+    /// Continues with the members that are left, and accepts a possible loss.
+    ForceMajority,
+    /// Cancels a scheduled switchover, or dismisses its failure.
+    CancelSwitchover,
+    /// A command from a newer agent. The message contains its command line.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Command {
+    /// Returns whether the command acts on the host where it runs. The others work on any member.
+    pub fn is_local(&self) -> bool {
+        !matches!(
+            self,
+            Self::Resume
+                | Self::Rebuild { .. }
+                | Self::AddMember { .. }
+                | Self::EndMaintenance { .. }
+                | Self::CancelSwitchover
+        )
+    }
+}
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::StartAgent => f.write_str("systemctl start xenon"),
+            Self::RestartAgent => f.write_str("systemctl restart xenon"),
+            Self::StartServer => f.write_str("xenoncli mysql start"),
+            Self::Enable => f.write_str("xenoncli raft enable"),
+            Self::Resume => f.write_str("xenoncli cluster resume"),
+            Self::RebuildMe => f.write_str("xenoncli mysql rebuildme"),
+            Self::Rebuild { node } => write!(f, "xenoncli rebuild {node}"),
+            Self::AddMember { node } => write!(f, "xenoncli cluster add {node}"),
+            Self::EndMaintenance { node } => write!(f, "xenoncli maintenance {node} --end"),
+            Self::LeadWithErrant => f.write_str("xenoncli raft trytoleader --with-errant"),
+            Self::ForceMajority => f.write_str("xenoncli cluster force-majority"),
+            Self::CancelSwitchover => f.write_str("xenoncli cluster switchover --cancel"),
+            Self::Unknown => f.write_str("xenoncli status"),
+        }
+    }
+}
