@@ -12,6 +12,7 @@ mod reports;
 pub mod secrets;
 mod tails;
 mod told;
+pub mod workload;
 
 pub use configured::configure;
 pub use hosts::{on_hosts, on_hosts_with};

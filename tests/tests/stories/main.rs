@@ -81,3 +81,4 @@ mod two_at_once;
 mod two_nodes;
 mod upgrade;
 mod webhook;
+mod workload;

@@ -9,6 +9,7 @@ pub(crate) fn create(nodes: usize, network: Arc<Network>) -> Result<LocalCluster
     let mut options = xenon_tests::options(nodes)?;
     options.network = Some(network);
     options.disks = Volume::ALL.to_vec();
-    options.server_lines.push("max-connections=60".to_owned());
+    // This replaces the overrides of the stories: all other settings are the recommended ones.
+    options.server_lines = vec!["max-connections=60".to_owned()];
     LocalCluster::create(options)
 }

@@ -5,7 +5,6 @@
 
 mod cluster;
 mod excuse;
-mod load;
 mod report;
 mod run;
 mod schedule;
@@ -20,13 +19,15 @@ use std::time::Duration;
 use xenon_testkit::Network;
 
 /// Breaks a cluster of real servers in every way, for some minutes, and checks that nothing is lost.
+///
+/// The servers are MySQL, or MariaDB with `XENON_SERVER=mariadb`.
 #[derive(Parser)]
 #[command(name = "chaos", version)]
 struct Arguments {
     /// For how long new faults begin, minutes.
     #[arg(long, default_value_t = 5, env = "MINUTES", value_parser = clap::value_parser!(u64).range(1..=1440))]
     minutes: u64,
-    /// The order of the faults; a random one is chosen, and printed, when it is not given.
+    /// The seed of the faults and the workload; a random one is chosen, and printed, when it is not given.
     #[arg(long, env = "SEED")]
     seed: Option<u64>,
     /// Begin with this round of the seed, to come sooner to one that has failed.
@@ -64,17 +65,18 @@ fn begin(arguments: &Arguments) -> Result<()> {
         anyhow::bail!("{obstacle}");
     }
     let seed = arguments.seed.unwrap_or_else(rand::random);
-    let again = format!("make chaos MINUTES={} SEED={seed}", arguments.minutes);
+    let server = xenon_tests::options(1)?.base.family.to_string().to_lowercase();
+    let again = format!("make chaos XENON_SERVER={server} MINUTES={} SEED={seed}", arguments.minutes);
     println!("seed {seed}; the same faults again: {again}");
     let rounds = schedule::Schedule::new(seed, usize::from(arguments.nodes), |name| arguments.wants(name));
     let rounds = (1..).zip(rounds).skip(arguments.from.saturating_sub(1));
     let network = Arc::new(Network::create().context("hosts of their own")?);
-    let folder = arguments.logs.join(format!("seed-{seed}"));
+    let folder = arguments.logs.join(format!("{server}-seed-{seed}"));
     network.clone().run_client(async || {
         let cluster = cluster::create(usize::from(arguments.nodes), network)?;
         let report = Report::begin();
         let time = Duration::from_secs(arguments.minutes * 60);
-        match run::run(&cluster, rounds, time, &report).await {
+        match run::run(&cluster, seed, rounds, time, &report).await {
             Ok(()) => cluster.end(),
             Err(error) => {
                 let picture = cluster.picture().await;

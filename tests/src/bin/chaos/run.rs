@@ -1,17 +1,16 @@
 //! The rounds, one after the other, and what must be so after each.
 
 use crate::excuse::Excuses;
-use crate::load;
 use crate::report::Report;
-use crate::schedule::{Round, Settle, Target};
-use anyhow::{Context, Result, bail};
+use crate::schedule::{Round, Settle};
+use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
-use xenon_api::NodeStatus;
+use xenon_api::{NodeStatus, Request};
 use xenon_testkit::{
     Check, Delay, Fault, History, Inserter, InserterOptions, LocalCluster, Sighting, Struck, WriterWatch,
     check,
 };
+use xenon_tests::workload::Workload;
 
 /// The cluster comes up within this.
 const COMES_UP: Duration = Duration::from_secs(90);
@@ -23,19 +22,29 @@ const WHOLE: Duration = Duration::from_secs(180);
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(100);
 /// Clients count as served after so many inserts.
 const SERVED: u64 = 20;
+/// A switchover may wait this long for its target to catch up.
+const SWITCHOVER_WAIT_MS: u64 = 5_000;
+/// A switchover counts as aborted when its target does not lead after this.
+const SWITCHES: Duration = Duration::from_secs(15);
+/// A run fails when this many switchovers in a row are refused or aborted without a fault.
+const FAILED_SWITCHOVERS_MAX: usize = 5;
 /// A check of everything after so many rounds.
 const CHECK_EVERY: usize = 10;
 
 /// Breaks the cluster until the time is over, then checks everything.
 pub(crate) async fn run(
     cluster: &LocalCluster,
+    seed: u64,
     rounds: impl Iterator<Item = (usize, Round)>,
     time: Duration,
     report: &Report,
 ) -> Result<()> {
     let leader = cluster.serve(COMES_UP).await?;
-    load::prepare(cluster, leader).await?;
-    let options = InserterOptions { search_every: Duration::from_millis(5), ..InserterOptions::default() };
+    let options = InserterOptions {
+        every: Duration::from_millis(25),
+        search_every: Duration::from_millis(25),
+        ..InserterOptions::default()
+    };
     let mut chaos = Chaos {
         cluster,
         report,
@@ -43,7 +52,8 @@ pub(crate) async fn run(
         client: Inserter::start(cluster, options.clone()).await?,
         options,
         told: Vec::new(),
-        loads: Vec::new(),
+        workload: Workload::start(cluster, seed).await?,
+        switchovers: Vec::new(),
         watch: Some(WriterWatch::start(cluster)?),
         delays: Vec::new(),
         excuses: Excuses::default(),
@@ -70,7 +80,9 @@ struct Chaos<'a> {
     options: InserterOptions,
     /// What clients before the present one were told.
     told: Vec<History>,
-    loads: Vec<JoinHandle<()>>,
+    workload: Workload,
+    /// For each switchover without a fault, whether it moved the primary.
+    switchovers: Vec<bool>,
     watch: Option<WriterWatch>,
     delays: Vec<Delay>,
     excuses: Excuses,
@@ -85,16 +97,22 @@ impl Chaos<'_> {
     async fn play(&mut self, round: &Round) -> Result<()> {
         let leader = self.cluster.wait_for_leader(SERVES).await?.value;
         let nodes = self.cluster.nodes().len();
-        self.loads.extend(load::begin(self.cluster, leader, round.load).await);
+        if let Some(job) = round.job {
+            self.say("job", &format!("{job:?}"));
+            self.workload.begin(job);
+        }
         let begun = Instant::now();
+        if let Some(target) = round.switchover.map(|target| target.node(leader, nodes)) {
+            let is_accepted = self.request_switchover(leader, target).await?;
+            if round.faults.is_empty() {
+                self.await_switchover(target, is_accepted).await?;
+            }
+        }
         let mut struck = Vec::new();
         for (target, kind, pause) in &round.faults {
             // The schedule's own time, not a wait for anything.
             tokio::time::sleep(*pause).await;
-            let node = match target {
-                Target::Primary => leader,
-                Target::Replica(steps) => (leader + steps) % nodes,
-            };
+            let node = target.node(leader, nodes);
             let fault = kind(node);
             self.excuses.on_strike(self.cluster, fault);
             match self.cluster.strike(fault).await {
@@ -113,6 +131,7 @@ impl Chaos<'_> {
         self.excuses.on_healed();
         self.revive()?;
         self.serves(begun).await?;
+        self.workload.wait_for_progress(self.cluster, WHOLE).await?;
         let statuses = self.cluster.statuses().await;
         let invalid = statuses.iter().flatten().any(is_invalid);
         if round.settle == Settle::Whole || invalid {
@@ -121,9 +140,38 @@ impl Chaos<'_> {
         if self.round.is_multiple_of(CHECK_EVERY) {
             self.whole().await?;
             self.check(Vec::new()).await?;
-            self.empty_quarantines()?;
+            self.workload.resume();
             self.client = Inserter::start(self.cluster, self.options.clone()).await?;
         }
+        Ok(())
+    }
+
+    /// Returns whether the leader accepts the request. It may refuse while the target recovers from the last round.
+    async fn request_switchover(&self, leader: usize, target: usize) -> Result<bool> {
+        let (leader, target) = (self.cluster.node(leader)?, self.cluster.node(target)?);
+        let request =
+            Request::Switchover { target: Some(target.id()), dry_run: false, wait_ms: SWITCHOVER_WAIT_MS };
+        let answer = self.cluster.caller().demand(&leader.endpoint, request, SWITCHES).await;
+        match &answer {
+            Ok(_) => self.say("request", &format!("switchover from {} to {}", leader.name, target.name)),
+            Err(error) => self.say("skip", &format!("switchover to {}: {error}", target.name)),
+        }
+        Ok(answer.is_ok())
+    }
+
+    /// Records the result of a switchover. A long transaction or a lagging target may abort some, but not all of them.
+    async fn await_switchover(&mut self, target: usize, is_accepted: bool) -> Result<()> {
+        let leads = async || self.cluster.leader().await.filter(|leader| *leader == target);
+        let has_moved =
+            is_accepted && xenon_testkit::wait_until(SWITCHES, "the target leads", leads).await.is_ok();
+        self.say(if has_moved { "done" } else { "aborted" }, &format!("switchover to node{}", target + 1));
+        self.switchovers.push(has_moved);
+        let failed = self.switchovers.iter().rev().take_while(|has_moved| !**has_moved).count();
+        ensure!(
+            failed < FAILED_SWITCHOVERS_MAX,
+            "{failed} switchovers in a row failed:{}",
+            self.states().await
+        );
         Ok(())
     }
 
@@ -176,19 +224,6 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// What an operator does who has read them: the agent's own disk is small here.
-    fn empty_quarantines(&self) -> Result<()> {
-        for node in self.cluster.nodes() {
-            let kept = std::fs::read_dir(node.meta().join("quarantine")).into_iter().flatten().flatten();
-            for folder in
-                kept.map(|entry| entry.path()).filter(|path| path.is_dir() && path.extension().is_none())
-            {
-                std::fs::remove_dir_all(&folder).with_context(|| format!("removing {}", folder.display()))?;
-            }
-        }
-        Ok(())
-    }
-
     /// A line for each node: what it is, and what it warns of.
     async fn states(&self) -> String {
         let line = |(status, number): (Option<NodeStatus>, usize)| match status {
@@ -233,10 +268,8 @@ impl Chaos<'_> {
 
     /// Compares what clients were told with what the servers hold, while nobody writes.
     async fn check(&mut self, sightings: Vec<Sighting>) -> Result<()> {
-        for load in self.loads.drain(..) {
-            // Its statements have deadlines of their own.
-            load.await?;
-        }
+        let summary = self.workload.check(self.cluster, WHOLE).await?;
+        self.say("check", &summary);
         self.told.push(self.client.stop()?);
         let what = Check {
             histories: self.told.iter().collect(),
@@ -256,6 +289,11 @@ impl Chaos<'_> {
         let sightings = self.watch.take().map_or(Ok(Vec::new()), WriterWatch::finish)?;
         let sightings = self.excuses.unexcused(sightings);
         self.check(sightings).await?;
+        let moved = self.switchovers.iter().filter(|has_moved| **has_moved).count();
+        self.say(
+            "end",
+            &format!("{moved} of {} switchovers without a fault moved the primary", self.switchovers.len()),
+        );
         self.gaps.sort_unstable();
         let seconds = |place: usize| self.gaps.get(place).copied().unwrap_or_default().as_secs_f64();
         let count = self.gaps.len();

@@ -5,6 +5,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use xenon_testkit::{Damage, Fault, Reach, Volume, Way, Whom};
+use xenon_tests::workload::Job;
 
 /// Whom a fault strikes, before it is known who leads then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,15 +16,14 @@ pub(crate) enum Target {
     Replica(usize),
 }
 
-/// What clients do meanwhile, beside inserting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Load {
-    /// Nothing.
-    None,
-    /// A transaction of some ten megabytes.
-    LargeTransaction,
-    /// An ALTER that copies a table.
-    Alter,
+impl Target {
+    /// Returns the index of the node.
+    pub(crate) fn node(self, leader: usize, nodes: usize) -> usize {
+        match self {
+            Self::Primary => leader,
+            Self::Replica(steps) => (leader + steps) % nodes,
+        }
+    }
 }
 
 /// What is awaited before the next round.
@@ -38,11 +38,14 @@ pub(crate) enum Settle {
 /// Faults that are there at the same time.
 #[derive(Debug, Clone)]
 pub(crate) struct Round {
+    /// A planned switchover to this replica is requested first. Faults of the same round interrupt it.
+    pub(crate) switchover: Option<Target>,
     /// Each on a node of its own, with the pause before it.
     pub(crate) faults: Vec<(Target, Kind, Duration)>,
     /// How long all of them are there.
     pub(crate) hold: Duration,
-    pub(crate) load: Load,
+    /// A long operation that starts with the round.
+    pub(crate) job: Option<Job>,
     pub(crate) settle: Settle,
 }
 
@@ -80,13 +83,14 @@ pub(crate) struct Schedule {
     random: StdRng,
     nodes: usize,
     kinds: Vec<(u32, Kind)>,
+    has_switchovers: bool,
 }
 
 impl Schedule {
     /// The one of a seed, with the faults whose names are wanted.
     pub(crate) fn new(seed: u64, nodes: usize, wanted: impl Fn(&str) -> bool) -> Self {
         let kinds = KINDS.into_iter().filter(|(_, kind)| wanted(&kind(0).to_string())).collect();
-        Self { random: StdRng::seed_from_u64(seed), nodes, kinds }
+        Self { random: StdRng::seed_from_u64(seed), nodes, kinds, has_switchovers: wanted("switchover") }
     }
 
     fn kind(&mut self) -> Option<Kind> {
@@ -97,6 +101,10 @@ impl Schedule {
         if self.random.random_bool(0.6) {
             return Target::Primary;
         }
+        self.replica()
+    }
+
+    fn replica(&mut self) -> Target {
         Target::Replica(self.random.random_range(1..self.nodes))
     }
 }
@@ -105,12 +113,30 @@ impl Iterator for Schedule {
     type Item = Round;
 
     fn next(&mut self) -> Option<Round> {
+        let job = match self.random.random_range(0..10) {
+            0 => Some(Job::LargeTransaction),
+            1 => Some(Job::CopyingAlter),
+            _ => None,
+        };
+        let switches = self.has_switchovers && (self.kinds.is_empty() || self.random.random_bool(0.3));
+        let switchover = switches.then(|| self.replica());
+        if switches && (self.kinds.is_empty() || self.random.random_bool(0.7)) {
+            return Some(Round {
+                switchover,
+                faults: Vec::new(),
+                hold: Duration::ZERO,
+                job,
+                settle: Settle::Whole,
+            });
+        }
         let first = self.target();
-        let mut faults = vec![(first, self.kind()?, Duration::ZERO)];
+        // The pause spreads the first fault over the phases of the job or the switchover.
+        let pause = Duration::from_millis(self.random.random_range(0..500));
+        let mut faults = vec![(first, self.kind()?, pause)];
         // Two at once, sometimes at the same moment, sometimes while the first one is being dealt with.
         if self.random.random_bool(0.35) {
             let second = match first {
-                Target::Primary => Target::Replica(self.random.random_range(1..self.nodes)),
+                Target::Primary => self.replica(),
                 Target::Replica(_) => Target::Primary,
             };
             let pause = if self.random.random_bool(0.5) { 0 } else { self.random.random_range(50..2500) };
@@ -122,13 +148,14 @@ impl Iterator for Schedule {
             faults.truncate(1);
         }
         let hold = Duration::from_millis(self.random.random_range(100..7_000));
-        let load = match self.random.random_range(0..10) {
-            0 => Load::LargeTransaction,
-            1 => Load::Alter,
-            _ => Load::None,
-        };
         let whole = self.random.random_bool(0.6) || deleted;
-        Some(Round { faults, hold, load, settle: if whole { Settle::Whole } else { Settle::Serving } })
+        Some(Round {
+            switchover,
+            faults,
+            hold,
+            job,
+            settle: if whole { Settle::Whole } else { Settle::Serving },
+        })
     }
 }
 

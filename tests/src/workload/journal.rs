@@ -1,0 +1,165 @@
+//! The record of every operation that a client attempted. It is also the transaction manager's decision log.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The way in which a client runs a transfer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Method {
+    Plain,
+    Xa,
+    XaOnePhase,
+    Procedure,
+    /// The procedure's definer has all privileges.
+    PrivilegedProcedure,
+    /// The transaction also rewrites every document.
+    Large,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Transfer {
+    pub(super) method: Method,
+    pub(super) payer: u32,
+    pub(super) payee: u32,
+    pub(super) amount: i64,
+}
+
+impl Transfer {
+    /// Returns the two ledger entries as account and amount, in the order in which they are written.
+    pub(super) fn entries(self) -> [(u32, i64); 2] {
+        [(self.payer, -self.amount), (self.payee, self.amount)]
+    }
+}
+
+/// A schema object that a migration creates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Object {
+    Table,
+    ColumnOf(&'static str),
+}
+
+/// Returns the name of the table or column that the operation `id` creates.
+pub(super) fn object_name(id: usize) -> String {
+    format!("migration_{id}")
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Operation {
+    Transfer(Transfer),
+    Create(Object),
+    /// Drops the object that the operation with this id created.
+    Drop(Object, usize),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Running,
+    /// The server acknowledged the commit.
+    Acknowledged,
+    /// The server acknowledged `XA PREPARE` but not `XA COMMIT`. Recovery must be able to commit the branch.
+    CommitDecided,
+    /// The server refused the commit, or the client never asked for it.
+    Refused,
+    /// The client asked for the commit and got no definite answer.
+    Unknown,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) operation: Operation,
+    pub(super) outcome: Outcome,
+    pub(super) error: Option<String>,
+    node: usize,
+    begun: SystemTime,
+}
+
+impl Entry {
+    /// Describes the entry, with the node and the time at which to look in the logs.
+    pub(super) fn describe(&self, id: usize) -> String {
+        let Self { operation, outcome, error, node, begun } = self;
+        let time = begun.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
+        let error = error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+        format!("#{id} {operation:?} on node{} at Unix time {time:.3}: {outcome:?}{error}", node + 1)
+    }
+}
+
+/// The id of an operation is the index of its entry.
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    pub(super) entries: Vec<Entry>,
+    /// The number of prepared branches that recovery has committed or rolled back.
+    pub(super) recovered: usize,
+}
+
+impl Journal {
+    pub(super) fn next_id(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) fn begin(&mut self, operation: Operation, node: usize) -> usize {
+        let id = self.next_id();
+        self.entries.push(Entry {
+            operation,
+            outcome: Outcome::Running,
+            error: None,
+            node,
+            begun: SystemTime::now(),
+        });
+        id
+    }
+
+    pub(super) fn finish(&mut self, id: usize, outcome: Outcome, error: Option<String>) {
+        if let Some(entry) = self.entries.get_mut(id) {
+            entry.outcome = outcome;
+            entry.error = error.or(entry.error.take());
+        }
+    }
+
+    pub(super) fn has_acknowledged(&self, method: Method, first_id: usize) -> bool {
+        self.entries.iter().skip(first_id).any(|entry| {
+            entry.outcome == Outcome::Acknowledged
+                && matches!(entry.operation, Operation::Transfer(transfer) if transfer.method == method)
+        })
+    }
+
+    /// Returns the objects that must exist, oldest first: their creation was acknowledged, and no drop can have succeeded.
+    pub(super) fn live_objects(&self) -> Vec<(Object, usize)> {
+        let mut live = Vec::new();
+        for (id, entry) in self.entries.iter().enumerate() {
+            match (entry.operation, entry.outcome) {
+                (Operation::Create(object), Outcome::Acknowledged) => live.push((object, id)),
+                (Operation::Drop(_, created), outcome) if outcome != Outcome::Refused => {
+                    live.retain(|(_, id)| *id != created);
+                }
+                _ => {}
+            }
+        }
+        live
+    }
+
+    pub(super) fn last_errors(&self) -> String {
+        let failed = self.entries.iter().enumerate().rev().filter(|(_, entry)| entry.error.is_some());
+        let lines: Vec<String> = failed.take(5).map(|(id, entry)| entry.describe(id)).collect();
+        format!("the workload's last errors:\n{}\n", lines.join("\n"))
+    }
+
+    pub(super) fn summary(&self) -> String {
+        let with = |outcome| self.entries.iter().filter(move |entry| entry.outcome == outcome);
+        let acknowledged = |wanted: Option<Method>| {
+            let method = |entry: &Entry| match entry.operation {
+                Operation::Transfer(transfer) => Some(transfer.method),
+                Operation::Create(_) | Operation::Drop(..) => None,
+            };
+            with(Outcome::Acknowledged).filter(|entry| method(entry) == wanted).count()
+        };
+        format!(
+            "{} transactions acknowledged ({} two-phase, {} large, {} DDL), {} refused, {} unknown; {} XA branches recovered",
+            with(Outcome::Acknowledged).count(),
+            acknowledged(Some(Method::Xa)),
+            acknowledged(Some(Method::Large)),
+            acknowledged(None),
+            with(Outcome::Refused).count(),
+            with(Outcome::Unknown).count(),
+            self.recovered,
+        )
+    }
+}

@@ -1,0 +1,134 @@
+//! A seeded banking application that runs against a cluster, and a checker for its data.
+//!
+//! An unprivileged account moves money with ordinary transactions, XA and stored procedures, and migrates the schema
+//! meanwhile. A trigger audits every ledger entry. The clients record each outcome in a journal, which the checker
+//! compares with the data of every node. The seed determines the operations and pauses, but not their interleaving.
+
+mod checker;
+mod client;
+mod journal;
+mod schema;
+mod snapshot;
+
+pub use checker::{Defect, Violation};
+pub use client::Job;
+
+use crate::HEALS;
+use anyhow::{Context, Result, ensure};
+use client::{Client, Shared};
+use journal::Method;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use xenon_testkit::{Account, LocalCluster, random_text};
+
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Each entry is one concurrent client. Together they commit about 30 transactions a second.
+const TELLERS: [Method; 7] = [
+    Method::Plain,
+    Method::Plain,
+    Method::Xa,
+    Method::Xa,
+    Method::XaOnePhase,
+    Method::Procedure,
+    Method::PrivilegedProcedure,
+];
+
+/// The running application. Dropping it aborts its clients.
+pub struct Workload {
+    shared: Arc<Shared>,
+    random: StdRng,
+    clients: JoinSet<()>,
+    _xa_recovery: JoinSet<()>,
+}
+
+impl Workload {
+    /// Creates the account and the database `bank` on the primary, and starts the clients.
+    ///
+    /// # Errors
+    /// There is no primary, or it refuses the schema.
+    pub async fn start(cluster: &LocalCluster, seed: u64) -> Result<Self> {
+        let account = Account { user: "bank".to_owned(), password: random_text(20) };
+        schema::create(cluster, &account).await.context("creating the workload's schema")?;
+        let shared = Arc::new(Shared::new(cluster.nodes(), account));
+        let mut random = StdRng::seed_from_u64(seed);
+        let recovery = JoinSet::from_iter([Client::new(&shared, random.random()).run_xa_recovery()]);
+        let mut workload = Self { shared, random, clients: JoinSet::new(), _xa_recovery: recovery };
+        workload.resume();
+        Ok(workload)
+    }
+
+    /// Starts the clients again after a check.
+    pub fn resume(&mut self) {
+        self.shared.stopping.store(false, Ordering::Relaxed);
+        for method in TELLERS {
+            self.clients.spawn(Client::new(&self.shared, self.random.random()).run_transfers(method));
+        }
+        self.clients.spawn(Client::new(&self.shared, self.random.random()).run_migrations());
+    }
+
+    /// Starts a long operation in the background, which is retried until it is acknowledged or a check begins.
+    pub fn begin(&mut self, job: Job) {
+        self.clients.spawn(Client::new(&self.shared, self.random.random()).run_job(job));
+    }
+
+    /// Waits until a new transfer of every method has been acknowledged.
+    ///
+    /// # Errors
+    /// The bound passes.
+    pub async fn wait_for_progress(&self, cluster: &LocalCluster, bound: Duration) -> Result<()> {
+        let first = self.shared.journal().next_id();
+        let progressed = async || {
+            let journal = self.shared.journal();
+            TELLERS.iter().all(|method| journal.has_acknowledged(*method, first)).then_some(())
+        };
+        let waited = cluster.wait_until(bound, "every client of the workload commits", progressed).await;
+        waited.map(drop).with_context(|| self.shared.journal().last_errors())
+    }
+
+    /// Waits until the journal has an acknowledged large transaction and acknowledged DDL.
+    ///
+    /// # Errors
+    /// That takes longer than [`HEALS`].
+    pub async fn wait_for_coverage(&self, cluster: &LocalCluster) -> Result<()> {
+        let covered = async || {
+            let journal = self.shared.journal();
+            (journal.has_acknowledged(Method::Large, 0) && !journal.live_objects().is_empty()).then_some(())
+        };
+        let waited = cluster.wait_until(HEALS, "a large transaction and DDL commit", covered).await;
+        waited.map(drop).with_context(|| self.shared.journal().last_errors())
+    }
+
+    /// Stops the clients, waits for replication, and returns everything that is wrong on any node.
+    ///
+    /// # Errors
+    /// Prepared branches stay on the primary, or a node does not catch up within the bound.
+    pub async fn violations(&mut self, cluster: &LocalCluster, bound: Duration) -> Result<Vec<Violation>> {
+        self.shared.stopping.store(true, Ordering::Relaxed);
+        while let Some(ended) = self.clients.join_next().await {
+            ended?;
+        }
+        let (primary, snapshots) = snapshot::of_all_nodes(cluster, bound).await?;
+        Ok(checker::check(&self.shared.journal(), &snapshots, primary))
+    }
+
+    /// Like [`Workload::violations`], but fails on a violation and returns a summary otherwise.
+    ///
+    /// # Errors
+    /// The data is wrong or cannot be read.
+    pub async fn check(&mut self, cluster: &LocalCluster, bound: Duration) -> Result<String> {
+        let found: Vec<String> =
+            self.violations(cluster, bound).await?.iter().map(ToString::to_string).collect();
+        ensure!(
+            found.is_empty(),
+            "the workload's data is wrong:\n{}\n{}",
+            found.join("\n"),
+            cluster.picture().await
+        );
+        Ok(format!("{}; all nodes are equal", self.shared.journal().summary()))
+    }
+}
