@@ -64,6 +64,8 @@ impl Election {
         // held[n]: what at least n + 1 of the voters counted so far have.
         let mut held = vec![GtidSet::new(); needed];
         let voters = leader.peers.iter().filter(|(id, _)| config.is_voter(id) && leader.hears(id));
+        // A resting INVALID voter receives without acknowledging (F2), so no acknowledgement of it can be lost.
+        let voters = voters.filter(|(_, peer)| peer.report.acknowledging);
         for position in voters.filter_map(|(_, peer)| peer.report.position.as_ref()) {
             let mut has = position.data.clone();
             if (!leader.open || leader.opens_at_once) && position.marker >= self.record.term {

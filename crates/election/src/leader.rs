@@ -9,6 +9,7 @@ use crate::handover::{FEW_TO_APPLY, HandOver};
 use crate::ids::{NodeId, Term};
 use crate::message::{LeaderInfo, Message, Report};
 use crate::position::{Led, Position};
+use crate::reserves::Checkpoints;
 use crate::rules::Rule;
 use crate::waiting::Hardening;
 use std::cmp::Reverse;
@@ -31,6 +32,8 @@ pub(crate) struct Leader {
     /// received(leader) at its election: valid before the first observation, too.
     pub(crate) elected_at: GtidSet,
     pub(crate) peers: BTreeMap<NodeId, Peer>,
+    /// F2: shows which voters have caught up.
+    pub(crate) checkpoints: Checkpoints,
     /// L4: W of the config before the current one, until that has settled.
     pub(crate) previous_acknowledgements: Option<u32>,
     /// L4: what nodes that have lost their vote had when they acknowledged no more.
@@ -105,6 +108,7 @@ impl Leader {
             open: resuming,
             elected_at,
             peers: BTreeMap::new(),
+            checkpoints: Checkpoints::default(),
             previous_acknowledgements: None,
             strays_had: None,
             // L2: whoever acknowledged the marker has all that was before it. T3: what was known of it is
@@ -213,6 +217,7 @@ impl Election {
                 peer.rounds_without_server = 0;
             }
         }
+        self.take_checkpoint();
         self.watch_partner(out);
         self.watch_target(out);
         self.go_on_preparing(out);

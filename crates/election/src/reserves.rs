@@ -2,7 +2,7 @@
 //!
 //! An INVALID node has parted from the leader by what it wrote itself. What it receives it has all the same, and its
 //! vote compares that. So it may acknowledge; but it may not campaign, and what only it and a lost leader have keeps
-//! everybody else from leading. Hence it does so only where the commits of the leader would wait for ever without it.
+//! everybody else from leading. Hence it does so only where the commits of the leader would stall without it.
 //! Until then it rests: it goes on receiving, so that it is soon there when it is needed, and what it has received
 //! since is held against no candidate.
 
@@ -10,7 +10,7 @@ use crate::core::{Election, Role};
 use crate::effect::Directive;
 use crate::event::ServerView;
 use crate::leader::{Leader, Peer};
-use crate::message::Reserves;
+use crate::message::{Report, Reserves};
 use xenon_gtid::GtidSet;
 
 /// Rounds for the first answers of a new leader's voters, and for a server that does not answer for a moment.
@@ -18,6 +18,24 @@ const ROUNDS_TO_ANSWER: u64 = 3;
 /// Rounds, five seconds, after which a marker that is not acknowledged needs everybody, whatever those others say who
 /// should be enough.
 const ROUNDS_TO_OPEN: u64 = 25;
+
+/// Rounds, one second, between two checkpoints.
+const ROUNDS_PER_CHECKPOINT: u64 = 5;
+
+/// The leader's data at two recent moments. A voter's report is always a little old, so it is compared with the older one.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub(crate) struct Checkpoints {
+    older: Option<GtidSet>,
+    newer: Option<GtidSet>,
+}
+
+impl Checkpoints {
+    /// Returns whether a commit would wait for this voter to connect, or to receive a backlog first.
+    fn is_behind(&self, report: &Report) -> bool {
+        let (Some(older), Some(position)) = (&self.older, &report.position) else { return false };
+        report.receives_from.is_none() || !position.data.contains_set(older)
+    }
+}
 
 /// An INVALID node acknowledges nothing any more.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -52,6 +70,16 @@ impl Election {
         }
     }
 
+    /// Records a checkpoint if one is due in this round of heartbeats.
+    pub(crate) fn take_checkpoint(&mut self) {
+        if !matches!(&self.role, Role::Leader(leader) if leader.round.is_multiple_of(ROUNDS_PER_CHECKPOINT)) {
+            return;
+        }
+        if let (Some(position), Role::Leader(leader)) = (self.position_hint(), &mut self.role) {
+            leader.checkpoints.older = leader.checkpoints.newer.replace(position.common());
+        }
+    }
+
     pub(crate) fn called_upon(&self) -> Reserves {
         match &self.role {
             Role::Leader(leader) => self.reserves(leader),
@@ -65,20 +93,24 @@ impl Election {
         if !leader.open && leader.round > ROUNDS_TO_OPEN {
             return Reserves::All;
         }
-        let (mut in_order, mut invalid) = (0, 0);
+        let (mut in_order, mut impaired) = (0, 0);
         for id in config.data_voters().filter(|id| **id != self.id) {
             match leader.peers.get(id) {
                 None if leader.round <= ROUNDS_TO_ANSWER => in_order += 1,
                 Some(peer) if leader.hears(id) && acknowledges(leader, peer) => {
                     let errant = peer.report.position.as_ref().is_some_and(|at| !at.errant.is_empty());
-                    if errant { invalid += 1 } else { in_order += 1 }
+                    if errant || leader.checkpoints.is_behind(&peer.report) {
+                        impaired += 1
+                    } else {
+                        in_order += 1
+                    }
                 }
                 _ => {}
             }
         }
         if in_order >= needed {
             Reserves::Rest
-        } else if in_order + invalid >= needed {
+        } else if in_order + impaired >= needed {
             Reserves::Invalid
         } else {
             Reserves::All

@@ -7,12 +7,16 @@ use xenon_gtid::GtidSet;
 #[test]
 fn l6_what_enough_voters_have_is_what_no_commit_should_wait_for() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4 n5 n6*"), "n1:1");
-    assert_eq!(node.core.held_by_enough(), gtids("n1:1"));
-    // Two are needed, and an idle one does not count.
-    node.reply("n2", 1, "n1:1-3,M:2").reply("n6", 1, "n1:1-3,M:2");
-    assert_eq!(node.core.held_by_enough(), gtids("n1:1"));
-    node.reply("n3", 1, "n1:1-2,M:2");
-    assert_eq!(node.core.held_by_enough(), gtids("n1:1-2"));
+    let mut held_after = |from: &str, position: &str, acknowledging: bool| {
+        let report = Report { position: Some(at(position)), acknowledging, ..Report::default() };
+        let config = node.core.record().config.as_ref().unwrap().id;
+        node.hear(from, Message::HeartbeatReply { term: 2, round: 1, config, report });
+        node.core.held_by_enough()
+    };
+    assert_eq!(held_after("n2", "n1:1-3,M:2", true), GtidSet::new(), "two voters are needed");
+    assert_eq!(held_after("n6", "n1:1-3,M:2", true), GtidSet::new(), "an idle node does not count");
+    assert_eq!(held_after("n4", "n1:1-3,M:2", false), GtidSet::new(), "this voter does not acknowledge");
+    assert_eq!(held_after("n3", "n1:1-2,M:2", true), gtids("n1:1-2"));
     assert_eq!(Node::follower("n1:1").core.held_by_enough(), GtidSet::new());
 }
 
