@@ -51,6 +51,17 @@ impl World {
         self.append(at, tx, Waiter::Marker);
     }
 
+    /// Commits an administrator's row on a replica. The cluster promises nothing about that row.
+    pub(crate) fn write_on_replica(&mut self, at: usize) {
+        let server = &self.nodes[at].mysqld;
+        if !server.answers() || server.disk_full || server.source_on || server.channel.is_none() {
+            return;
+        }
+        self.contents += 1;
+        let tx = Tx { gtid: server.next_gtid(), content: self.contents, term: server.term };
+        self.append(at, tx, Waiter::Nobody);
+    }
+
     /// A leader takes over what others have flushed.
     pub(crate) fn write_empties(&mut self, at: usize, gtids: &GtidSet) {
         for SourceInterval { uuid, tag, first, last } in gtids.intervals() {

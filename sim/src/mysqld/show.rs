@@ -49,7 +49,12 @@ impl World {
             offline_mode: server.offline,
             relay_log_recovery: server.relay_log_recovery,
             synced: self.nodes[at].synced,
-            commits: CommitSync { binlog: true, redo: RedoSync::Synced },
+            commits: CommitSync {
+                binlog: true,
+                redo: if self.nodes[at].relaxed { RedoSync::Written } else { RedoSync::Synced },
+            },
+            passes_over: if self.nodes[at].skips_errors { "replica_exec_mode=IDEMPOTENT" } else { "" }
+                .to_owned(),
             binlog_file: "binlog.000001".to_owned(),
             binlog_position: server.binlog.len() as u64,
             ..ServerState::default()

@@ -81,8 +81,16 @@ pub(crate) enum Fault {
     ApplierSlow { node: usize, for_ms: u64 },
     /// The host loses power: agent and mysqld are gone, and relay logs may lose what was not synced.
     PowerLoss { node: usize, for_ms: u64 },
-    /// The host of whoever leads then loses power for good: until everything heals.
+    /// The leader's host loses power, and stays down until the others have a primary without it (I8).
     LeaderLost,
+    /// This host is lost in the same way.
+    HostLost { node: usize },
+    /// Somebody sets `innodb_flush_log_at_trx_commit=2`, so the node may lack rows after a power loss.
+    RelaxSync { node: usize },
+    /// Somebody sets `replica_exec_mode=IDEMPOTENT` on a replica, and takes it back.
+    SkipErrors { node: usize, for_ms: u64 },
+    /// An administrator writes a row on a replica.
+    ErrantWrite { node: usize },
     /// Nothing goes from one node to the other, one way.
     Cut { from: usize, to: usize, traffic: Traffic, for_ms: u64 },
     /// Nothing goes between a group and the rest.
@@ -152,6 +160,10 @@ impl Fault {
             | F::ServerStop { node }
             | F::ServerSlow { node, .. }
             | F::Flush { node }
+            | F::HostLost { node }
+            | F::RelaxSync { node }
+            | F::SkipErrors { node, .. }
+            | F::ErrantWrite { node }
             | F::ApplierSlow { node, .. }
             | F::PowerLoss { node, .. }
             | F::Cut { from: node, .. }
@@ -188,6 +200,9 @@ impl Fault {
             F::ServerKill { .. }
             | F::ServerStop { .. }
             | F::Flush { .. }
+            | F::HostLost { .. }
+            | F::RelaxSync { .. }
+            | F::ErrantWrite { .. }
             | F::DropRelayLogs { .. }
             | F::LeaderLost
             | F::Prefer { .. }
@@ -204,6 +219,7 @@ impl Fault {
             | F::ServerSlow { for_ms, .. }
             | F::ApplierSlow { for_ms, .. }
             | F::PowerLoss { for_ms, .. }
+            | F::SkipErrors { for_ms, .. }
             | F::Cut { for_ms, .. }
             | F::Split { for_ms, .. }
             | F::Loss { for_ms, .. }

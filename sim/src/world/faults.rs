@@ -87,9 +87,13 @@ impl World {
             F::Rebuild { node } => self.ask_rebuild(node),
             F::LeaderLost => {
                 if let Some(leader) = self.leader() {
-                    self.cut_power(leader);
+                    self.lose_host(leader);
                 }
             }
+            F::HostLost { node } => self.lose_host(node),
+            F::RelaxSync { node } => (self.nodes[node].relaxed, self.nodes[node].synced) = (true, false),
+            F::SkipErrors { node, .. } => self.nodes[node].skips_errors = self.leader() != Some(node),
+            F::ErrantWrite { node } => self.write_on_replica(node),
             F::Pause { .. } => self.ask_pause(true),
             // It ends by itself.
             F::Maintenance { node, for_ms } => self.ask_maintenance(node, for_ms),
@@ -113,6 +117,7 @@ impl World {
             F::ServerHang { node, .. } => self.continue_server(node),
             F::ServerSlow { node, .. } => self.nodes[node].mysqld.slow = false,
             F::ApplierSlow { node, .. } => self.nodes[node].mysqld.applier_slow = false,
+            F::SkipErrors { node, .. } => self.nodes[node].skips_errors = false,
             F::PowerLoss { node, .. } => self.restore_power(node),
             F::Cut { from, to, traffic, .. } => {
                 self.network.join(from, to, traffic.agents(), traffic.servers());
@@ -187,8 +192,23 @@ impl World {
         self.lose_power(at);
     }
 
+    fn lose_host(&mut self, at: usize) {
+        self.nodes[at].is_lost = true;
+        self.cut_power(at);
+    }
+
+    /// Ends the last faults. The bound of I6 counts from here.
+    pub(crate) fn return_lost_hosts(&mut self) {
+        for at in 0..self.nodes.len() {
+            if std::mem::take(&mut self.nodes[at].is_lost) {
+                self.healed = Some(self.now);
+                self.restore_power(at);
+            }
+        }
+    }
+
     fn restore_power(&mut self, at: usize) {
-        if self.nodes[at].host_up {
+        if self.nodes[at].host_up || self.nodes[at].is_lost {
             return;
         }
         self.nodes[at].host_up = true;
@@ -206,6 +226,7 @@ impl World {
             let node = &mut self.nodes[at];
             node.saves = super::Saves::default();
             node.kill_at_save = None;
+            node.skips_errors = false;
             node.mysqld.slow = false;
             node.mysqld.applier_slow = false;
             node.mysqld.denies_agent = false;
@@ -219,6 +240,7 @@ impl World {
             self.ask_disable(at, false);
             self.start_what_is_down(at);
         }
+        self.return_lost_hosts();
         self.ask_pause(false);
         self.plan(SECOND, Happening::Inspect);
     }

@@ -76,6 +76,12 @@ pub(crate) struct Node {
     pub(crate) idle: bool,
     /// Its mysqld syncs every write to its relay log: a loss of power takes nothing.
     pub(crate) synced: bool,
+    /// Its mysqld does not sync the redo log at commit.
+    pub(crate) relaxed: bool,
+    /// Its applier is configured to skip errors.
+    pub(crate) skips_errors: bool,
+    /// The host stays down when the other faults end.
+    pub(crate) is_lost: bool,
     /// Counts boots.
     pub(crate) boot: u64,
     /// Real microseconds of a second on its monotonic clock.
@@ -325,6 +331,9 @@ impl Node {
             witness: false,
             idle: false,
             synced: rng.percent(20),
+            relaxed: false,
+            skips_errors: false,
+            is_lost: false,
             boot: 0,
             // Up to three in a hundred fast or slow: far beyond what a crystal does, and within the lease's margin.
             second: rng.between(970_000, 1_030_000),
