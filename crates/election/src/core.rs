@@ -53,8 +53,9 @@ pub struct Election {
     pub(crate) boot: Option<String>,
     /// T4: an operator ended the pause on this node while no leader was there to end it for all.
     pub(crate) resumed_here: bool,
-    /// F2: an operator lets this node lead with its errant transactions, until it leads or a leader is heard.
-    pub(crate) leads_with_errant: bool,
+    /// F2, C6: an operator has accepted this node's data as it is. That lasts until the node leads, hears a leader or
+    /// suffers another loss.
+    pub(crate) chosen_by_operator: bool,
     /// Received here, and missing at the leader when it was observed last (F2).
     pub(crate) suspect: Option<Suspect>,
     pub(crate) freezing: Option<Freezing>,
@@ -186,7 +187,7 @@ impl Election {
             recovery: None,
             boot: None,
             resumed_here: false,
-            leads_with_errant: false,
+            chosen_by_operator: false,
             suspect: None,
             freezing: None,
             catching_up: None,

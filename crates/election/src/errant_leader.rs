@@ -21,9 +21,13 @@ impl Election {
                 "see why no leader is elected: xenoncli explain",
             );
         }
-        self.leads_with_errant = true;
+        if let Some(loss) = self.record.possible_loss.as_ref().filter(|loss| loss.rows || loss.holes) {
+            let what = format!("this node may not lead: its data may be incomplete ({})", loss.reason);
+            return out.refuse(what, "run the command that xenoncli status prints");
+        }
+        self.chosen_by_operator = true;
         if let Some(why) = self.unfit_whatever_its_priority() {
-            self.leads_with_errant = false;
+            self.chosen_by_operator = false;
             return out
                 .refuse(format!("this node may not lead: {why}"), "repair that, and repeat the command");
         }
@@ -36,7 +40,7 @@ impl Election {
 
     /// What a leader has is what the others are compared with.
     pub(crate) fn own_what_was_errant(&mut self) {
-        self.leads_with_errant = false;
+        self.chosen_by_operator = false;
         if !self.record.errant.is_empty() {
             self.record.errant = GtidSet::new();
             self.dirty = true;

@@ -8,7 +8,7 @@ impl Election {
     pub fn unfit(&self) -> Option<String> {
         self.unfit_whatever_its_priority().or_else(|| {
             let never = self.config().is_some_and(|config| config.priority(&self.id) == 0);
-            never.then(|| "its priority is 0: it never leads".to_owned())
+            (never && !self.chosen_by_operator).then(|| "its priority is 0: it never leads".to_owned())
         })
     }
 
@@ -28,7 +28,10 @@ impl Election {
         if self.is_paused() {
             return Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());
         }
-        if !self.record.errant.is_empty() && !self.leads_with_errant {
+        if self.chosen_by_operator {
+            return self.unfit_server();
+        }
+        if !self.record.errant.is_empty() {
             return Some(format!("it has errant transactions: {}", self.record.errant));
         }
         if let Some(possible_loss) =

@@ -77,7 +77,7 @@ impl Election {
             self.observe_first = true;
         }
         self.just_started = false;
-        self.leads_with_errant = false;
+        self.chosen_by_operator = false;
         // T4: an open leader ends a pause for all, or none is ended.
         self.resumed_here &= !info.open;
         if let Some(target) = info.target {

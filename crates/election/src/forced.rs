@@ -1,4 +1,4 @@
-//! C6: a majority is gone for good, and an operator lets those that are left go on without it.
+//! C6: the members that answer cannot elect a leader, and an operator chooses one. Missing members are removed.
 //!
 //! Nobody can be asked what the others have agreed on since, so the new config comes after any that they may have. And
 //! no majority of those that are left is sure to hold what was acknowledged before: the first leader needs all of them.
@@ -35,22 +35,35 @@ impl Election {
             return out
                 .refuse(format!("this node cannot be the primary: {why}"), "repair that, and try again");
         }
-        if lost.contains(&self.id) || lost.is_empty() || !next.members.contains_key(&self.id) {
+        if lost.contains(&self.id) || !next.members.contains_key(&self.id) {
             return out.refuse(
                 "the members that are given up must be others of this node's cluster",
                 "see xenoncli status",
             );
         }
+        let data_voters = next.data_voters().count();
         next.members.retain(|id, _| !lost.contains(id));
         if let Some(own) = next.members.get_mut(&self.id) {
             own.standing = Standing::Voter;
+        }
+        // L4: a chosen learner takes another member's vote, because MariaDB limits the number of voters.
+        let displaced =
+            next.data_voters().filter(|id| **id != self.id).nth(data_voters.saturating_sub(1)).cloned();
+        if let Some(member) = displaced.and_then(|id| next.members.get_mut(&id)) {
+            member.standing = Standing::Joining;
         }
         if next.data_voters().all(|id| next.priority(id) == 0)
             && let Some(own) = next.members.get_mut(&self.id)
         {
             *own = Member { priority: 1, pinned: true, ..own.clone() };
         }
-        let why = format!("an operator has given up {} as lost for good", name_list(lost));
+        let (why, without) = match lost {
+            [] => ("an operator has chosen the data of this node".to_owned(), ""),
+            _ => (
+                format!("an operator has given up {} as lost for good", name_list(lost)),
+                " without the lost ones",
+            ),
+        };
         self.adopt_term(term.max(self.record.term + 1), &why, out);
         next.id.term = self.record.term;
         next.id.version += 1;
@@ -64,12 +77,14 @@ impl Election {
         }
         self.record.config = Some(next);
         self.dirty = true;
-        // Nobody who is left has more, whatever this node lacks.
-        self.record.possible_loss = None;
+        // No remaining member has more. Lost rows stay on record until the election, or the next observation would
+        // report them as a new loss.
+        let is_alone = self.has_the_only_data();
+        self.record.possible_loss.take_if(|loss| is_alone || !loss.rows);
         self.needs_all_that_are_left();
-        self.leads_with_errant = !self.record.errant.is_empty();
+        self.chosen_by_operator = true;
         self.campaign(why, true, out);
-        out.answer(format!("{count} member(s) go on without the lost ones"));
+        out.answer(format!("{count} member(s) go on{without}"));
     }
 
     /// Until this node has caught up with a leader of the forced config.
@@ -78,7 +93,7 @@ impl Election {
             return;
         }
         if self.rules.keep(Rule::AskAllWhenForced) {
-            let reason = "members were given up as lost for good".to_owned();
+            let reason = "an operator has forced an election".to_owned();
             let before = self.record.possible_loss.take().unwrap_or(PossibleLoss::of_the_end(reason));
             self.record.possible_loss = Some(PossibleLoss { by_reboot: false, forced: true, ..before });
             self.recovery = None;

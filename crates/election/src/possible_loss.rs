@@ -189,6 +189,7 @@ impl Election {
         ));
         self.record.possible_loss = Some(possible_loss);
         self.led = None;
+        self.chosen_by_operator = false;
         self.dirty = true;
     }
 

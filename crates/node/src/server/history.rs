@@ -155,6 +155,9 @@ impl HistoryNote {
     /// The server is to be a primary.
     fn leads(&mut self, term: u64) {
         self.note.history.primary_in = Some(term);
+        // C6: an elected node's data is the cluster's. A loss that is still reported would put the primary in doubt again.
+        self.note.before.take_if(|before| before.has_shut_down == Some(false));
+        self.note.holes = None;
     }
 
     fn degrade(&mut self, why: &str) {
@@ -172,9 +175,12 @@ impl HistoryNote {
         self.note.history.primary_in = None;
     }
 
-    /// Something speaks against a rewind that is not on disk yet.
+    /// Returns whether an accepted loss, or a reason against a rewind, is not on disk yet.
     fn is_urgent(&self) -> bool {
-        (self.note.history.degraded.is_some() || self.note.start.is_empty()) && self.note != self.sent
+        let accepts_loss = self.sent.before.is_some() && self.note.before.is_none()
+            || self.sent.holes.is_some() && self.note.holes.is_none();
+        accepts_loss
+            || (self.note.history.degraded.is_some() || self.note.start.is_empty()) && self.note != self.sent
     }
 }
 
