@@ -42,6 +42,9 @@ WITH_PROMTOOL = PROMTOOL=$$(scripts/promtool || true) && export PROMTOOL
 # skipped.
 WITH_RELEASED = XENON_RELEASED_BIN_DIR=$$(scripts/released || true) && export XENON_RELEASED_BIN_DIR
 
+# The programs of the latest release, for the upgrade test. CI fails without them; elsewhere the test says that it is skipped.
+WITH_PREVIOUS = XENON_PREVIOUS_BIN_DIR=$$(scripts/released previous $(if $(filter ci,$(NEXTEST_PROFILE)),,|| true)) && export XENON_PREVIOUS_BIN_DIR
+
 # Where `make install` puts the two programs: $(PREFIX)/sbin.
 PREFIX ?= /usr/local
 
@@ -78,6 +81,7 @@ play: ## Start a cluster of three real servers here, to look at and to break
 test: setup ## Run the main test suite, real servers included (`make nightly` runs the rest)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
+	$(WITH_PREVIOUS) && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
 	{ [ "$$(id -u)" = 0 ] || echo 'Not root: stories that cut hosts off or break disks are skipped.'; } && \
 	TMPDIR=$$(scripts/scratch) cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $(NEXTEST_PROFILE) \
@@ -98,8 +102,9 @@ servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQ
 
 nightly: ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
 	@scripts/setup nightly
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_RELEASED) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
+	$(WITH_RELEASED) && \
 	packaging/test && packaging/test-systemd && packaging/test-hosts && \
 	timeout --foreground 9000 cargo nextest run --workspace --cargo-profile $(PROFILE) --profile nightly && \
 	scripts/skipped '$(TARGET)/nextest/nightly/junit.xml' && \
@@ -170,4 +175,4 @@ clean-cache: ## Remove the fetched MySQL server, the test runner and the linters
 	@scripts/mariadb clean
 	@scripts/browser clean
 	@scripts/weblint clean
-	rm -rf '$(CACHE)/tools'
+	rm -rf '$(CACHE)/tools' '$(CACHE)'/released-*

@@ -1,14 +1,85 @@
-//! Agents of the first release make way for those of this source one after the other: a cluster has both for a while, and clients
-//! are served throughout.
+//! Agents of earlier releases are replaced one by one while clients write, and the mixed cluster changes its primary.
 
 use anyhow::Result;
+use assert_cmd::Command;
 use std::path::PathBuf;
-use std::time::Duration;
-use xenon_testkit::{Bins, Node, Signal};
-use xenon_tests::{HEALS, Story, options, strike};
+use xenon_testkit::{Bins, Node, Options, Signal};
+use xenon_tests::{COMES_UP, HEALS, Story, options, strike};
 
-/// How long a cluster of the first release may take to come up.
-const COMES_UP: Duration = Duration::from_secs(60);
+/// Returns the programs in the directory that `variable` names.
+fn released(variable: &str) -> Option<Bins> {
+    let Some(folder) = std::env::var_os(variable).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
+        println!("SKIPPED: no programs of an earlier release (scripts/released, {variable})");
+        return None;
+    };
+    Some(Bins { xenon: folder.join("xenon"), xenoncli: folder.join("xenoncli") })
+}
+
+/// Waits until both replicas follow and the client is served. Returns the primary.
+async fn settle(story: &Story) -> Result<usize> {
+    let primary = story.cluster.wait_all_following(2, HEALS).await?.value;
+    story.some_more().await?;
+    story.cluster.wait_for_successor(HEALS).await?;
+    Ok(primary)
+}
+
+async fn switch_to(story: &Story, target: usize) -> Result<()> {
+    let primary = settle(story).await?;
+    if primary != target {
+        story.hand_over(primary, target).await?;
+    }
+    let leads = async || story.cluster.followed_by(2).await.filter(|leader| *leader == target);
+    story.cluster.wait_until(HEALS, "the target of the switchover leads", leads).await.map(drop)
+}
+
+async fn fail_over(story: &Story) -> Result<()> {
+    let fault = strike(story.cluster.mysqld(settle(story).await?)?, Signal::KILL)?;
+    story.taken_over(fault, HEALS).await.map(drop)
+}
+
+/// Waits until this `xenoncli` reports a healthy cluster through each of the agents.
+async fn wait_healthy(story: &Story, bins: &Bins) -> Result<()> {
+    for node in story.cluster.nodes() {
+        let is_healthy = async || {
+            let mut command = Command::new(&bins.xenoncli);
+            let output = command.arg("-c").arg(node.config()).arg("status").timeout(HEALS).output().ok()?;
+            String::from_utf8_lossy(&output.stdout).contains("HEALTHY").then_some(())
+        };
+        let what = format!("{} reports HEALTHY on {}", bins.xenoncli.display(), node.name);
+        story.cluster.wait_until(HEALS, &what, is_healthy).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
+    let Some(old) = released("XENON_PREVIOUS_BIN_DIR") else { return Ok(()) };
+    let new = Bins::find()?;
+    let (story, last) = Story::begin_with(Options { bins: old.clone(), ..options(3)? }, COMES_UP).await?;
+    let (first, second) = ((last + 1) % 3, (last + 2) % 3);
+    let replace = async |node: usize| {
+        settle(&story).await?;
+        story.cluster.stop_agent(node, HEALS)?;
+        story.cluster.start_agent_of(&new.xenon, node)?;
+        wait_healthy(&story, &new).await?;
+        wait_healthy(&story, &old).await
+    };
+
+    // Switchovers from an old agent to a new one and back. In both failovers, one agent of each version is left.
+    replace(first).await?;
+    switch_to(&story, first).await?;
+    switch_to(&story, second).await?;
+    fail_over(&story).await?;
+
+    replace(second).await?;
+    switch_to(&story, second).await?;
+    fail_over(&story).await?;
+
+    // The last old agent leads when it is stopped.
+    switch_to(&story, last).await?;
+    replace(last).await?;
+    story.end(2, Vec::new()).await.map(drop)
+}
 
 /// Gives a node its name. Agents of the first release do not start with one, and leave out what others say of theirs.
 fn name(node: &Node) -> Result<()> {
@@ -20,13 +91,8 @@ fn name(node: &Node) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_agents_are_exchanged_one_after_the_other() -> Result<()> {
-    let Some(folder) = std::env::var_os("XENON_RELEASED_BIN_DIR").filter(|dir| !dir.is_empty()) else {
-        println!("SKIPPED: no programs of the first release (scripts/released, XENON_RELEASED_BIN_DIR)");
-        return Ok(());
-    };
-    let folder = PathBuf::from(folder);
+    let Some(released) = released("XENON_RELEASED_BIN_DIR") else { return Ok(()) };
     let mut options = options(3)?;
-    let released = Bins { xenon: folder.join("xenon"), xenoncli: folder.join("xenoncli") };
     let current = std::mem::replace(&mut options.bins, released).xenon;
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let exchange = async |node: usize| {
