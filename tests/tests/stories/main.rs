@@ -17,6 +17,7 @@ mod data_folder;
 mod disks;
 mod doctor;
 mod drain;
+mod dump_files;
 mod fencing;
 mod follower_killed;
 mod form;
