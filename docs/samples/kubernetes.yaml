@@ -7,6 +7,8 @@
 #   USER mysql
 #   ENTRYPOINT ["xenon", "-c", "/etc/xenon/xenon.json"]
 #
+# The option file is mysql.cnf from this directory, with each pod's own server_id and report_host.
+#
 # When all pods run, form the cluster once:
 #   kubectl exec xenon-0 -- xenoncli cluster add xenon-1.xenon.db.svc.cluster.local:8801,xenon-2.xenon.db.svc.cluster.local:8801
 

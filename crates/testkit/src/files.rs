@@ -9,6 +9,7 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use xenon_options::option_name;
 
 /// The accounts of a cluster's servers and agents.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -69,74 +70,58 @@ pub(crate) fn own_tmpdir(folder: &Path) -> Option<String> {
     folder.to_str().filter(|path| !path.contains(':')).map(|path| format!("tmpdir={path}"))
 }
 
+/// Returns the recommended option file with this node's own lines and the caller's.
 fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
+    let recommended = xenon_options::option_file(base.flavor());
+    let mut lines: Vec<String> =
+        recommended.map(|setting| format!("{}={}", setting.name, setting.value)).collect();
+    for overrides in [host_lines(node, base, settings), settings.server.clone()] {
+        // Appending is not enough: a server that has read skip_name_resolve=ON ignores a later OFF.
+        lines.retain(|line| !overrides.iter().any(|other| option_name(other) == option_name(line)));
+        lines.extend(overrides);
+    }
+    format!("[mysqld]\n{}\n", lines.join("\n"))
+}
+
+/// Returns the paths, the identity and the memory sizes of a node. No other option may differ from the recommended file.
+fn host_lines(node: &Node, base: &Base, settings: &Settings) -> Vec<String> {
     let Node { address, mysql_port, server_id, .. } = node;
-    let path = |path: std::path::PathBuf| path.display().to_string();
     let mut lines = vec![
-        "[mysqld]".to_owned(),
-        format!("datadir={}", path(node.data())),
-        format!("socket={}", path(node.socket())),
-        format!("pid-file={}", path(node.folder.join("mysqld.pid"))),
-        format!("log-error={}", path(node.server_log())),
+        format!("datadir={}", node.data().display()),
+        format!("socket={}", node.socket().display()),
+        format!("pid-file={}", node.folder.join("mysqld.pid").display()),
+        format!("log-error={}", node.server_log().display()),
         format!("bind-address={address}"),
         format!("port={mysql_port}"),
-        "skip-name-resolve=ON".to_owned(),
-        "max-connections=500".to_owned(),
         format!("server-id={server_id}"),
         format!("report-host={address}"),
-        format!(
-            "log-bin={}",
-            node.binlog().map_or("binlog".to_owned(), |folder| path(folder.join("binlog")))
-        ),
-        "sync-binlog=1".to_owned(),
-        "innodb-flush-log-at-trx-commit=1".to_owned(),
-        "loose-binlog-expire-logs-seconds=604800".to_owned(),
-        // ON would drop acknowledged transactions that are not applied yet.
-        "relay-log-recovery=OFF".to_owned(),
-        "read-only=ON".to_owned(),
+        "max-connections=500".to_owned(),
         "innodb-buffer-pool-size=64M".to_owned(),
     ];
-    let own: Vec<String> = match base.family {
-        Family::MySql => vec![
+    lines.extend(node.binlog().map(|folder| format!("log-bin={}", folder.join("binlog").display())));
+    lines.extend(own_tmpdir(&node.folder));
+    match base.family {
+        Family::MySql => lines.extend([
             "loose-mysqlx=0".to_owned(),
-            "gtid-mode=ON".to_owned(),
-            "enforce-gtid-consistency=ON".to_owned(),
-            "loose-skip-replica-start=ON".to_owned(),
-            "loose-replica-preserve-commit-order=ON".to_owned(),
-            "super-read-only=ON".to_owned(),
             format!("loose-innodb-redo-log-capacity={REDO_CAPACITY}"),
             // With their defaults a start clears 200 MB more.
             "innodb-log-buffer-size=4M".to_owned(),
             "performance-schema-digests-size=100".to_owned(),
             "performance-schema-events-statements-history-long-size=0".to_owned(),
             "loose-performance-schema-error-size=0".to_owned(),
-        ],
-        Family::MariaDb => vec![
+        ]),
+        Family::MariaDb => lines.extend([
             // The server that a checkout fetches is not where it was built for.
             format!("basedir={}", base.dir.display()),
-            "binlog-format=ROW".to_owned(),
-            "gtid-strict-mode=ON".to_owned(),
-            "log-slave-updates=ON".to_owned(),
             "relay-log=relay".to_owned(),
-            "skip-slave-start=ON".to_owned(),
             format!("innodb-log-file-size={REDO_CAPACITY}"),
-        ],
-    };
-    lines.extend(own);
-    lines.extend(own_tmpdir(&node.folder));
-    if base.is_57() {
-        lines.push("log-slave-updates=ON".to_owned());
+        ]),
     }
     if settings.as_root() {
         // mysqld refuses root unless it is asked for; all of this is a toy in root's own folder.
         lines.push("user=root".to_owned());
     }
-    // One or the other: a server that has read skip-name-resolve=ON does not take it back.
-    let name = |line: &str| line.split('=').next().unwrap_or_default().trim().to_owned();
-    lines.retain(|line| !settings.server.iter().any(|own| name(own) == name(line)));
-    lines.extend(settings.server.iter().cloned());
-    lines.push(String::new());
-    lines.join("\n")
+    lines
 }
 
 fn configuration(node: &Node, accounts: &Accounts, base: &Base, settings: &Settings) -> Result<String> {
@@ -208,9 +193,10 @@ mod tests {
     use super::*;
     use std::net::Ipv4Addr;
     use std::os::unix::fs::PermissionsExt;
+    use xenon_options::{Flavor, deviations};
 
     #[test]
-    fn the_configuration_loads_without_a_finding_and_is_private() {
+    fn writes_the_recommended_options_and_a_valid_private_configuration() {
         let folder = tempfile::tempdir().expect("folder");
         let node = Node {
             name: "node1".to_owned(),
@@ -234,19 +220,17 @@ mod tests {
             agent: vec![("raft".to_owned(), "priority".to_owned(), 3.into())],
             ..Settings::default()
         };
-        let mut base = Base {
-            dir: folder.path().to_owned(),
-            mysqld: folder.path().join("bin/mysqld"),
-            family: Family::MariaDb,
-            version: "10.11.14".to_owned(),
-        };
-        write(&node, &accounts, &base, &settings).expect("files");
-        let lines = || std::fs::read_to_string(node.defaults_file()).expect("my.cnf");
-        // An option that it does not know keeps a server from starting.
-        assert!(lines().contains("gtid-strict-mode") && !lines().contains("gtid-mode"), "{}", lines());
-        base.family = Family::MySql;
-        write(&node, &accounts, &base, &settings).expect("files");
-        assert!(lines().contains("gtid-mode") && !lines().contains("gtid-strict-mode"), "{}", lines());
+        for (family, version, flavor) in [
+            (Family::MariaDb, "10.11.14", Flavor::MariaDb),
+            (Family::MySql, "5.7.44", Flavor::MySql57),
+            (Family::MySql, "8.4.3", Flavor::MySql),
+        ] {
+            let (dir, mysqld) = (folder.path().to_owned(), folder.path().join("bin/mysqld"));
+            let base = Base { dir, mysqld, family, version: version.to_owned() };
+            write(&node, &accounts, &base, &settings).expect("files");
+            let text = std::fs::read_to_string(node.defaults_file()).expect("my.cnf");
+            assert_eq!(deviations(&text, flavor), ["adds innodb_io_capacity"], "{version}");
+        }
         let loaded = xenon_config::load(&node.config()).expect("the configuration loads");
         assert!(loaded.warnings.is_empty(), "{}", loaded.warnings);
         assert_eq!(loaded.config.raft.priority, 3);

@@ -4,6 +4,7 @@ use crate::family::{Family, SERVERS};
 use anyhow::{Context, Result, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use xenon_options::Flavor;
 
 /// Names the folder of `xenon` and `xenoncli`.
 const XENON_BIN_DIR: &str = "XENON_BIN_DIR";
@@ -100,6 +101,15 @@ impl Base {
     /// A server of MySQL 5.7, which has less than later ones.
     pub fn is_57(&self) -> bool {
         self.family == Family::MySql && self.version.starts_with("5.7.")
+    }
+
+    /// Returns which recommended option file this server takes.
+    pub fn flavor(&self) -> Flavor {
+        match self.family {
+            Family::MariaDb => Flavor::MariaDb,
+            Family::MySql if self.is_57() => Flavor::MySql57,
+            Family::MySql => Flavor::MySql,
+        }
     }
 
     /// One of the client programs, by MySQL's name for it: `mysql` or `mysqladmin`.

@@ -1,7 +1,7 @@
 //! L5: a server comes up closed, whoever starts it and whatever is persisted. The clients of these stories try every node all the
 //! time, and the end of a story tells of each OK that anybody but the primary has given.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +26,6 @@ async fn served(restarts_after: Duration) -> Result<(Story, usize, Vec<Service>)
     let mut options = options(3)?;
     options.agent_keys.push(("mysql".to_owned(), "monitor-disabled".to_owned(), true.into()));
     let cluster = LocalCluster::create(options)?;
-    cluster.nodes().iter().try_for_each(forget_read_only)?;
     let services =
         cluster.nodes().into_iter().map(|node| Service::start(&cluster, node, restarts_after)).collect();
     let leader = cluster.serve(COMES_UP).await?;
@@ -61,18 +60,6 @@ impl Drop for Service {
         self.stop.store(true, Ordering::Relaxed);
         drop(self.thread.take());
     }
-}
-
-/// An option file as the documents have it says nothing of `read_only`.
-fn forget_read_only(node: &Node) -> Result<()> {
-    let text = std::fs::read_to_string(node.defaults_file())?;
-    let is_kept = |line: &&str| {
-        !["read-only", "super-read-only", "loose-skip-replica-start"]
-            .iter()
-            .any(|name| line.starts_with(name))
-    };
-    let kept: String = text.lines().filter(is_kept).map(|line| format!("{line}\n")).collect();
-    std::fs::write(node.defaults_file(), kept).context("the option file")
 }
 
 #[tokio::test(flavor = "multi_thread")]

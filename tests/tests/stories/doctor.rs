@@ -1,9 +1,45 @@
-//! `xenoncli doctor` where firewalls stand between some of the nodes: who cannot reach whom, and what to do about it.
+//! `xenoncli doctor` on the recommended option files, and where firewalls stand between some of the nodes.
 
 use anyhow::{Context, Result, ensure};
 use xenon_api::{Finding, Level};
-use xenon_testkit::Wall;
-use xenon_tests::{HEALS, Story, on_hosts};
+use xenon_options::{Condition, SETTINGS, deviations, option_file};
+use xenon_testkit::{Base, Family, LocalCluster, Wall};
+use xenon_tests::{COMES_UP, HEALS, Story, on_hosts, options_of};
+
+async fn accepts_the_recommended_file(family: Family) -> Result<()> {
+    let cluster = LocalCluster::create(options_of(family, 2)?)?;
+    let leader = cluster.serve(COMES_UP).await?;
+    let flavor = cluster.base().flavor();
+    let story = Story::of(cluster).await?;
+    let output = story.xenoncli(leader, &["doctor", "-o", "json"]).await?;
+    let json: serde_json::Value = serde_json::from_slice(&output.stdout)?;
+    let mut findings: Vec<Finding> = serde_json::from_value(json["findings"].clone())?;
+    findings.retain(|finding| SETTINGS.iter().any(|setting| setting.check == finding.check));
+    ensure!(findings.iter().all(|finding| finding.level == Level::Ok), "{findings:#?}");
+    for node in story.cluster.nodes() {
+        let deviations = deviations(&std::fs::read_to_string(node.defaults_file())?, flavor);
+        ensure!(deviations.is_empty(), "the stories' option file {deviations:?}");
+        for setting in option_file(flavor).filter(|setting| setting.condition == Condition::Always) {
+            let is_it = |finding: &Finding| finding.node == Some(node.id()) && finding.check == setting.check;
+            ensure!(findings.iter().any(is_it), "{} was not checked on {}", setting.name, node.name);
+        }
+    }
+    story.end(1, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn accepts_the_recommended_file_of_mysql() -> Result<()> {
+    accepts_the_recommended_file(Family::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn accepts_the_recommended_file_of_mariadb() -> Result<()> {
+    if Base::from_environment(Family::MariaDb)?.is_none() {
+        println!("SKIPPED: no MariaDB server (scripts/mariadb, MARIADB_BASEDIR)");
+        return Ok(());
+    }
+    accepts_the_recommended_file(Family::MariaDb).await
+}
 
 /// The exit code, and what is not well on the ways between nodes.
 async fn ways(story: &Story, node: usize) -> Result<(Option<i32>, Vec<Finding>)> {

@@ -39,7 +39,7 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
 pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Reply {
     let (names, values) = of_assignments(assignments);
     if let Some(refused) =
-        values.iter().find_map(|value| set_elsewhere(&context.config, value).or_else(|| risks_data(value)))
+        values.iter().find_map(|value| set_elsewhere(&context.config, value).or_else(|| fails_doctor(value)))
     {
         return refused;
     }
@@ -56,20 +56,15 @@ pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Re
     }
 }
 
-/// Refuses a value with which every node could lack rows (S3), so that none could be elected.
-fn risks_data(value: &GlobalValue) -> Option<Reply> {
+/// Refuses a value that `xenoncli doctor` reports as an error. `DEFAULT` passes: the variables whose default is an error
+/// belong to the agent, and the SQL client refuses every value for them.
+fn fails_doctor(value: &GlobalValue) -> Option<Reply> {
     let (GlobalTo::Number(to) | GlobalTo::Text(to)) = &value.value else { return None };
-    let power_loss = "a power loss could lose acknowledged transactions on every node";
-    let skipped = "every replica could skip transactions, and would need a rebuild";
-    let (safe, risk): (&[&str], _) = match value.name.to_ascii_lowercase().as_str() {
-        "sync_binlog" | "innodb_flush_log_at_trx_commit" => (&["1"], power_loss),
-        "replica_exec_mode" | "slave_exec_mode" => (&["STRICT", "0"], skipped),
-        "replica_skip_errors" | "slave_skip_errors" => (&["OFF", ""], skipped),
-        _ => return None,
-    };
-    let hint = format!("keep {} at {}", value.name, safe.first()?);
-    let is_safe = safe.iter().any(|safe| to.eq_ignore_ascii_case(safe));
-    (!is_safe).then(|| Reply::refused(format!("with this value of {}, {risk}", value.name), hint))
+    let setting = xenon_options::error_for(&value.name, to)?;
+    Some(Reply::refused(
+        format!("with this value of {}, {}", value.name, setting.risk),
+        "keep the recommended value (docs/install.md); xenoncli doctor reports this one as an error",
+    ))
 }
 
 /// Why a value would not last on this node, or cut replicas off.
@@ -144,15 +139,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_that_risk_data_are_not_set_on_all_nodes() {
+    fn values_that_doctor_rejects_are_not_set_on_all_nodes() {
         for (name, safe, risky) in [
             ("innodb_flush_log_at_trx_commit", "1", "2"),
             ("SYNC_BINLOG", "1", "1000"),
             ("replica_exec_mode", "strict", "IDEMPOTENT"),
             ("slave_skip_errors", "OFF", "1062"),
+            ("performance_schema", "1", "off"),
+            ("binlog_error_action", "ABORT_SERVER", "IGNORE_ERROR"),
         ] {
             let is_refused = |value| {
-                risks_data(&GlobalValue { name: name.to_owned(), value, persist: true, at_start: false })
+                fails_doctor(&GlobalValue { name: name.to_owned(), value, persist: true, at_start: false })
                     .is_some()
             };
             assert!(is_refused(GlobalTo::Text(risky.to_owned())), "{name}");

@@ -3,6 +3,7 @@
 mod ask;
 mod found;
 mod mariadb;
+mod option_file;
 
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
@@ -157,6 +158,9 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
             ("path", json!(path)),
             ("warnings", json!(warnings)),
         ]))?,
+    }
+    if let Some(proposal) = option_file::proposal(&options) {
+        note(&proposal);
     }
     if mariadb::is_below(&options.basedir) {
         note(&mariadb::proposal(&options));

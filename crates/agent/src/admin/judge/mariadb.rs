@@ -1,39 +1,15 @@
 //! The settings of a MariaDB server. Nothing is asked of it that only MySQL has.
 
-use super::{Beside, Findings, is_on, rights};
+use super::{Beside, Findings, rights};
 use std::collections::BTreeSet;
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
 
-const OPTION_FILE: &str = "set it in the server's option file, and restart mariadbd (a replica first, then xenoncli \
-                           cluster switchover)";
-const POWER: &str = "a host that loses power loses acknowledged transactions";
 /// Accounts that are named at most.
 const NAMED: usize = 10;
 
-/// A variable that must have a certain value.
-struct Setting {
-    check: &'static str,
-    name: &'static str,
-    is_good: fn(&str) -> bool,
-    level: Level,
-    why: &'static str,
-    hint: &'static str,
-}
-
 pub(in crate::admin) fn server(settings: &ServerSettings, beside: &Beside, found: &mut Findings) {
     let variables = &settings.variables;
-    for Setting { check, name, is_good, level, why, hint } in wanted(beside) {
-        match variables.get(name) {
-            // The names of some depend on the version.
-            None => {}
-            Some(value) if is_good(value) => found.ok(check, format!("{name} is {value}")),
-            Some(value) => found.add(check, level, format!("{name} is {value}: {why}"), hint),
-        }
-    }
-    if beside.agent_purges {
-        found.ok("binlog-expiry", "the agent purges binary logs that every member has executed");
-    }
     if !settings.plugins.contains_key("metadata_lock_info") {
         found.add(
             "lock-holders",
@@ -47,159 +23,6 @@ pub(in crate::admin) fn server(settings: &ServerSettings, beside: &Beside, found
         unbound(&settings.unbound, found);
     }
     rights::administrator(settings, found);
-}
-
-fn wanted(beside: &Beside) -> Vec<Setting> {
-    let role = if beside.leads { Level::Error } else { Level::Warn };
-    let setting = |check, name, is_good, level, why, hint| Setting { check, name, is_good, level, why, hint };
-    let mut wanted = vec![
-        setting(
-            "gtid-strict-mode",
-            "gtid_strict_mode",
-            is_on,
-            Level::Error,
-            "a transaction out of order would go unnoticed, and elections rest on the order",
-            "gtid_strict_mode = ON in the option file, and SET GLOBAL gtid_strict_mode = ON",
-        ),
-        setting(
-            "gtid-domain",
-            "gtid_domain_id",
-            |value| value == "0",
-            Level::Error,
-            "elections compare domain 0",
-            "gtid_domain_id = 0 in the option file, and SET GLOBAL gtid_domain_id = 0",
-        ),
-        setting(
-            "server-id",
-            "server_id",
-            |value| value != "0",
-            Level::Error,
-            "replicas cannot tell it apart",
-            OPTION_FILE,
-        ),
-        setting(
-            "binlog",
-            "log_bin",
-            is_on,
-            Level::Error,
-            "without a binary log there is nothing to replicate",
-            "log_bin = binlog in the option file, and restart mariadbd",
-        ),
-        setting(
-            "binlog-format",
-            "binlog_format",
-            |value| value.eq_ignore_ascii_case("ROW"),
-            Level::Error,
-            "only row events give the same result on every node",
-            "binlog_format = ROW in the option file, and restart mariadbd",
-        ),
-        setting(
-            "binlog-checksum",
-            "binlog_checksum",
-            |value| !value.eq_ignore_ascii_case("NONE"),
-            Level::Warn,
-            "a torn end of the binary log is hard to detect",
-            "binlog_checksum = CRC32 in the option file, and xenoncli mysql sysvar 'SET GLOBAL binlog_checksum = CRC32'",
-        ),
-        setting(
-            "replica-updates",
-            "log_slave_updates",
-            is_on,
-            Level::Error,
-            "a replica would not log what it applies, and could not become the primary",
-            OPTION_FILE,
-        ),
-        setting(
-            "sync-binlog",
-            "sync_binlog",
-            |value| value == "1",
-            role,
-            POWER,
-            "sync_binlog = 1 in the option file, and in mysql.master-sysvars (a replica may have it otherwise on purpose)",
-        ),
-        setting(
-            "flush-at-commit",
-            "innodb_flush_log_at_trx_commit",
-            |value| value == "1",
-            role,
-            POWER,
-            "innodb_flush_log_at_trx_commit = 1 in the option file, and in mysql.master-sysvars",
-        ),
-        setting(
-            "doublewrite",
-            "innodb_doublewrite",
-            |value| !value.eq_ignore_ascii_case("OFF"),
-            Level::Warn,
-            "a page torn by a power loss cannot be repaired",
-            "innodb_doublewrite = ON in the option file, unless the file system writes pages whole",
-        ),
-        setting(
-            "relay-log-recovery",
-            "relay_log_recovery",
-            |value| !is_on(value),
-            Level::Warn,
-            "a restart discards transactions that this node has acknowledged and not applied yet",
-            "relay_log_recovery = OFF in the option file; a mariadbd that the agent starts has it off",
-        ),
-        setting(
-            "sync-relay-log",
-            "sync_relay_log",
-            |value| value == "1",
-            Level::Warn,
-            "a host that loses power may lose what it has acknowledged, and its vote does not count until it has caught \
-             up: after a power loss everywhere, all nodes must come back",
-            "sync_relay_log = 1 in the option file, and xenoncli mysql sysvar 'SET GLOBAL sync_relay_log = 1'; or leave \
-             it where the hosts do not share a power supply",
-        ),
-        setting(
-            "relay-log-purge",
-            "relay_log_purge",
-            is_on,
-            Level::Warn,
-            "relay logs are kept until the disk is full",
-            "no relay_log_purge in the option file, and SET GLOBAL relay_log_purge = ON",
-        ),
-        setting(
-            "binlog-space",
-            "max_binlog_total_size",
-            |value| value == "0",
-            Level::Warn,
-            "the server purges its oldest binary logs at that size, and a member that still lacks them needs a rebuild",
-            "max_binlog_total_size = 0 in the option file, or no such line, and SET GLOBAL max_binlog_total_size = 0",
-        ),
-    ];
-    // The agent sets it before a server takes writes.
-    if beside.leads {
-        wanted.push(setting(
-            "semi-sync",
-            "rpl_semi_sync_master_wait_point",
-            |value| value.eq_ignore_ascii_case("AFTER_SYNC"),
-            Level::Error,
-            "clients read rows that no replica has, and a failover takes them back",
-            "on the primary: SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC",
-        ));
-    }
-    if beside.is_roomy {
-        wanted.push(setting(
-            "applier-threads",
-            "slave_parallel_threads",
-            |value| value.parse().is_ok_and(|threads: u32| threads > 1),
-            Level::Warn,
-            "a replica falls behind when many clients write, and a failover waits until it has applied everything",
-            "slave_parallel_threads = 8 in the option file, and restart mariadbd",
-        ));
-    }
-    if !beside.agent_purges {
-        wanted.push(setting(
-            "binlog-expiry",
-            "binlog_expire_logs_seconds",
-            |value| value == "0" || value.parse().unwrap_or(0) >= 86_400,
-            Level::Warn,
-            "a replica that is away for longer needs a rebuild",
-            "keep at least a day, or let the agent purge: raft.purge-binlog-disabled = false",
-        ));
-    }
-    wanted
 }
 
 /// The order of transactions is known within a domain alone.
@@ -296,7 +119,7 @@ mod tests {
             ("innodb_flush_log_at_trx_commit", "1"),
             ("innodb_doublewrite", "ON"),
             ("relay_log_recovery", "OFF"),
-            ("sync_relay_log", "1"),
+            ("sync_relay_log", "10000"),
             ("slave_parallel_threads", "8"),
         ];
         ServerSettings {
@@ -337,7 +160,6 @@ mod tests {
             ("innodb_flush_log_at_trx_commit", "2", "flush-at-commit", true, Level::Error),
             ("innodb_doublewrite", "OFF", "doublewrite", true, Level::Warn),
             ("relay_log_recovery", "ON", "relay-log-recovery", true, Level::Warn),
-            ("sync_relay_log", "10000", "sync-relay-log", false, Level::Warn),
             ("slave_parallel_threads", "0", "applier-threads", false, Level::Warn),
             ("relay_log_purge", "OFF", "relay-log-purge", false, Level::Warn),
             ("max_binlog_total_size", "1073741824", "binlog-space", false, Level::Warn),

@@ -6,13 +6,6 @@ use xenon_mysql::{ServerSettings, ServerVersion};
 
 /// Its last release.
 const LAST: &str = "5.7.44";
-/// Checks of what it does not have, or under another name.
-const NOT_THERE: [&str; 3] = ["binlog-expiry", "clone", "dependency-tracking"];
-/// Variables that must be `TABLE`, with what each keeps.
-const IN_TABLES: [(&str, &str); 2] = [
-    ("master_info_repository", "what it has received"),
-    ("relay_log_info_repository", "what it has applied"),
-];
 
 /// The server is of 5.7.
 pub(in crate::admin) fn is_so(settings: &ServerSettings) -> bool {
@@ -21,13 +14,9 @@ pub(in crate::admin) fn is_so(settings: &ServerSettings) -> bool {
 
 /// After the checks that it shares with later versions.
 pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
-    found.0.retain(|(check, level, ..)| *level == Level::Ok || !NOT_THERE.contains(&check.as_str()));
-    for (.., hint) in &mut found.0 {
-        // It keeps no variable over a restart.
-        *hint = hint.replace("SET PERSIST ", "SET GLOBAL ");
-    }
-    let of = |name: &str| settings.variables.get(name).map(String::as_str).unwrap_or_default();
-    let version = of("version");
+    // 5.7 has no CLONE.
+    found.0.retain(|(check, ..)| check != "clone");
+    let version = settings.variables.get("version").map(String::as_str).unwrap_or_default();
     if ServerVersion::parse(version) < ServerVersion::parse(LAST) {
         found.add(
             "mysql-release",
@@ -37,19 +26,6 @@ pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
         );
     } else {
         found.ok("mysql-release", format!("MySQL {version} is the last release of 5.7"));
-    }
-    for (name, what) in IN_TABLES {
-        let value = of(name);
-        found.is(
-            "replication-positions",
-            value.eq_ignore_ascii_case("TABLE"),
-            Level::Error,
-            match value.eq_ignore_ascii_case("TABLE") {
-                true => format!("{name} is {value}"),
-                false => format!("{name} is {value}: after a crash a replica may not know {what}"),
-            },
-            "TABLE in the server's option file, and restart mysqld; one that the agent starts has it",
-        );
     }
 }
 
@@ -73,11 +49,13 @@ pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut F
 
 #[cfg(test)]
 mod tests {
+    use super::super::{Beside, variables};
     use super::*;
 
     fn settings(version: &str, repository: &str) -> ServerSettings {
         let variables = [
             ("version", version),
+            ("binlog_checksum", "NONE"),
             ("master_info_repository", repository),
             ("relay_log_info_repository", "TABLE"),
         ];
@@ -90,10 +68,11 @@ mod tests {
     fn bad_of(settings: &ServerSettings) -> Vec<(String, Level)> {
         let mut found = Findings::default();
         found.add("clone", Level::Warn, "the CLONE plugin is not installed", "install it");
-        found.add("binlog-checksum", Level::Warn, "NONE", "SET PERSIST binlog_checksum = CRC32");
+        let beside = Beside { leads: true, agent_purges: true, agent_starts: true, is_roomy: true, now_s: 0 };
+        variables::check(settings, &beside, &mut found);
         server(settings, &mut found);
         assert!(found.0.iter().all(|(.., hint)| !hint.contains("PERSIST")));
-        let bad = found.0.into_iter().filter(|(_, level, ..)| *level != Level::Ok);
+        let bad = found.0.into_iter().filter(|(_, level, ..)| matches!(level, Level::Warn | Level::Error));
         bad.map(|(check, level, ..)| (check, level)).filter(|(check, _)| check != "binlog-checksum").collect()
     }
 

@@ -119,8 +119,10 @@ fn line(text: &str, name: &str) -> Option<String> {
                 is_version && !is_program || matches!(group, "mysqld" | "server" | "mariadb" | "mariadbd");
         } else if in_group
             && let (key, value) = line.split_once('=').unwrap_or((line, ""))
-            && key.trim().replace('-', "_") == name
+            && xenon_options::option_name(key) == name
         {
+            let is_quoted = value.trim().starts_with(['"', '\'']);
+            let value = value.split_once('#').filter(|_| !is_quoted).map_or(value, |(value, _)| value);
             found = Some(value.trim().trim_matches(['"', '\'']).to_owned());
         }
     }

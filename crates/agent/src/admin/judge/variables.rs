@@ -1,0 +1,62 @@
+//! Checks a server's global variables against the recommended settings.
+
+use super::{Beside, Findings, mysql57};
+use xenon_api::Level;
+use xenon_mysql::{ServerSettings, ServerVersion};
+use xenon_options::{Condition, Flavor, SETTINGS, Setting, Severity};
+
+pub(super) fn check(server: &ServerSettings, beside: &Beside, found: &mut Findings) {
+    let flavor = match (server.is_mariadb(), mysql57::is_so(server)) {
+        (true, _) => Flavor::MariaDb,
+        (false, true) => Flavor::MySql57,
+        (false, false) => Flavor::MySql,
+    };
+    // The node reports some of these itself, such as skipped errors.
+    let reported: Vec<String> = found.0.iter().map(|(check, ..)| check.clone()).collect();
+    for setting in SETTINGS.iter().filter(|setting| setting.flavors.contains(&flavor)) {
+        if holds(setting.condition, server, beside) && !reported.iter().any(|check| check == setting.check) {
+            check_one(setting, server, flavor, beside.leads, found);
+        }
+    }
+    if beside.agent_purges {
+        found.ok("binlog-expiry", "the agent purges binary logs that every member has executed");
+    }
+}
+
+fn check_one(setting: &Setting, server: &ServerSettings, flavor: Flavor, leads: bool, found: &mut Findings) {
+    let Some((name, value)) = setting.names().find_map(|name| Some((name, server.variables.get(name)?)))
+    else {
+        // Variables that the option file does not set may exist in some versions only.
+        if setting.in_file.contains(&flavor) && setting.severity != Severity::Note {
+            let text = format!("this server has no variable {}", setting.name);
+            found.add(setting.check, Level::Unknown, text, "use a supported version of MySQL or MariaDB");
+        }
+        return;
+    };
+    if setting.accepts(value) {
+        return found.ok(setting.check, format!("{name} is {value}"));
+    }
+    let text = format!("{name} is {value}: {}", setting.risk);
+    let level = match (setting.severity, leads) {
+        (Severity::Note, _) => return found.ok(setting.check, text),
+        (Severity::Warning, _) | (Severity::ErrorOnPrimary, false) => Level::Warn,
+        (Severity::Error, _) | (Severity::ErrorOnPrimary, true) => Level::Error,
+    };
+    found.add(setting.check, level, text, setting.hint(name, flavor));
+}
+
+fn holds(condition: Condition, server: &ServerSettings, beside: &Beside) -> bool {
+    let variable = |name: &str| server.variables.get(name);
+    match condition {
+        Condition::Always => true,
+        Condition::Primary => beside.leads,
+        Condition::ServerPurges => !beside.agent_purges,
+        Condition::ParallelApplier => variable("replica_parallel_workers")
+            .or_else(|| variable("slave_parallel_workers"))
+            .is_some_and(|threads| threads.parse().is_ok_and(|threads: u32| threads > 1)),
+        Condition::RoomForAppliers => {
+            let version = variable("version").and_then(|text| ServerVersion::parse(text));
+            beside.is_roomy && (server.is_mariadb() || version >= ServerVersion::parse("8.0.27"))
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Every option file that the repository shows or installs is the recommended one.
+
+use xenon_options::Flavor::{MariaDb, MySql, MySql57};
+use xenon_options::{SETTINGS, deviations};
+
+const MYSQL: &str = include_str!("../../../docs/samples/mysql.cnf");
+
+#[test]
+fn guide_samples_and_package_test_use_the_recommended_files() {
+    for (name, text, flavors) in [
+        ("install.md", include_str!("../../../docs/install.md"), &[MySql, MySql, MariaDb][..]),
+        ("mysql.cnf", MYSQL, &[MySql]),
+        ("mysql-5.7.cnf", include_str!("../../../docs/samples/mysql-5.7.cnf"), &[MySql57]),
+        ("mariadb.cnf", include_str!("../../../docs/samples/mariadb.cnf"), &[MariaDb]),
+        ("test-systemd", include_str!("../../../packaging/test-systemd"), &[MySql]),
+    ] {
+        let sections: Vec<&str> = text.split("\n[mysqld]\n").skip(1).collect();
+        assert_eq!(sections.len(), flavors.len(), "the number of option files in {name}");
+        for (section, flavor) in sections.into_iter().zip(flavors) {
+            let lines: Vec<&str> =
+                section.lines().take_while(|line| !["END", "```"].contains(line)).collect();
+            assert_eq!(deviations(&lines.join("\n"), *flavor), [""; 0], "{name}, {flavor:?}");
+        }
+    }
+}
+
+#[test]
+fn only_paths_identity_and_sizes_may_differ() {
+    let with = |lines: &str| deviations(&format!("{MYSQL}{lines}"), MySql);
+    assert_eq!(with("log-bin=/logs/a\nport=1\nloose-innodb-buffer-pool-size=1G"), [""; 0]);
+    assert_eq!(with("sync-binlog=0\nread-only"), ["lacks sync_binlog = 1", "adds read_only"]);
+    assert_eq!(deviations(&MYSQL.replace("\nlog_bin", "\n#"), MySql), ["lacks log_bin = binlog"]);
+}
+
+#[test]
+fn every_recommendation_passes_its_own_check() {
+    for setting in SETTINGS {
+        assert!(setting.accepts(setting.value) && !setting.risk.is_empty(), "{setting:?}");
+        assert!(setting.in_file.iter().all(|flavor| setting.flavors.contains(flavor)), "{setting:?}");
+    }
+}
