@@ -9,11 +9,14 @@ use crate::action::{Action, Note, NoteFile};
 use crate::report::follow_up::FollowUp;
 use crate::{Context, Out};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Refusal, Reply, Response};
 use xenon_election::NodeId;
 use xenon_plan::duties::{Doings, Duties, take_over};
 use xenon_plan::readers::{MemberServers, Readers, told_after};
+use xenon_plan::xa::UnfinishedXa;
+use xenon_plan::{Code, Warning};
 
 /// Between two observations. What was enabled or disabled since the last one before a crash is not known.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -38,6 +41,8 @@ pub struct DutiesOutcome {
     pub taken_up: Option<Known>,
     /// What the server here does.
     pub here: Option<Doings>,
+    /// The XA transactions that are prepared on this server, if it is the primary.
+    pub prepared_xa: BTreeSet<String>,
     /// What was taken up, as sentences.
     pub done: Vec<String>,
     /// What an operator must do by hand.
@@ -67,6 +72,7 @@ pub(crate) struct DutiesWatch {
     last_observation: Option<LastObservation>,
     /// Who reads this server's binary log, and read the former primary's.
     readers: Readers,
+    xa: UnfinishedXa,
 }
 
 impl DutiesWatch {
@@ -82,6 +88,7 @@ impl DutiesWatch {
             failed: Vec::new(),
             last_observation: None,
             readers: Readers::default(),
+            xa: UnfinishedXa::default(),
         }
     }
 
@@ -89,9 +96,9 @@ impl DutiesWatch {
         (!self.running).then_some(self.next)
     }
 
-    pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = String> + '_ {
+    pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = Warning> + '_ {
         let all = self.by_hand.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms));
-        all.filter(|_| self.led)
+        all.map(|text| Code::PrimaryDuties.warning(text)).chain(self.xa.warning()).filter(|_| self.led)
     }
 
     /// Called every turn.
@@ -159,6 +166,11 @@ impl DutiesWatch {
         self.running = false;
         self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
         let now_ms = cx.now_ms();
+        let was_reported = self.xa.warning().is_some();
+        self.xa.observe(news.prepared_xa);
+        if let Some(warning) = self.xa.warning().filter(|_| self.led && !was_reported) {
+            out.log(EventKind::Warning, warning.to_string());
+        }
         for text in news.done {
             out.log(EventKind::Mysqld, text);
         }

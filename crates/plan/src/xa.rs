@@ -1,5 +1,6 @@
 //! Prepared XA transactions that their transaction manager has not finished.
 
+use crate::{Code, Warning};
 use std::collections::BTreeSet;
 
 /// Further XIDs are counted and not listed.
@@ -44,14 +45,14 @@ impl UnfinishedXa {
     }
 
     /// Returns the warning for the operator, if any XID is unfinished.
-    pub fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<Warning> {
         (!self.unfinished.is_empty()).then(|| {
-            format!(
+            Code::XaUnfinished.warning(format!(
                 "{} XA transaction(s) stay prepared on the primary and hold their locks: {}. Run XA COMMIT or XA ROLLBACK \
                  for each on this node, never on a replica",
                 self.unfinished.len(),
                 list_xids(&self.unfinished)
-            )
+            ))
         })
     }
 }

@@ -4,11 +4,11 @@ use anyhow::{Context, Result, ensure};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder};
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use xenon_testkit::{Family, Sql};
+use xenon_testkit::{Family, Fault, Sql, Whom};
 use xenon_tests::{COMES_UP, HEALS, Story, options_of};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -142,6 +142,15 @@ async fn an_unfinished_xa_transaction_aborts_the_switchover() -> Result<()> {
     for statement in prepare_xa(1) {
         client.run(&statement, STATEMENT_TIMEOUT).await?;
     }
+    let dry_run = xenon_api::Request::Switchover { target: None, dry_run: true, wait_ms: 0 };
+    let is_listed = async || match story.cluster.caller().demand(&node.endpoint, dry_run.clone(), HEALS).await
+    {
+        Ok(xenon_api::Response::Switchover(plan)) => {
+            plan.blockers.into_iter().find(|it| it.contains("finished: '1'"))
+        }
+        _ => None,
+    };
+    story.cluster.wait_until(HEALS, "the dry run lists the transaction", is_listed).await?;
     story.hand_over(primary, target).await?;
     let reason = "1 XA transaction(s) are open or prepared";
     let is_aborted = async || std::fs::read_to_string(node.agent_log()).ok()?.contains(reason).then_some(());
@@ -155,4 +164,27 @@ async fn an_unfinished_xa_transaction_aborts_the_switchover() -> Result<()> {
         story.cluster.admin(target).await?.rows("SELECT id FROM app.fenced", STATEMENT_TIMEOUT).await?;
     ensure!(ids == [1], "the new primary has {ids:?}");
     story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_prepared_transaction_is_named_after_a_failover_and_can_be_committed() -> Result<()> {
+    let (story, old) = begin(Family::MySql).await?;
+    let cluster = &story.cluster;
+    let mut client = Sql::connect(&cluster.node(old)?, &cluster.accounts().app).await?;
+    let xid = "X'00ff27','branch',7";
+    for statement in prepare_xa(1) {
+        client.run(&statement.replace("'1'", xid), STATEMENT_TIMEOUT).await?;
+    }
+    story.strike(Fault::Kill(old, Whom::Mysqld)).await?;
+    let is_replaced = async || cluster.leader().await.filter(|leader| *leader != old);
+    let new = cluster.wait_until(HEALS, "another node leads", is_replaced).await?.value;
+    story.warning(new, xid, Instant::now(), HEALS).await?;
+
+    let mut admin = cluster.admin(new).await?;
+    admin.run(&format!("XA COMMIT {xid}"), STATEMENT_TIMEOUT).await?;
+    ensure!(admin.rows::<u64>("SELECT id FROM app.fenced", STATEMENT_TIMEOUT).await? == [1]);
+    let is_cleared =
+        async || cluster.status(new).await.ok().filter(|it| !it.warns_of(&[xenon_api::Code::XaUnfinished]));
+    cluster.wait_until(HEALS, "the warning ends", is_cleared).await?;
+    story.end_with_returned(old).await.map(drop)
 }

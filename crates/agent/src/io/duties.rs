@@ -100,6 +100,7 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
         }
     }
     news.known = Some(Known { of: me, duties: here.duties() });
+    news.prepared_xa = mysql_client.prepared_xa(STATEMENT).await.unwrap_or_default();
     news.here = Some(here);
     news
 }

@@ -150,7 +150,7 @@ impl Node {
         if !repaired || self.rebuild.phase() == Some(Phase::Follow) {
             all.extend_from_slice(self.server.warnings());
         }
-        all.extend(coded(Code::PrimaryDuties, self.duties.warnings(cx.now_ms())));
+        all.extend(self.duties.warnings(cx.now_ms()));
         all.extend(self.purge.warnings());
         all.extend(coded(Code::ServiceAddress, self.address.warnings()));
         all

@@ -89,6 +89,8 @@ codes! {
     PromotionFailed "promotion-failed" Warning;
     /// Scheduled events, external channels or binlog readers did not follow the primary.
     PrimaryDuties "primary-duties" Warning;
+    /// XA transactions stay prepared on the primary.
+    XaUnfinished "xa-unfinished" Warning;
 
     // Replication and data
     /// The applier stopped with an error.
