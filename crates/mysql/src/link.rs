@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::abandoned::{Abandoned, Opened};
 use crate::error::FromDriver;
 use crate::mariadb::Notes;
+use crate::mysql_client::WeakClient;
 use crate::{Dialect, MysqlClientOptions, Secret, SqlError};
 
 /// Set first on every link. `sql_mode` fixes how literals are read (no NO_BACKSLASH_ESCAPES, no ANSI_QUOTES); the
@@ -82,6 +83,8 @@ pub(crate) struct Link {
     pub(crate) silence_is_bounded: bool,
     /// What is known of a MariaDB server, shared with the client's other links.
     pub(crate) notes: Arc<Notes>,
+    /// The client that opened this link, for work that needs another connection.
+    pub(crate) client: WeakClient,
     /// Databases that a MariaDB server leaves out of its binary log, once it has said so.
     pub(crate) unlogged: Option<String>,
     /// The mark of a MariaDB server's data folder, once it is read.
@@ -124,6 +127,7 @@ impl Link {
             semi_sync_variables: Vec::new(),
             silence_is_bounded: false,
             notes: Arc::default(),
+            client: WeakClient::default(),
             unlogged: None,
             folder: None,
             lag: None,

@@ -1,7 +1,7 @@
 //! The client: connections for observing, probing and changing, kept apart so that none waits for another.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -36,6 +36,16 @@ const OBSERVERS: usize = 2;
 #[derive(Clone)]
 pub struct MysqlClient {
     inner: Arc<Inner>,
+}
+
+/// A link's reference to its client. It is weak because the client owns its idle links.
+#[derive(Default)]
+pub(crate) struct WeakClient(Weak<Inner>);
+
+impl WeakClient {
+    pub(crate) fn upgrade(&self) -> Option<MysqlClient> {
+        self.0.upgrade().map(|inner| MysqlClient { inner })
+    }
 }
 
 struct Inner {
@@ -324,6 +334,7 @@ impl MysqlClient {
     pub(crate) async fn open(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
         let mut link = self.log_in(purpose, until).await?;
         link.notes = Arc::clone(&self.inner.notes);
+        link.client = WeakClient(Arc::downgrade(&self.inner));
         Ok(link)
     }
 

@@ -14,8 +14,9 @@ use xenon_gtid::mariadb::{Position, last_of_domains, uuid_of};
 use super::copies;
 use super::observe::Applied;
 use crate::SqlError;
+use crate::abandoned::kill;
 use crate::control::Control;
-use crate::link::until;
+use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
 use crate::replace::replace_file;
 
@@ -25,8 +26,9 @@ const NOTE_MAX: u64 = 1 << 20;
 /// A disk that hangs longer than that answers nobody.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `gtid_binlog_state` is set only while the binary log is empty.
-const LOG_NOT_EMPTY: u16 = 1956;
+/// Blocks every write to the binary log, including those of privileged accounts and `FLUSH`. Reads continue.
+const LOCK: &str = "FLUSH NO_WRITE_TO_BINLOG TABLES WITH READ LOCK";
+const LOG_READERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'";
 
 impl Control {
     /// Takes transactions of this replica's own out of its binary log, with all others there. Replication is stopped
@@ -43,10 +45,17 @@ impl Control {
             return Err(SqlError::unsupported(what, "only MariaDB needs it"));
         }
         link.run(what, "STOP SLAVE FOR CHANNEL ''", until).await?;
+        // Without the lock, the reset would erase the only trace of a row written after the check below. The lock has
+        // its own connection, so that an error or a cancellation releases it.
+        let client = link.client.upgrade().ok_or_else(|| SqlError::lost(what, "the client is closed"))?;
+        let link = &mut client.open(Purpose::Changing, until).await?;
+        link.run(what, LOCK, until).await?;
         let position = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?;
         let kept = position.set.subtract(gtids);
         // A position has no holes, and what came later is not known to be harmless yet.
-        if gtids.intervals().any(|own| kept.last_number(&own.uuid) > Some(own.first)) {
+        if gtids.intervals().any(|own| kept.last_number(&own.uuid) > Some(own.first))
+            || ends_with_local_write(&kept, &position, gtids)
+        {
             return Err(SqlError::unsupported(what, "it has written others behind them"));
         }
         // Where it cannot be written, a crash within the next moment costs a rebuild. That is no reason to do nothing.
@@ -54,18 +63,15 @@ impl Control {
         let last: Vec<String> =
             goes_on_behind(&position.from_source, &kept).iter().map(ToString::to_string).collect();
         let sql = format!(
-            "RESET MASTER; SET GLOBAL gtid_binlog_state = {}; SET GLOBAL gtid_slave_pos = {}",
+            "RESET MASTER; SET GLOBAL gtid_binlog_state = {}; UNLOCK TABLES; SET GLOBAL gtid_slave_pos = {}",
             copies::state(&kept),
             quoted(&last.join(",")),
         );
-        // One more FLUSH just behind the reset takes the number 1, and the server would know of nothing before it.
-        while let Err(error) = link.run(what, sql.as_str(), until).await {
-            if !error.is_code(LOG_NOT_EMPTY) || Instant::now() >= until {
-                return Err(error);
-            }
-        }
+        let reset = link.run(what, sql, until).await;
+        let disconnected = disconnect_log_readers(link, what, until).await;
+        reset?;
         remove(&position.data_dir).await;
-        Ok(())
+        disconnected
     }
 
     /// Does what is left of [`Control::forget_own`] when the server ended in the middle of it. To be called before
@@ -84,6 +90,22 @@ impl Control {
         remove(&position.data_dir).await;
         Ok(())
     }
+}
+
+/// Returns whether this server wrote a transaction after the forgotten ones, which may be another server's.
+fn ends_with_local_write(kept: &GtidSet, position: &Applied, forgotten: &GtidSet) -> bool {
+    let last_forgotten = last_of_domains(forgotten).iter().map(|last| last.number).max();
+    kept.last_number(&uuid_of(0, position.server_id)) > last_forgotten
+}
+
+/// Makes replicas reconnect, so that the server checks their positions against the new log.
+async fn disconnect_log_readers(link: &mut Link, what: &str, until: Instant) -> Result<(), SqlError> {
+    let sets = link.ask(what, LOG_READERS, until).await?;
+    let ids: Vec<u32> = sets.iter().flatten().filter_map(|row| text(row, 0)?.parse().ok()).collect();
+    for id in ids {
+        kill(link, id, what, until).await?;
+    }
+    Ok(())
 }
 
 /// Where a source is to go on. A former primary had been pointed at its successor behind its own last transaction: when that
