@@ -38,7 +38,12 @@ pub(crate) enum Query {
 /// Reads the beginning of a body (at least [`KEPT_BYTES`], if it has as many). `None` when it is malformed.
 pub(crate) fn read(body: &[u8]) -> Option<Query> {
     let (status, statement) = parts(body)?;
-    Some(match classify(statement) {
+    Some(of_statement(statement, status))
+}
+
+/// Classifies a statement, given the status variables of its event.
+pub(crate) fn of_statement(statement: &[u8], status: &[u8]) -> Query {
+    match classify(statement) {
         Query::Statement { .. } => {
             let changes_nothing = changes_nothing(statement);
             let atomic = has_xid(Bytes(status)).unwrap_or(false) && !takes_files_away(statement);
@@ -46,7 +51,7 @@ pub(crate) fn read(body: &[u8]) -> Option<Query> {
             Query::Statement { undone: changes_nothing || atomic, changes_nothing, is_of_accounts }
         }
         query => query,
-    })
+    }
 }
 
 /// The status variables and the statement.

@@ -94,7 +94,7 @@ pub struct Summary {
 
 /// A transaction without its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unfinished(Open);
+pub struct Unfinished(pub(crate) Open);
 
 impl Unfinished {
     /// Where its first event begins, bytes from the start of the file; 0 when that is in an earlier one.

@@ -1,9 +1,9 @@
 //! Purging binary logs of a live server, and keeping it from purging by itself.
 //!
 //! What is in the files is asked of the server (`SHOW BINLOG EVENTS`), not read from the disk: so encrypted ones are
-//! understood, and no right to the folder is needed. MariaDB's are read, since it answers no such question while a commit
-//! waits for its acknowledgement. On connections of its own: neither observations nor changes wait
-//! for it.
+//! understood, and no right to the folder is needed. MariaDB's are read unless they are encrypted, since it answers no such
+//! question while a commit waits for its acknowledgement. On connections of its own: neither observations nor changes
+//! wait for it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use xenon_gtid::GtidSet;
 use xenon_plan::Purged;
 use xenon_plan::purge::FileSearch;
 
-use crate::disk::{LogFile, before_file, log_files};
+use crate::disk::{LogFile, before_file, listed_event, log_files};
 use crate::link::{Link, Purpose, Rows, text, until};
 use crate::literal::quoted;
 use crate::{DiskError, MysqlClient, SqlError};
@@ -224,15 +224,15 @@ async fn previous(link: &mut Link, file: &File, until: Instant) -> Result<GtidSe
     let bad =
         |why: &str| SqlError::decode(WHAT, format!("{} does not say what was before it: {why}", file.name));
     if let Some(path) = &file.path {
-        let before = before_file(path, until.saturating_duration_since(Instant::now())).await;
-        return before.map_err(unreadable)?.ok_or_else(|| bad("no list of GTIDs"));
+        match before_file(path, until.saturating_duration_since(Instant::now())).await {
+            Err(error) if error.is_encrypted() => {}
+            before => return before.map_err(unreadable)?.ok_or_else(|| bad("no list of GTIDs")),
+        }
     }
     let sql = format!("SHOW BINLOG EVENTS IN {} LIMIT {EVENTS}", quoted(&file.name));
     let sets = link.ask(WHAT, sql, until).await?;
     let rows = sets.into_iter().next().unwrap_or_default();
-    let shown = rows.iter().find(|row| text(row, 2).is_some_and(|kind| kind == "Previous_gtids"));
-    let info = shown.and_then(|row| text(row, 5));
-    info.ok_or_else(|| bad("no Previous_gtids event"))?.parse().map_err(|_| bad("not a GTID set"))
+    rows.iter().find_map(|row| listed_event(row)?.previous_gtids()).ok_or_else(|| bad("no list of GTIDs"))
 }
 
 #[cfg(test)]

@@ -157,12 +157,12 @@ async fn server_mariadb_dead_replica_has_what_its_relay_logs_have() {
     // The server itself says nothing of them any more, and applies them from where they are found.
     restart(&mut replica).await;
     assert_eq!(status(&replica, "Gtid_IO_Pos").await, "");
-    let rest = || relay_rest(&places.relay_log_index, &begun, LIMITS).unwrap();
+    let rest = || relay_rest(&places.relay_log_index, &begun, LIMITS, None).unwrap();
     let left = rest().expect("something is left");
     assert_eq!(left.received, whole);
     assert!(left.until.as_ref().is_some_and(|(file, _)| *file != left.file), "{left:?}");
-    assert_eq!(relay_rest(&logs.path().join("got"), &begun, LIMITS).unwrap(), Some(left.clone()));
-    assert_eq!(relay_rest(&places.relay_log_index, &whole, LIMITS).unwrap(), None);
+    assert_eq!(relay_rest(&logs.path().join("got"), &begun, LIMITS, None).unwrap(), Some(left.clone()));
+    assert_eq!(relay_rest(&places.relay_log_index, &whole, LIMITS, None).unwrap(), None);
     apply(&replica, &left).await;
     assert_eq!(position(&replica, "@@gtid_slave_pos").await, whole);
     assert_eq!(value(&replica, "(SELECT COUNT(*) FROM d.t)").await, "8");
@@ -255,11 +255,11 @@ async fn server_mariadb_own_transactions_are_told_apart() {
         set.insert_range(uuid_of(0, 57), None, first, last);
         set
     };
-    let judged = judge_transactions(&places, &range(5, 40), Search::Everywhere, LIMITS).await.unwrap();
+    let judged = judge_transactions(&places, &range(5, 40), Search::Everywhere, LIMITS, None).await.unwrap();
     assert_eq!(judged.harmless, range(1, 10).union(&range(21, 30)));
     assert_eq!(judged.others, range(11, 20).union(&range(31, 40)));
     let since = Search::Since(BinlogPlace { file: "binlog.000001".to_owned(), position: 700 });
-    let again = judge_transactions(&places, &range(5, 40), since, LIMITS).await.unwrap();
+    let again = judge_transactions(&places, &range(5, 40), since, LIMITS, None).await.unwrap();
     assert_eq!((again.harmless, again.others), (judged.harmless, judged.others));
 }
 
@@ -406,7 +406,7 @@ async fn nightly_server_mariadb_killed_under_writes_again_and_again() {
         assert_eq!(dead.executed, had_at_start(&replica).await.union(&applied), "round {round}: {dead:?}");
 
         // All that was received whole is applied from where it is found, without an error.
-        if let Some(left) = relay_rest(&places.relay_log_index, &applied, LIMITS).unwrap() {
+        if let Some(left) = relay_rest(&places.relay_log_index, &applied, LIMITS, None).unwrap() {
             left_some += 1;
             assert_eq!(
                 dead.received(),

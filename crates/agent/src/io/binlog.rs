@@ -182,7 +182,8 @@ pub(super) async fn judge(
         Reading::Soon => SOON_LIMITS,
         Reading::Thorough => THOROUGH_LIMITS,
     };
-    let judged = judge_transactions(&places, &wanted, search, limits).await;
+    let judged =
+        judge_transactions(&places, &wanted, search, limits, Some(context.mysql_client.clone())).await;
     context.report(Input::Judged { reading, judged: judged.map_err(|error| error.to_string()) }).await;
 }
 

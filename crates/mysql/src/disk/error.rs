@@ -66,6 +66,14 @@ pub enum DiskError {
         /// What is wrong with it, and what to try.
         source: ScanError,
     },
+    /// A file is encrypted, and its server did not list its events.
+    #[error("{path}: {source}")]
+    NotListed {
+        /// The file.
+        path: PathBuf,
+        /// The failure of the statement.
+        source: Box<crate::SqlError>,
+    },
     /// A file was closed in order by its server, and is shorter now.
     #[error(
         "{path} was closed in order and ends in the middle of an event or transaction at offset {at}: something was \
@@ -96,4 +104,10 @@ pub enum DiskError {
         /// The deadline, milliseconds.
         after_ms: u64,
     },
+}
+
+impl DiskError {
+    pub(crate) fn is_encrypted(&self) -> bool {
+        matches!(self, Self::Unreadable { source: ScanError::Encrypted, .. })
+    }
 }

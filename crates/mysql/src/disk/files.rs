@@ -9,7 +9,7 @@ use std::time::Instant;
 use xenon_binlog::{End, LogKind, Scan, Summary, Transaction, Unfinished, WRITTEN_BY_BYTES, preamble_end};
 use xenon_gtid::GtidSet;
 
-use super::{Budget, DiskError};
+use super::{Budget, DiskError, encrypted};
 
 /// The longest index that is read, bytes: room for a hundred thousand files.
 const INDEX_BYTES_MAX: u64 = 8 * 1024 * 1024;
@@ -106,11 +106,17 @@ pub(super) fn read_relay_logs<'a>(
     let (mut summaries, mut unfinished, mut begun) = (Vec::new(), None, None);
     for path in files {
         let place = |offset| Place { file: path, offset };
-        let summary = read_behind(unfinished, LogKind::Relay, path, budget, |transaction| {
+        let mut with_places = |transaction: &Transaction| {
             let own = place(transaction.start);
             let begins = if transaction.start == 0 { begun.unwrap_or(own) } else { own };
             each(begins, place(transaction.end), transaction);
-        })?;
+        };
+        let summary = match read_behind(unfinished, LogKind::Relay, path, budget, &mut with_places) {
+            Err(error) if error.is_encrypted() => {
+                encrypted::read_relay_log(unfinished, path, budget, with_places)?
+            }
+            summary => summary?,
+        };
         unfinished = summary.unfinished.filter(|_| summary.mariadb);
         if let Some(start) = unfinished.map(|unfinished| unfinished.start()).filter(|start| *start > 0) {
             begun = Some(place(start));
@@ -217,7 +223,7 @@ fn next<'a>(
     Ok(piece.get(..count).filter(|bytes| !bytes.is_empty()))
 }
 
-fn look_at_the_clock(budget: &Budget) -> Result<(), DiskError> {
+pub(super) fn look_at_the_clock(budget: &Budget) -> Result<(), DiskError> {
     match Instant::now() < budget.until {
         true => Ok(()),
         false => {

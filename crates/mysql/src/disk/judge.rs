@@ -7,22 +7,26 @@ use xenon_binlog::{LogKind, Transaction, TransactionKind, add_received};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::{Judged, Search};
 
-use super::files::{listed, previous, read_on};
+use super::encrypted::{self, LogServer};
+use super::files::{self, listed};
 use super::position::must_be_the_same;
 use super::{Budget, DiskError, DiskLimits, LogPaths, within};
+use crate::MysqlClient;
 
-/// Reads what the transactions of `wanted` do.
+/// Reads what the transactions of `wanted` do. Encrypted files are read through `server`.
 ///
 /// # Errors
-/// There is no binary log, or it cannot be read: no such right, damage, encryption.
+/// There is no binary log, or it cannot be read: no such right, damage, or encryption without a running server.
 pub async fn judge_transactions(
     places: &LogPaths,
     wanted: &GtidSet,
     search: Search,
     limits: DiskLimits,
+    server: Option<MysqlClient>,
 ) -> Result<Judged, DiskError> {
     let (places, wanted) = (places.clone(), wanted.clone());
     within(limits, move |mut budget| {
+        budget.server = server.map(LogServer::new);
         // What was found until then is returned rather than lost.
         budget.until = budget.until.checked_sub(limits.deadline / 8).unwrap_or(budget.until);
         let mut judged = Judged::default();
@@ -51,7 +55,7 @@ fn judge(
     let mut read = |path: &Path, from: u64, mut is_alone: bool, budget: &mut Budget| {
         // There a transaction stands for the numbers since the last one of its server, too, which must be known.
         let mut before = match is_mariadb {
-            true => previous(LogKind::Binlog, path, budget)?.unwrap_or_default(),
+            true => previous(path, budget)?.unwrap_or_default(),
             false => GtidSet::new(),
         };
         read_on(path, if is_mariadb { 0 } else { from }, budget, |transaction| {
@@ -79,7 +83,7 @@ fn judge(
         Search::Everywhere => {
             let mut left = wanted.clone();
             for path in files.iter().rev() {
-                let Some(before) = previous(LogKind::Binlog, path, budget)? else { continue };
+                let Some(before) = previous(path, budget)? else { continue };
                 if !before.contains_set(&left) {
                     let is_alone = own.is_some_and(|own| before.without_uuid(&own).is_empty());
                     read(path, 0, is_alone, budget)?;
@@ -92,6 +96,25 @@ fn judge(
         }
     }
     Ok(())
+}
+
+fn previous(path: &Path, budget: &mut Budget) -> Result<Option<GtidSet>, DiskError> {
+    match files::previous(LogKind::Binlog, path, budget) {
+        Err(error) if error.is_encrypted() => encrypted::previous(path, budget),
+        previous => previous,
+    }
+}
+
+fn read_on(
+    path: &Path,
+    from: u64,
+    budget: &mut Budget,
+    mut each: impl FnMut(&Transaction),
+) -> Result<(), DiskError> {
+    match files::read_on(path, from, budget, &mut each) {
+        Err(error) if error.is_encrypted() => encrypted::read_binlog(path, from, budget, each),
+        result => result,
+    }
 }
 
 /// `gtids`: what it stands for. `is_alone`: until then the server had received nothing.

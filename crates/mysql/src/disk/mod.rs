@@ -14,6 +14,7 @@
 
 mod dead;
 mod dropped;
+mod encrypted;
 mod ended;
 mod error;
 mod files;
@@ -29,6 +30,7 @@ mod tail;
 use std::time::{Duration, Instant};
 
 pub use dropped::{OldData, keep_dropped};
+pub(crate) use encrypted::listed_event;
 pub use ended::{ended_in_order, has_shut_down};
 pub use error::DiskError;
 pub use judge::judge_transactions;
@@ -52,18 +54,19 @@ pub struct DiskLimits {
 }
 
 /// What is left of [`DiskLimits`] in a call under way.
-#[derive(Debug)]
 struct Budget {
     limits: DiskLimits,
     until: Instant,
     bytes_left: u64,
+    /// Reads encrypted files. `None` when the server is not running.
+    server: Option<encrypted::LogServer>,
 }
 
 impl Budget {
     fn new(limits: DiskLimits) -> Self {
         let now = Instant::now();
         let until = now.checked_add(limits.deadline).unwrap_or(now + Duration::from_secs(86_400));
-        Self { limits, until, bytes_left: limits.bytes_max }
+        Self { limits, until, bytes_left: limits.bytes_max, server: None }
     }
 }
 

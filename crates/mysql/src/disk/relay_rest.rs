@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 use xenon_binlog::{End, add_received};
 use xenon_gtid::{Gtid, GtidSet, mariadb};
 
+use super::encrypted::LogServer;
 use super::files::{Place, listed, read_relay_logs};
 use super::{Budget, DiskError, DiskLimits};
+use crate::MysqlClient;
 
 /// What is left of the relay logs, and where it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,11 +35,13 @@ pub struct RelayRest {
 /// set of `gtid_slave_pos` and `gtid_binlog_state`. No receiver and no applier may run. Blocking: the files may be large.
 ///
 /// # Errors
-/// The files cannot be read, are damaged or are encrypted: then it is not known what they have.
+/// The files cannot be read, are damaged or are encrypted and `server` does not list them:
+/// then it is not known what they have.
 pub fn relay_rest(
     index: &Path,
     applied: &GtidSet,
     limits: DiskLimits,
+    server: Option<MysqlClient>,
 ) -> Result<Option<RelayRest>, DiskError> {
     let index = index_of(index);
     let files = match listed(&index, index.parent().unwrap_or(Path::new(""))) {
@@ -54,7 +58,8 @@ pub fn relay_rest(
         None => applied.contains(gtid),
     };
     let (mut received, mut from_to) = (GtidSet::new(), None);
-    let summaries = read_relay_logs(&files, &mut Budget::new(limits), |begins, ends, transaction| {
+    let mut budget = Budget { server: server.map(LogServer::new), ..Budget::new(limits) };
+    let summaries = read_relay_logs(&files, &mut budget, |begins, ends, transaction| {
         let Some(gtid) = transaction.gtid else { return };
         if from_to.is_none() && is_applied(&gtid) {
             return;

@@ -20,6 +20,7 @@ pub(crate) mod log_readers;
 mod notes;
 mod observe;
 mod offline;
+mod relay_logs;
 mod replication;
 pub(crate) mod start;
 mod writes;

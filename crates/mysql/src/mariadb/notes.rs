@@ -1,21 +1,12 @@
 //! What is known of a MariaDB server beside what it says.
 
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
 
-use tokio::time::timeout;
 use xenon_gtid::mariadb::{last_of_domains, term_of, uuid_of, with_terms};
 use xenon_gtid::{GtidSet, Uuid};
 
-use crate::disk::{RelayRest, relay_rest};
-use crate::{DiskError, DiskLimits, SqlError};
-
-/// How much of the relay logs is read after a restart, and for how long.
-const LIMITS: DiskLimits = DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(10) };
-/// A disk that hangs longer than that answers nobody.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+use super::relay_logs::RelayLogs;
 
 /// Shared by all connections of a client.
 #[derive(Default)]
@@ -26,15 +17,7 @@ pub(crate) struct Notes {
     acknowledged: AtomicU64,
     /// What the receiver was last said to have.
     retrieved: Mutex<GtidSet>,
-    /// What the relay logs of a stopped replica hold, and how they were then.
-    rest: Mutex<Option<(Files, Option<RelayRest>)>>,
-}
-
-/// The list of relay logs as it stands, and the length of each: they change when anything in them does.
-#[derive(Clone, PartialEq, Eq)]
-struct Files {
-    list: String,
-    lengths: Vec<u64>,
+    pub(super) relay_logs: RelayLogs,
 }
 
 impl Notes {
@@ -73,66 +56,12 @@ impl Notes {
         let is_own = executed.last_number(&uuid_of(last.domain, server_id)) == Some(last.number);
         (is_own && term > 0 && self.acknowledged.load(Ordering::Relaxed) != term).then_some(term)
     }
-
-    /// What the relay logs hold behind `applied`. Only for a replica whose receiver is stopped: they are read again
-    /// when they have changed, or with `anew`.
-    pub(super) async fn rest(
-        self: &Arc<Self>,
-        data_dir: &str,
-        index: &str,
-        applied: &GtidSet,
-        anew: bool,
-    ) -> Result<Option<RelayRest>, SqlError> {
-        let what = "reading the relay logs of a stopped replica";
-        let (data_dir, index) = (PathBuf::from(data_dir), PathBuf::from(index));
-        let (notes, applied) = (Arc::clone(self), applied.clone());
-        let read = move || {
-            let files = Files::of(&data_dir, &index);
-            let mut known = notes.rest.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some((_, rest)) = known.as_ref().filter(|(before, _)| !anew && *before == files) {
-                return Ok(rest.clone().filter(|rest| !is_applied(&rest.received, &applied)));
-            }
-            let rest = relay_rest(&index, &applied, LIMITS)?;
-            *known = Some((files, rest.clone()));
-            Ok::<_, DiskError>(rest)
-        };
-        match timeout(LIMITS.deadline + ANSWER_TIMEOUT, tokio::task::spawn_blocking(read)).await {
-            Ok(Ok(Ok(rest))) => Ok(rest),
-            Ok(Ok(Err(error))) => Err(SqlError::unsupported(what, error.to_string())),
-            Ok(Err(error)) => Err(SqlError::unsupported(what, error.to_string())),
-            Err(_) => Err(SqlError::unsupported(what, "the disk does not answer")),
-        }
-    }
-}
-
-/// Within a domain whoever has a transaction has those before it, whichever server wrote them.
-fn is_applied(received: &GtidSet, applied: &GtidSet) -> bool {
-    let applied = last_of_domains(applied);
-    last_of_domains(received)
-        .iter()
-        .all(|last| applied.iter().any(|it| it.domain == last.domain && it.number >= last.number))
-}
-
-impl Files {
-    fn of(data_dir: &Path, index: &Path) -> Files {
-        let list = std::fs::read_to_string(index).unwrap_or_default();
-        let length = |name: &str| std::fs::metadata(data_dir.join(name)).map_or(0, |meta| meta.len());
-        Files { lengths: list.lines().map(length).collect(), list }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use xenon_gtid::mariadb::set_of;
-
-    #[test]
-    fn the_last_one_applied_tells_of_all_before_it() {
-        let set = |text: &str| set_of(text).expect("positions");
-        assert!(is_applied(&set("0-1-20,0-2-21"), &set("0-2-21")));
-        assert!(!is_applied(&set("0-1-20,0-2-22"), &set("0-2-21")));
-        assert!(!is_applied(&set("0-1-20,3-1-1"), &set("0-1-20")));
-    }
 
     #[test]
     fn what_was_received_of_an_earlier_source_counts_on() {

@@ -12,6 +12,7 @@ use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 
 use super::forget::noted;
 use super::offline::is_offline;
+use super::relay_logs::{Backlog, ScanFor, backlog};
 use crate::link::{Link, Rows, named, text};
 use crate::observe::{
     UNLOGGED, WHAT, commit_sync, is_on, leaves_out, pairs, parse, passes_over, replication_of,
@@ -99,8 +100,14 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         let known = replication.auto_position && !replication.source_log_file.is_empty();
         if !known && replication.receiver == ReceiverState::Stopped {
             // After a restart the server does not say what is in its relay logs.
-            let rest = link.notes.rest(&state.data_dir, &column(16), &from_source, false).await?;
-            replication.retrieved = rest.map(|rest| rest.received).unwrap_or_default();
+            let backlog =
+                backlog(link, &state.data_dir, &column(16), &from_source, ScanFor::Observation, until)
+                    .await?;
+            state.relay_log_recovery |= matches!(backlog, Backlog::Unreadable);
+            replication.retrieved = match backlog {
+                Backlog::Unapplied(rest) => rest.received,
+                Backlog::Empty | Backlog::Unreadable => GtidSet::new(),
+            };
         } else if !known {
             // What it says is of a source that it had before.
             replication.retrieved = GtidSet::new();

@@ -14,6 +14,7 @@ use xenon_gtid::mariadb::{last_of_domains, uuid_of};
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
 use super::observe::Applied as Position;
+use super::relay_logs::{Backlog, ScanFor, backlog};
 use crate::control::{Applied, Control};
 use crate::link::{Link, named, text, until};
 use crate::literal::{quoted, quoted_line};
@@ -157,10 +158,9 @@ impl Control {
         if self.mariadb_settled_threads(what, until).await? == Some((false, false)) {
             let link = self.link()?;
             let position = level_with_binlog(link, what, until).await?;
-            let notes = std::sync::Arc::clone(&link.notes);
-            let rest =
-                notes.rest(&position.data_dir, &position.relay_index, &position.from_source, true).await?;
-            if let Some(rest) = rest {
+            let Position { data_dir, relay_index, from_source, .. } = &position;
+            let backlog = backlog(link, data_dir, relay_index, from_source, ScanFor::Replay, until).await?;
+            if let Backlog::Unapplied(rest) = backlog {
                 if let Some((path, offset)) = &rest.torn_event {
                     remove_torn_event(path, *offset, until).await;
                 }

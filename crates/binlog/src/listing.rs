@@ -1,0 +1,143 @@
+//! Finds transactions in the output of `SHOW BINLOG EVENTS` and `SHOW RELAYLOG EVENTS`.
+//!
+//! Only its own server can read an encrypted log. The listing shows less than the bytes do: it has no commit times, and
+//! does not say whether recovery can undo a transaction.
+
+use xenon_gtid::mariadb::{Position, set_of, uuid_of};
+use xenon_gtid::{Gtid, GtidSet};
+
+use crate::boundary::{Boundary, Event, Piece};
+use crate::gtid_event::GtidEvent;
+use crate::header::{EventKind, Header};
+use crate::{Damage, LogKind, ScanError, Transaction, Unfinished, query};
+
+/// One row of a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedEvent {
+    /// The column `Pos`.
+    pub start: u64,
+    /// The offset where the event ends in this file, or 0 if that is unknown.
+    pub end: u64,
+    /// The column `Event_type`.
+    pub kind: String,
+    /// The column `Server_id`.
+    pub server_id: u32,
+    /// The column `Info`.
+    pub info: String,
+}
+
+impl ListedEvent {
+    /// Returns the GTIDs of all earlier files, if this event lists them.
+    #[must_use]
+    pub fn previous_gtids(&self) -> Option<GtidSet> {
+        match self.kind.as_str() {
+            "Previous_gtids" => self.info.parse().ok(),
+            "Gtid_list" => set_of(self.info.strip_prefix('[')?.strip_suffix(']')?),
+            _ => None,
+        }
+    }
+
+    fn piece(&self) -> Option<(EventKind, Piece)> {
+        Some(match self.kind.as_str() {
+            "Gtid" | "Gtid_tagged_log_event" | "Anonymous_Gtid" => {
+                (EventKind::GTID, Piece::Gtid(gtid_event(&self.info)?))
+            }
+            "Query" | "Query_compressed" => {
+                (EventKind::QUERY, Piece::Query(query::of_statement(statement(&self.info).as_bytes(), &[])))
+            }
+            "Xid" => (EventKind::XID, Piece::Xid),
+            "XA_prepare" => {
+                (EventKind::XA_PREPARE, Piece::XaPrepare { one_phase: self.info.ends_with("ONE PHASE") })
+            }
+            "Transaction_payload" => (EventKind::PAYLOAD, Piece::Payload),
+            "Incident" => (EventKind::INCIDENT, Piece::Incident),
+            "Intvar" | "RAND" | "User var" => (EventKind::INTVAR, Piece::BeforeStatement),
+            "Format_desc" | "Start_encryption" | "Previous_gtids" | "Gtid_list" | "Binlog_checkpoint"
+            | "Rotate" | "Stop" => (EventKind::FORMAT, Piece::OfFile),
+            // Every other type, including an unknown one, counts as a change of rows.
+            _ => (EventKind::TABLE_MAP, Piece::Part),
+        })
+    }
+}
+
+/// Follows the listed events of one file.
+#[derive(Debug)]
+pub struct Listing {
+    boundary: Boundary,
+    last_start: u64,
+}
+
+impl Listing {
+    /// Starts a file. `unfinished` is the transaction that the previous relay log file ended in.
+    #[must_use]
+    pub fn new(log: LogKind, unfinished: Option<Unfinished>) -> Self {
+        let mut boundary = Boundary::new(log);
+        if let Some(Unfinished(open)) = unfinished {
+            boundary.go_on(open);
+        }
+        Self { boundary, last_start: 0 }
+    }
+
+    /// Takes the next event, and returns the transaction that it completes.
+    ///
+    /// An event at an offset that was already seen is skipped. Pages may overlap, and MySQL lists the contents of a
+    /// compressed transaction at the offset of its payload event.
+    ///
+    /// # Errors
+    /// A GTID cannot be parsed, or the event is out of place.
+    pub fn step(&mut self, event: &ListedEvent) -> Result<Option<Transaction>, ScanError> {
+        if event.start <= self.last_start {
+            return Ok(None);
+        }
+        self.last_start = event.start;
+        let corrupt = |damage| ScanError::Corrupt { offset: event.start, damage };
+        let (kind, piece) = event.piece().ok_or(corrupt(Damage::Malformed { kind: EventKind::GTID }))?;
+        if self.boundary.open().is_none() && !matches!(piece, Piece::Gtid(_)) {
+            // The event belongs to the file, or to a transaction that began before the listing.
+            return Ok(None);
+        }
+        let event_bytes = u32::try_from(event.end.saturating_sub(event.start)).unwrap_or(0);
+        let header =
+            Header { written_s: 0, kind, server_id: event.server_id, event_bytes, end_position: 0, flags: 0 };
+        self.boundary.step(&Event { header, start: event.start, piece }).map_err(corrupt)
+    }
+
+    /// Returns the transaction that has begun and not ended.
+    #[must_use]
+    pub fn unfinished(&self) -> Option<Unfinished> {
+        self.boundary.open().copied().map(Unfinished)
+    }
+}
+
+/// Parses MySQL's `SET @@SESSION.GTID_NEXT= 'uuid:7'` or MariaDB's `BEGIN GTID 0-1-7 cid=12`.
+fn gtid_event(info: &str) -> Option<GtidEvent> {
+    let (gtid, begun) = if info.starts_with("SET ") {
+        match info.split('\'').nth(1)? {
+            "ANONYMOUS" => (None, false),
+            gtid => (Some(gtid.parse().ok()?), false),
+        }
+    } else {
+        let (opening, rest) = info.split_once("GTID ")?;
+        let Position { domain, server_id, number } = Position::parse(rest.split(' ').next()?)?;
+        (Some(Gtid::untagged(uuid_of(domain, server_id), number)), !opening.is_empty())
+    };
+    Some(GtidEvent { gtid, original_commit_us: 0, transaction_bytes: 0, begun, undone: false })
+}
+
+/// Removes the default database and MariaDB's session flags, which the server prints before a statement.
+fn statement(info: &str) -> &str {
+    let info = without_database(info).unwrap_or(info);
+    let is_flag = |c: char| c.is_ascii_alphanumeric() || "_@=, ".contains(c);
+    info.strip_prefix("set ")
+        .and_then(|rest| rest.trim_start_matches(is_flag).strip_prefix("; "))
+        .unwrap_or(info)
+}
+
+fn without_database(info: &str) -> Option<&str> {
+    let mut rest = info.strip_prefix("use ")?;
+    // A backtick in the name is doubled, which reads as another quoted part.
+    while let Some(quoted) = rest.strip_prefix('`') {
+        rest = quoted.split_once('`')?.1;
+    }
+    Some(rest.split_once("; ")?.1)
+}

@@ -1,0 +1,171 @@
+//! Finds the unapplied transactions of a stopped MariaDB replica, which the server does not report after a restart.
+//!
+//! A scan has no size limit. It continues after its caller's deadline, and a later call finds its result.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout_at};
+use xenon_gtid::GtidSet;
+use xenon_gtid::mariadb::last_of_domains;
+
+use crate::disk::{RelayRest, relay_rest};
+use crate::link::Link;
+use crate::{DiskError, DiskLimits, MysqlClient, SqlError};
+
+const WHAT: &str = "reading the relay logs of a stopped replica";
+const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(6 * 3600) };
+/// The server cannot read the events either (`ER_ERROR_WHEN_EXECUTING_COMMAND`).
+const LISTING_FAILED: u16 = 1220;
+
+/// The contents of the relay logs beyond the applied position.
+#[derive(Clone)]
+pub(super) enum Backlog {
+    Empty,
+    Unapplied(RelayRest),
+    /// The contents count as lost. The node records a possible loss before replication deletes the files (S3).
+    Unreadable,
+}
+
+/// The reason for a scan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ScanFor {
+    /// The caller needs the received GTIDs, and reports unreadable files to the node.
+    Observation,
+    /// The caller needs the exact offset of the first unapplied transaction.
+    Replay,
+}
+
+/// The result of the latest scan, locked while a scan runs.
+#[derive(Default)]
+pub(super) struct RelayLogs(Arc<Mutex<Option<Scanned>>>);
+
+struct Scanned {
+    files: Vec<FileStamp>,
+    applied: GtidSet,
+    backlog: Backlog,
+}
+
+#[derive(PartialEq, Eq)]
+struct FileStamp {
+    path: PathBuf,
+    length_and_time: Option<(u64, Option<SystemTime>)>,
+}
+
+struct Request {
+    data_dir: PathBuf,
+    index: PathBuf,
+    applied: GtidSet,
+    purpose: ScanFor,
+    server: Option<MysqlClient>,
+}
+
+/// Returns what the relay logs hold beyond `applied`. The receiver must be stopped.
+pub(super) async fn backlog(
+    link: &mut Link,
+    data_dir: &str,
+    index: &str,
+    applied: &GtidSet,
+    purpose: ScanFor,
+    until: Instant,
+) -> Result<Backlog, SqlError> {
+    let after_ms =
+        u64::try_from(until.saturating_duration_since(Instant::now()).as_millis()).unwrap_or(u64::MAX);
+    let request = Request {
+        data_dir: data_dir.into(),
+        index: index.into(),
+        applied: applied.clone(),
+        purpose,
+        server: link.client.upgrade(),
+    };
+    let latest = Arc::clone(&link.notes.relay_logs.0);
+    let scan = async move {
+        let mut latest = latest.lock_owned().await;
+        tokio::task::spawn_blocking(move || request.answer(&mut latest)).await
+    };
+    match timeout_at(until, scan).await {
+        Ok(result) => result.map_err(|error| SqlError::unsupported(WHAT, error.to_string()))?,
+        Err(_) => {
+            Err(SqlError::Timeout { what: format!("{WHAT}, which continues in the background"), after_ms })
+        }
+    }
+}
+
+impl Request {
+    fn answer(self, latest: &mut Option<Scanned>) -> Result<Backlog, SqlError> {
+        let files = self.stamps();
+        if let Some(backlog) = latest.as_ref().and_then(|latest| self.reuse(latest, &files)) {
+            return Ok(backlog);
+        }
+        let backlog = match relay_rest(&self.index, &self.applied, LIMITS, self.server.clone()) {
+            Ok(rest) => rest.map_or(Backlog::Empty, Backlog::Unapplied),
+            Err(DiskError::NotListed { source, .. }) if !source.is_code(LISTING_FAILED) => {
+                return Err(*source);
+            }
+            Err(error) if self.may_give_up(latest.as_ref(), &files) => {
+                tracing::warn!(%error, "the relay logs are unreadable; their transactions will be fetched again");
+                Backlog::Unreadable
+            }
+            Err(error) => return Err(SqlError::unsupported(WHAT, error.to_string())),
+        };
+        *latest = Some(Scanned { files, applied: self.applied, backlog: backlog.clone() });
+        Ok(backlog)
+    }
+
+    fn reuse(&self, latest: &Scanned, files: &[FileStamp]) -> Option<Backlog> {
+        let is_current = match self.purpose {
+            // The applier deletes the oldest files as it proceeds.
+            ScanFor::Observation => !files.is_empty() && latest.files.ends_with(files),
+            ScanFor::Replay => latest.files == files && latest.applied == self.applied,
+        };
+        is_current.then(|| match &latest.backlog {
+            Backlog::Unapplied(rest) if is_applied(&rest.received, &self.applied) => Backlog::Empty,
+            backlog => backlog.clone(),
+        })
+    }
+
+    /// Returns whether a failed scan may count the files as lost. It may not if they changed during the scan. Nor may
+    /// it if they were read since the server's start, which opens a new file: the node may have been elected for them.
+    fn may_give_up(&self, latest: Option<&Scanned>, files: &[FileStamp]) -> bool {
+        let was_read = latest.is_some_and(|latest| {
+            matches!(latest.backlog, Backlog::Unapplied(_)) && latest.files.last() == files.last()
+        });
+        self.purpose == ScanFor::Observation && !was_read && self.stamps() == files
+    }
+
+    fn stamps(&self) -> Vec<FileStamp> {
+        let names = std::fs::read_to_string(&self.index).unwrap_or_default();
+        names.lines().map(|name| FileStamp::of(&self.data_dir.join(name))).collect()
+    }
+}
+
+impl FileStamp {
+    fn of(path: &Path) -> Self {
+        let length_and_time = std::fs::metadata(path).ok().map(|meta| (meta.len(), meta.modified().ok()));
+        Self { path: path.to_owned(), length_and_time }
+    }
+}
+
+/// Within a domain whoever has a transaction has those before it, whichever server wrote them.
+fn is_applied(received: &GtidSet, applied: &GtidSet) -> bool {
+    let applied = last_of_domains(applied);
+    last_of_domains(received)
+        .iter()
+        .all(|last| applied.iter().any(|it| it.domain == last.domain && it.number >= last.number))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use xenon_gtid::mariadb::set_of;
+
+    #[test]
+    fn the_last_one_applied_tells_of_all_before_it() {
+        let set = |text: &str| set_of(text).expect("positions");
+        assert!(is_applied(&set("0-1-20,0-2-21"), &set("0-2-21")));
+        assert!(!is_applied(&set("0-1-20,0-2-22"), &set("0-2-21")));
+        assert!(!is_applied(&set("0-1-20,3-1-1"), &set("0-1-20")));
+    }
+}
