@@ -361,7 +361,9 @@ impl Request {
             Request::FormAround { nodes, keep } => {
                 format!(" {}", list(nodes)) + &option("keep", Some(keep.to_string()))
             }
-            Request::ForceMajority { lost, dry_run: false } => format!(" without {}", list(lost)),
+            Request::ForceMajority { lost, dry_run: false } if !lost.is_empty() => {
+                format!(" without {}", list(lost))
+            }
             Request::HandOver { target } => to(target),
             Request::Switchover { target, wait_ms, .. } => to(target) + &wait(*wait_ms),
             // The node's own event has the time.

@@ -27,6 +27,7 @@ mod set_statement;
 mod stacks;
 mod status;
 mod stream;
+mod survivors;
 mod together;
 
 pub use account::{Account, NewAccount, Password, Rights};
@@ -57,6 +58,7 @@ pub use status::{
     PurgeHold, PurgeStatus, ReplicationStatus, ServiceAddressStatus, TimingStatus,
 };
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
+pub use survivors::Survivors;
 pub use together::as_of_one_moment;
 pub use xenon_plan::rebuild::CopyMethod;
 pub use xenon_plan::{Code, Command, Severity, Warning};

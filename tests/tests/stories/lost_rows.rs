@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use xenon_api::JobState;
 use xenon_testkit::{LocalCluster, Node, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
@@ -77,6 +78,56 @@ async fn a_replica_that_lost_power_is_rebuilt() -> Result<()> {
     lose_power(&story, node).await?;
     story.cluster.start_agent(node)?;
     story.rebuilt(node, REBUILT).await?;
+    story.end(2, Vec::new()).await?;
+    Ok(())
+}
+
+/// C6: each node needs a rebuild, and a rebuild needs a leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
+    let (story, _) = Story::begin(3).await?;
+    for node in 0..3 {
+        story
+            .cluster
+            .admin(node)
+            .await?
+            .run("SET GLOBAL innodb_flush_log_at_trx_commit = 2", STATEMENT)
+            .await?;
+        let file = story.cluster.node(node)?.meta().join("mysqld.life");
+        let noted = async || {
+            std::fs::read_to_string(&file).ok()?.to_lowercase().contains("\"written\"").then_some(())
+        };
+        story.cluster.wait_until(HEALS, "the agent has noted the setting", noted).await?;
+    }
+    (0..3).try_for_each(|node| story.cluster.kill_agent(node))?;
+    for node in 0..3 {
+        story.cluster.switch_off(node)?;
+        another_boot(&story.cluster.node(node)?)?;
+    }
+    story.cluster.start_agents()?;
+
+    let proposal = async || {
+        let output = story.xenoncli(0, &["status"]).await.ok()?;
+        let text = String::from_utf8(output.stdout).ok()?;
+        let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
+        words
+            .windows(5)
+            .find(|command| command[0] == "xenoncli" && command[3] == "--confirm")
+            .map(<[_]>::to_vec)
+    };
+    let command = story.cluster.wait_until(HEALS, "the status proposes a command", proposal).await?.value;
+    let arguments: Vec<&str> = command[1..].iter().map(String::as_str).collect();
+    let output = story.xenoncli(0, &arguments).await?;
+    ensure!(output.status.success(), "{command:?}: {output:?}");
+    story.some_more().await?;
+
+    let leader = story.cluster.wait_for_leader(HEALS).await?.value;
+    for node in [(leader + 1) % 3, (leader + 2) % 3] {
+        story.job(node, "the replica is rebuilt", 2 * REBUILT, |job| job.state == JobState::Done).await?;
+    }
+    let is_healthy =
+        async || story.xenoncli(0, &["status", "--check"]).await.ok()?.status.success().then_some(());
+    story.cluster.wait_until(HEALS, "the cluster is healthy", is_healthy).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }

@@ -60,6 +60,7 @@ mod replica_locks;
 mod replication_account;
 mod reports;
 mod rescue;
+mod reserves;
 mod restarts;
 mod restored;
 mod rewound;

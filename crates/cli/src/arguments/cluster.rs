@@ -22,13 +22,13 @@ pub(crate) enum ClusterCommand {
     /// Remove idle nodes from the cluster.
     #[command(after_help = "Example:\n  xenoncli cluster removeidle 192.168.0.14:8801")]
     Removeidle(ChangeArguments),
-    /// When a majority of the nodes is gone for good: go on with those that are left.
+    /// Choose a primary when a majority is gone for good, or when all nodes may lack rows.
     #[command(after_help = "Example:\n  \
         xenoncli cluster force-majority\n\n\
         It shows what every node has and what may be lost, and asks for the name of the node that goes on; scripts \
         give that with --confirm. The nodes that do not answer are removed. They must never run again with their old \
         data where they cannot reach this cluster: clients could write there, too.\n\n\
-        It is refused while enough nodes answer to elect a leader, and at a node that has less than another one.\n\n\
+        It is refused while the nodes that answer can elect a leader, and at a node that has less than another one.\n\n\
         JSON of --dry-run: {\"ok\":true,\"keep\":\u{2026},\"lost\":[\u{2026}],\"nodes\":[{node, is_lost, text}],\
         \"losses\":[\u{2026}]}")]
     ForceMajority(ForceArguments),

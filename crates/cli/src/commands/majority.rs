@@ -1,4 +1,4 @@
-//! `cluster force-majority`: when a majority is gone for good, those that are left go on.
+//! `cluster force-majority`: chooses a primary when the nodes that answer cannot elect one.
 
 use crate::access::Access;
 use crate::arguments::ForceArguments;
@@ -51,7 +51,7 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
         "{node} is the primary, after {} ms; removed: {}. What was decided: xenoncli failover show. To add nodes: \
          xenoncli cluster add NODE,NODE",
         begun.elapsed().as_millis(),
-        names(&lost)
+        if lost.is_empty() { "none".to_owned() } else { names(&lost) }
     );
     output::done(output, node.as_str(), &known.tell(&message))
 }
@@ -126,6 +126,9 @@ fn told(plan: &MajorityPlan) -> String {
     }
     if plan.losses.is_empty() {
         let _ = writeln!(text, "- nothing: this cluster has never had a primary");
+    }
+    if plan.lost().is_empty() {
+        return text + "\nNo node is removed from the cluster.";
     }
     let warning = format!(
         "Removed from the cluster: {}. Go on only if they are gone for good, and switch off what still runs there. \

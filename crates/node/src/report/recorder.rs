@@ -401,7 +401,10 @@ impl Reports {
         let Decision { plan, lost, by } = decision;
         let before = out.trace_ends();
         self.report_given_up(cx, out, before, "an operator went on without the lost nodes".to_owned());
-        out.trace_begins(&format!("a majority is gone for good: {by} has given up {lost}"));
+        out.trace_begins(&match lost.is_empty() {
+            true => format!("no node could be elected: {by} has chosen {}", plan.keep),
+            false => format!("a majority is gone for good: {by} has given up {lost}"),
+        });
         let nodes = plan.nodes.iter().map(|node| format!("{}: {}", node.node, node.text));
         let losses = plan.losses.iter().map(|loss| format!("may be lost: {loss}"));
         let sentences: Vec<String> = nodes.chain(losses).collect();
@@ -411,6 +414,7 @@ impl Reports {
         out.trace(|trace| {
             trace.by = Some(by.to_owned());
             sentences.into_iter().for_each(|sentence| trace.evidence(sentence));
+if lost.is_empty() { return; }
             trace.todo = vec![
                 format!(
                     "keep {lost} switched off, or remove their data: where they run and do not reach this cluster, \

@@ -18,6 +18,8 @@ use xenon_gtid::GtidSet;
 /// So many terms ahead of all that are known: more than the lost can have reached, with an election a second for eleven
 /// days.
 const TERMS_AHEAD: Term = 1_000_000;
+/// The margin when every member has reported its term. MariaDB's markers have room for only a few million terms (L3).
+const TERMS_AHEAD_OF_ALL: Term = 1_000;
 /// Without a majority for so long, an operator is told of the way on.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(300);
 /// A node that was given up runs again if it was heard within this. It asks every second or two, until it knows.
@@ -104,6 +106,7 @@ impl Members {
             is_disabled: cx.core.state() == xenon_election::State::Stopped,
             is_witness: config.is_some_and(|config| config.is_witness(me)) || cx.config.raft.witness,
             position: cx.core.position_hint(),
+            server_uuid: record.server_uuid,
             is_in_doubt: loss.is_some(),
             incomplete: loss.filter(|loss| loss.rows || loss.holes).map(|loss| loss.reason.clone()),
             unfit: cx.core.unfit_server(),
@@ -204,7 +207,8 @@ pub(crate) fn on_survivors(
     let SurvivorQuestion { mut lost, dry_run, by, caller } = question;
     let config = cx.core.record().config.clone()?;
     let left = Left::of(&config, cx.core.id(), own, answers);
-    let term = left.last_term().saturating_add(TERMS_AHEAD);
+    let term =
+        left.last_term().saturating_add(if lost.is_empty() { TERMS_AHEAD_OF_ALL } else { TERMS_AHEAD });
     let plan = match left.plan((!dry_run).then_some(cx.core.id())) {
         Ok(plan) => plan,
         Err(refusal) => {

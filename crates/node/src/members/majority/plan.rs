@@ -4,7 +4,7 @@ use super::{SurvivorAnswer, names};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use xenon_api::{LeftOrLost, MajorityPlan, Refusal, SurvivorFacts};
+use xenon_api::{LeftOrLost, MajorityPlan, Refusal, SurvivorFacts, Survivors};
 use xenon_election::{GroupConfig, NodeId, Position, Term};
 use xenon_gtid::GtidSet;
 use xenon_plan::brief;
@@ -52,16 +52,20 @@ impl<'a> Left<'a> {
 
     /// `wanted`: the node that is to go on first; without it the best one.
     pub(super) fn plan(&self, wanted: Option<&NodeId>) -> Result<MajorityPlan, Refusal> {
-        self.is_without_a_majority()?;
+        self.ensure_deadlock()?;
         let keep = self.first(wanted)?;
         let lost = self.lost.iter().map(|(id, why)| LeftOrLost {
             node: id.clone(),
             is_lost: true,
             text: format!("{why}; {}", self.last_heard(id)),
         });
+        let survivors = self.survivors();
+        let kept = self.facts.get(keep).and_then(|facts| facts.position.as_ref());
+        let diverged: Vec<&NodeId> =
+            kept.into_iter().flat_map(|kept| survivors.diverged_from(kept)).collect();
         let left = self.facts.iter().map(|(id, facts)| LeftOrLost {
             node: id.clone(),
-            is_lost: false,
+            is_lost: diverged.contains(&id),
             text: self.compared(id, facts, keep),
         });
         let mut nodes: Vec<LeftOrLost> = lost.chain(left).collect();
@@ -69,7 +73,12 @@ impl<'a> Left<'a> {
         Ok(MajorityPlan { keep: keep.clone(), nodes, losses: self.losses(keep) })
     }
 
-    fn is_without_a_majority(&self) -> Result<(), Refusal> {
+    fn survivors(&self) -> Survivors<'_> {
+        let voters = self.config.voters().map(|id| (id, self.config.priority(id))).collect();
+        Survivors { voters, facts: self.facts.iter().collect() }
+    }
+
+    fn ensure_deadlock(&self) -> Result<(), Refusal> {
         if let Some(id) = &self.older {
             let what = format!("{id} answers, and its agent is of an older version");
             return Err(Refusal::new(what, "upgrade that agent first, or stop it if its data is lost"));
@@ -100,11 +109,8 @@ impl<'a> Left<'a> {
             return Err(Refusal::new(what, "end that there: xenoncli raft enable"));
         }
         let (voters, majority) = (self.config.voters().count(), self.config.majority());
-        let there = || self.config.voters().filter_map(|id| self.facts.get(id));
-        // S3: a vote in doubt counts only beside all others.
-        let certain = there().filter(|facts| !facts.is_in_doubt).count();
-        let all = there().count();
-        if all == voters || certain >= majority {
+        let all = self.config.voters().filter(|id| self.facts.contains_key(id)).count();
+        if self.survivors().can_elect() {
             let what = format!(
                 "{all} of {voters} voters answer, and {majority} are enough: they elect a leader by themselves"
             );
@@ -135,15 +141,8 @@ impl<'a> Left<'a> {
     /// None that is left has more than this one, and it can be the primary.
     fn first(&self, wanted: Option<&NodeId>) -> Result<&NodeId, Refusal> {
         let with_data = self.with_data()?;
-        let has_all =
-            |position: &Position| with_data.iter().all(|(.., other)| position.at_least_as_recent_as(other));
-        let best =
-            with_data.iter().filter(|(.., position)| has_all(position)).max_by_key(|(id, facts, _)| {
-                let is_sound = facts.unfit.is_none() && facts.incomplete.is_none();
-                let is_errant = facts.position.as_ref().is_some_and(|position| !position.errant.is_empty());
-                (is_sound, !is_errant, self.config.is_voter(id), *id == self.me, Reverse(*id))
-            });
-        let Some((best, ..)) = best else {
+        let survivors = self.survivors();
+        let Some(best) = survivors.best(Some(self.me)) else {
             let ids: Vec<NodeId> = with_data.iter().map(|(id, ..)| (*id).clone()).collect();
             return Err(match ids.is_empty() {
                 true => {
@@ -161,7 +160,7 @@ impl<'a> Left<'a> {
         let Some((id, facts, position)) = chosen else {
             return Err(Refusal::new(format!("{id} has no data"), format!("go on with {best}")));
         };
-        if !has_all(position) {
+        if !survivors.is_most_recent(position) {
             let more = self.facts.get(best).and_then(|facts| facts.position.as_ref());
             let lacks = more.map_or(0, |more| position.lacks(more).count());
             let what = format!("{best} has more than {id}, which lacks {lacks} of its transaction(s)");
@@ -171,13 +170,10 @@ impl<'a> Left<'a> {
             let what = format!("{id} has the most, and cannot be the primary: {why}");
             return Err(Refusal::new(what, "repair that, and try again"));
         }
-        if let Some(why) = facts.incomplete.as_ref().filter(|_| with_data.len() > 1) {
-            let what = format!("{id} has the most by its GTID set, and its data may be incomplete: {why}");
-            let hint = format!(
-                "stop the agent of {id} to go on without it, or those of the others to go on with it alone: then \
-                 they count as lost"
-            );
-            return Err(Refusal::new(what, hint));
+        let best_is_complete = self.facts.get(best).is_some_and(|facts| facts.incomplete.is_none());
+        if let Some(why) = facts.incomplete.as_ref().filter(|_| best_is_complete) {
+            let what = format!("the data of {id} may be incomplete, unlike that of {best}: {why}");
+            return Err(Refusal::new(what, format!("go on with {best}")));
         }
         Ok(id)
     }
@@ -201,9 +197,15 @@ impl<'a> Left<'a> {
                 format!("goes on; its {errant} errant transaction(s) become the cluster's")
             }
             _ if id == keep => "goes on: no node that is left has more".to_owned(),
+            Some(_) if facts.incomplete.is_some() => {
+                format!("may be incomplete, and gets its data from {keep}")
+            }
             Some(0) => format!("has the same as {keep}"),
             Some(lacks) => format!("lacks {lacks} transaction(s), and gets them from {keep}"),
-            None => format!("has transactions that {keep} lacks"),
+            None => format!(
+                "was written to as a replica, and {keep} lacks those transactions. To have it rebuilt afterwards: \
+                 xenoncli cluster add {id}"
+            ),
         }
     }
 
@@ -212,7 +214,14 @@ impl<'a> Left<'a> {
             return Vec::new();
         }
         let mut losses = Vec::new();
-        if let Some(why) = self.facts.get(keep).and_then(|facts| facts.incomplete.as_ref()) {
+        let incomplete = self.facts.get(keep).and_then(|facts| facts.incomplete.as_ref());
+        if self.lost.is_empty() {
+            return vec![match incomplete {
+                Some(why) => format!("rows of {keep}, whose data may be incomplete ({why})"),
+                None => format!("nothing that a member has received from a primary: {keep} has all of it"),
+            }];
+        }
+        if let Some(why) = incomplete {
             losses.push(format!(
                 "rows of {keep}, whose data may be incomplete ({why}). It may give GTIDs out again that lost nodes \
                  have: never take one of these in with its old data"
@@ -411,7 +420,6 @@ mod tests {
         for (other, words) in [
             (parted, "each of n4, n5 has transactions that another one lacks"),
             (silent, "nobody knows what the server of n5 has: its mysqld is still starting"),
-            (torn.clone(), "n5 has the most by its GTID set, and its data may be incomplete"),
             (unfit, "n5 has the most, and cannot be the primary: its applier has stopped"),
         ] {
             let refused = told(&asked(5, 4, &[(4, replica(5)), (5, other)], false));
@@ -419,6 +427,19 @@ mod tests {
         }
         let alone = asked(5, 5, &[(5, torn)], true).unwrap();
         assert!(alone.losses.concat().contains("never take one of these in with its old data"));
+    }
+
+    #[test]
+    fn chooses_the_most_recent_node_when_all_may_lack_rows() {
+        let torn = |has| SurvivorFacts {
+            is_in_doubt: true,
+            incomplete: Some("power loss".to_owned()),
+            ..replica(has)
+        };
+        let plan = asked(3, 1, &[(1, torn(5)), (2, torn(7)), (3, torn(6))], false).unwrap();
+        assert_eq!((plan.lost(), plan.keep), (Vec::new(), node(2)));
+        let refused = told(&asked(3, 2, &[(2, torn(7)), (3, replica(7))], true));
+        assert!(refused.ends_with("go on with n3"), "{refused}");
     }
 
     #[test]

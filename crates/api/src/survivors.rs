@@ -1,0 +1,80 @@
+//! Predicts an election among the members that answer. `status` and `cluster force-majority` share this prediction, so
+//! the command accepts the node that the status proposes.
+
+use crate::SurvivorFacts;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use xenon_election::{NodeId, Position};
+
+/// The members of a cluster without a leader.
+#[derive(Debug)]
+pub struct Survivors<'a> {
+    /// All voters, including those that do not answer, with their priorities.
+    pub voters: BTreeMap<&'a NodeId, u32>,
+    /// The members that answer.
+    pub facts: BTreeMap<&'a NodeId, &'a SurvivorFacts>,
+}
+
+impl<'a> Survivors<'a> {
+    /// Returns whether a leader can be elected without an operator. A server that is down is expected to return.
+    pub fn can_elect(&self) -> bool {
+        let may_campaign = |facts: &SurvivorFacts| {
+            let is_fit = |position: &Position| position.errant.is_empty() && facts.unfit.is_none();
+            !facts.is_witness && facts.incomplete.is_none() && facts.position.as_ref().is_none_or(is_fit)
+        };
+        let candidates = || self.answering_voters().filter(|(_, facts)| may_campaign(facts));
+        // V8: a node of priority 0 campaigns only when another candidate asks it to.
+        candidates().any(|(id, _)| self.voters.get(id) != Some(&0))
+            && candidates().any(|(id, _)| self.would_win(id))
+    }
+
+    /// Returns whether this node would get enough votes if it campaigned (V3, V6, S3).
+    pub fn would_win(&self, candidate: &NodeId) -> bool {
+        let position = self.facts.get(candidate).and_then(|facts| facts.position.as_ref());
+        let grants = |voter: &&SurvivorFacts| {
+            position.zip(voter.position.as_ref()).is_none_or(|(own, other)| own.at_least_as_recent_as(other))
+        };
+        let votes = || self.answering_voters().map(|(_, facts)| facts).filter(grants);
+        let certain = votes().filter(|facts| !facts.is_in_doubt).count();
+        self.voters.contains_key(candidate)
+            && (certain > self.voters.len() / 2 || votes().count() == self.voters.len())
+    }
+
+    /// Returns the soundest of the most recent nodes, and `preferred` among equals.
+    pub fn best(&self, preferred: Option<&NodeId>) -> Option<&'a NodeId> {
+        let most_recent = self.positions().filter(|(.., position)| self.is_most_recent(position));
+        let best = most_recent.max_by_key(|(id, facts, position)| {
+            let soundness = (facts.incomplete.is_none(), facts.unfit.is_none(), position.errant.is_empty());
+            let diverged = self.diverged_from(position).count();
+            (Reverse(diverged), soundness, self.voters.get(id), Some(*id) == preferred, Reverse(*id))
+        });
+        best.map(|(id, ..)| id)
+    }
+
+    /// Returns whether no member has a transaction of a primary that this position lacks.
+    pub fn is_most_recent(&self, position: &Position) -> bool {
+        self.positions().all(|(id, facts, other)| {
+            // Writes on a replica are errant, even if no leader was left to notice them.
+            let was_replica = facts.primary.as_ref().is_some_and(|primary| primary.node != *id);
+            let mut replicated = other.clone();
+            if let Some(own) = facts.server_uuid.filter(|_| was_replica) {
+                replicated.data = other.data.without_uuid(&own);
+            }
+            position.at_least_as_recent_as(&replicated)
+        })
+    }
+
+    /// Returns the members that would refuse to vote for this position.
+    pub fn diverged_from(&self, position: &Position) -> impl Iterator<Item = &'a NodeId> {
+        self.positions().filter(|(.., other)| !position.at_least_as_recent_as(other)).map(|(id, ..)| id)
+    }
+
+    fn answering_voters(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts)> {
+        self.voters.keys().filter_map(|id| Some((*id, *self.facts.get(id)?)))
+    }
+
+    fn positions(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts, &'a Position)> {
+        let with_data = self.facts.iter().filter(|(_, facts)| !facts.is_witness);
+        with_data.filter_map(|(id, facts)| Some((*id, *facts, facts.position.as_ref()?)))
+    }
+}
