@@ -6,6 +6,7 @@ use serde_json::json;
 use std::fmt;
 use xenon_api::Refusal;
 use xenon_channel::ChannelError;
+use xenon_diagnosis::Silence;
 
 /// The result of a command.
 pub(crate) type Outcome<T = ()> = Result<T, Failure>;
@@ -21,12 +22,14 @@ pub(crate) struct Failure {
     exit: Exit,
     /// Nobody has answered: the agent does not run, hangs, or cannot be reached.
     silence: bool,
+    /// The way in which the call failed, if it was unreachable or timed out.
+    cause: Option<Silence>,
 }
 
 impl Failure {
     /// A failure without a hint: what failed, and why.
     pub(crate) fn new(what: impl Into<String>) -> Self {
-        Self { what: what.into(), hint: None, shown: false, exit: Exit::Failed, silence: false }
+        Self { what: what.into(), hint: None, shown: false, exit: Exit::Failed, silence: false, cause: None }
     }
 
     /// Adds what to try.
@@ -61,6 +64,14 @@ impl Failure {
         self.silence
     }
 
+    pub(crate) fn caused_by(self, cause: Silence) -> Self {
+        Self { cause: Some(cause), ..self }
+    }
+
+    pub(crate) fn cause(&self) -> Option<&Silence> {
+        self.cause.as_ref()
+    }
+
     /// Marks that nobody has answered.
     pub(crate) fn silence(mut self) -> Self {
         self.silence = true;
@@ -91,7 +102,11 @@ impl Failure {
 
     /// The request has not reached the agent, or its answer has not come back.
     pub(crate) fn call(error: &ChannelError) -> Self {
-        let silence = matches!(error, ChannelError::Unreachable { .. } | ChannelError::Timeout { .. });
+        let cause = match error {
+            ChannelError::Unreachable { reason, .. } => Some(Silence::Unreachable(reason.clone())),
+            ChannelError::Timeout { after, .. } => Some(Silence::Timeout(*after)),
+            _ => None,
+        };
         let failure = match error {
             ChannelError::Refused { peer, status: 400, body, .. } => Self::new(format!("{peer}: {body}"))
                 .hint("install the same version of xenon and xenoncli on all hosts"),
@@ -101,7 +116,7 @@ impl Failure {
                 None => Self::new(other.to_string()),
             },
         };
-        Self { silence, ..failure }
+        Self { silence: cause.is_some(), cause, ..failure }
     }
 }
 

@@ -101,7 +101,7 @@ impl Session {
                 Failure::new(format!("the agent of this host does not answer at {node}: {reason}")).hint(format!(
                     "start it: systemctl start xenon, or: xenon -c {config}; why it stopped: journalctl -u xenon. \
                      For another agent on this host: -c FILE"
-                ))
+                )).caused_by(xenon_diagnosis::Silence::Unreachable(reason.clone()))
             }
             other => Failure::call(other),
         }

@@ -211,7 +211,11 @@ impl View {
                 let error = answer.status.as_ref().err().map(|failure| failure.what().to_owned());
                 row.push(("detail", json!(answer.status())));
                 row.push(("error", json!(error)));
-                row.extend(warnings::agent_down(answer, answers).map(|down| ("server", json!(down.words()))));
+                row.extend(
+                    warnings::cluster(&answer.id, answers)
+                        .agent_down(&answer.id)
+                        .map(|down| ("server", json!(down.words()))),
+                );
             }
             Object::new(row)
         });

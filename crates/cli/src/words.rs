@@ -2,7 +2,7 @@
 
 use crate::when;
 use xenon_api::{Maintenance, MysqlStatus, NodeStatus};
-pub(crate) use xenon_rolling::{lag, planned};
+pub(crate) use xenon_diagnosis::text::{gives, maintenance, span};
 
 /// Fills the cells of a node that does not answer.
 pub(crate) const UNKNOWN: &str = "UNKNOW";
@@ -41,29 +41,6 @@ pub(crate) fn monitor(status: &NodeStatus) -> &'static str {
 pub(crate) fn backup(status: &NodeStatus) -> String {
     let text = format!("state:[{}]\nLastError:\n{}", status.backup.state, status.backup.last_error);
     text.trim().to_owned()
-}
-
-/// The copy that this node serves as a donor; `None` when it serves none.
-pub(crate) fn gives(status: &NodeStatus) -> Option<String> {
-    let copy = status.gives.as_ref()?;
-    let (done, total) = (copy.bytes_done >> 20, copy.bytes_total >> 20);
-    let (to, method) = (&copy.to, copy.method.word());
-    let speed = copy.bytes_per_s >> 20;
-    Some(format!(
-        "serves a copy of its data to {to} by {method}: {done} of {total} MiB, {}%, {speed} MiB/s",
-        copy.percent()
-    ))
-}
-
-/// What there is to say of a node in maintenance. `kept_back`: how many of its warnings are not shown.
-pub(crate) fn maintenance(maintenance: &Maintenance, kept_back: usize) -> String {
-    let by = if maintenance.by.is_empty() { String::new() } else { format!(" by {}", maintenance.by) };
-    let kept_back = match kept_back {
-        0 => String::new(),
-        1 => "; 1 warning is kept back".to_owned(),
-        count => format!("; {count} warnings are kept back"),
-    };
-    format!("{maintenance}{by}{kept_back}; to end it: xenoncli maintenance {} --end", maintenance.node)
 }
 
 /// `maintenance until 15:00`, with the date if that is not today.
@@ -185,16 +162,6 @@ pub(crate) fn delay(mysql: &MysqlStatus) -> String {
 pub(crate) fn behind(status: &NodeStatus, leader: Option<&NodeStatus>) -> Option<u64> {
     let leader = leader.filter(|leader| status.mysql.alive && leader.id != status.id)?;
     Some(leader.mysql.executed.subtract(&status.mysql.executed).count())
-}
-
-/// `12 s`, `2 min`, `3 h`, `5 days`.
-pub(crate) fn span(seconds: u64) -> String {
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
-    }
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! What stops rolling work. Pure: from what all agents say to a sentence.
 
-use super::{Answer, leader, words};
+use super::{Answer, leader};
 use std::collections::BTreeMap;
 use xenon_api::{Code, MemberStatus, NodeStatus};
+use xenon_diagnosis::text;
 use xenon_election::Standing;
 
 /// Whose servers are on their way to what they should be.
@@ -65,7 +66,7 @@ pub(super) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit:
         let text = format!("{wanted} leads, and its server does not take writes");
         return Some(Doubt { text, passes: is_under_way });
     }
-    if let Some(planned) = words::planned(primary) {
+    if let Some(planned) = text::planned(primary) {
         return firm(planned);
     }
     if let Some(pause) = there().find_map(|status| status.warning(Code::Paused)) {
@@ -125,7 +126,7 @@ fn of_node(
     if !replication.io_running || !replication.sql_running {
         return passing(&format!("does not replicate: {}", replication.last_error));
     }
-    if let Some(lag) = words::lag(status) {
+    if let Some(lag) = text::lag(status) {
         return passing(&lag);
     }
     let is_voter = member.standing == Standing::Voter;

@@ -10,13 +10,11 @@ mod plan;
 mod switchover;
 #[cfg(test)]
 mod tests;
-mod words;
 mod work;
 
 pub use handover::{OPENS_WITHIN, last_event, serves, wait_for_primary};
 pub use plan::{DryRun, Ended, Plan, Work};
 pub use switchover::{SwitchedOver, plan_switchover, switch_over};
-pub use words::{lag, planned};
 
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

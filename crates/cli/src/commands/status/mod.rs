@@ -1,8 +1,6 @@
 //! `xenoncli status` and `xenoncli primary`: who leads, every node, and what is wrong.
 
-mod findings;
 mod overview;
-mod state;
 
 use crate::access::Access;
 use crate::arguments::StatusArguments;
@@ -15,8 +13,8 @@ use crate::session::{Answer, Session};
 use crate::views::Object;
 use overview::Overview;
 use serde_json::json;
-use state::State;
 use std::time::Duration;
+use xenon_diagnosis::State;
 
 /// Between two observations of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,7 +49,18 @@ pub(crate) async fn run(options: &StatusArguments, access: &Access, output: Outp
             output::print(&overview.lines(width, Paint::stdout()).join("\n"))?;
         }
     }
-    Ok(if options.check { state.exit() } else { Exit::Done })
+    Ok(if options.check { exit(state) } else { Exit::Done })
+}
+
+/// The exit code of `status --check`.
+fn exit(state: State) -> Exit {
+    match state {
+        State::NoAnswer | State::NoCluster => Exit::Failed,
+        State::TwoWritable | State::NoPrimary => Exit::NoPrimary,
+        State::Attention => Exit::Attention,
+        State::Healthy | State::Maintenance => Exit::Done,
+        _ => Exit::Weakened,
+    }
 }
 
 /// The table, for a command that ends with it.
@@ -68,7 +77,7 @@ fn overview(session: &Session, answers: &[Answer]) -> Overview {
 pub(crate) async fn primary(access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
     let answers = session.cluster().await;
-    let Some(primary) = overview::primary(&answers) else {
+    let Some(primary) = overview::primary(&crate::warnings::cluster(session.local(), &answers)) else {
         let overview = overview(&session, &answers);
         return Err(match overview.state() {
             State::NoAnswer => silence(&session, answers),

@@ -1,7 +1,5 @@
 //! The cluster at one moment, as `status` shows it. Pure: from answers to lines.
 
-use super::findings::{self, Finding};
-use super::state::State;
 use crate::names::Names;
 use crate::page::{columns, cut, one_line, wrap};
 use crate::paint::Paint;
@@ -9,30 +7,23 @@ use crate::session::Answer;
 use crate::{warnings, words};
 use serde::Serialize;
 use xenon_api::{JobKind, Level, MemberStatus, NodeStatus, Outage};
-use xenon_election::Standing;
+use xenon_diagnosis::{Cluster, Health, State};
 
 const COLUMNS: [&str; 6] = ["NODE", "ENDPOINT", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
-
-/// How an agent's warning begins that FLUSH TABLES WITH READ LOCK, or the like, keeps every client waiting.
-const LOCKED: &str = "all writes wait for session";
 
 /// The cluster at one moment.
 #[derive(Debug, Serialize)]
 pub(super) struct Overview {
-    ok: bool,
+    #[serde(flatten)]
+    health: Health,
     /// The cluster's short name.
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster: Option<String>,
-    state: State,
-    /// Who leads and since when; without a primary why there is none, and what to do.
-    text: String,
     primary: Option<Primary>,
     /// For how long clients cannot write.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage: Option<Outage>,
     nodes: Vec<Row>,
-    /// What is wrong, worst first, then notes.
-    findings: Vec<Finding>,
     /// For people: endpoints stay in what programs read.
     #[serde(skip)]
     names: Names,
@@ -66,8 +57,8 @@ struct Row {
 }
 
 /// The server that takes writes, of the newest leader.
-pub(super) fn primary(answers: &[Answer]) -> Option<Primary> {
-    let leader = warnings::leader(answers).filter(|it| it.mysql.alive && it.mysql.writable)?;
+pub(super) fn primary(cluster: &Cluster) -> Option<Primary> {
+    let leader = cluster.primary()?;
     Some(Primary {
         node: leader.id.to_string(),
         address: leader.mysql.address.clone(),
@@ -78,42 +69,38 @@ pub(super) fn primary(answers: &[Answer]) -> Option<Primary> {
 impl Overview {
     /// `local`: this host's node.
     pub(super) fn of(local: &str, answers: &[Answer], names: Names) -> Self {
-        let members = members(answers);
-        let leader = warnings::leader(answers);
-        let findings = findings::of(local, answers, members);
-        let primary = primary(answers);
-        let (state, text) = headline(local, answers, primary.as_ref(), &findings);
+        let cluster = warnings::cluster(local, answers);
+        let (health, primary) = (cluster.health(), primary(&cluster));
         let row = |answer: &Answer| {
-            let member = members.iter().find(|member| member.id.as_str() == answer.id);
             let row = match answer.status() {
-                Some(status) => row(status, member, leader),
-                None => silent(answer, answers),
+                Some(status) => row(status, cluster.member(&answer.id), cluster.leader()),
+                None => silent(answer, &cluster),
             };
             Row { name: names.name(&answer.id).map(str::to_owned), ..row }
         };
         let nodes = answers.iter().map(row).collect();
         let outage = Outage::of(answers.iter().filter_map(Answer::status));
-        let outage = outage.filter(|_| state == State::NoPrimary).cloned();
+        let outage = outage.filter(|_| health.state == State::NoPrimary).cloned();
         let cluster = names.cluster().map(str::to_owned);
-        Self { ok: state == State::Healthy, cluster, state, text, primary, outage, nodes, findings, names }
+        Self { health, cluster, primary, outage, nodes, names }
     }
 
     pub(super) fn state(&self) -> State {
-        self.state
+        self.health.state
     }
 
     pub(super) fn text(&self) -> &str {
-        &self.text
+        &self.health.text
     }
 
     fn headline(&self) -> String {
-        let word = self.state.word();
-        match self.text.strip_prefix("no primary").filter(|_| self.state == State::NoPrimary) {
+        let word = self.health.state.word();
+        match self.health.text.strip_prefix("no primary").filter(|_| self.health.state == State::NoPrimary) {
             Some(rest) => {
                 let (how, why) = rest.split_once(':').unwrap_or((rest, ""));
                 format!("{word}{how}{}:{why}", self.duration())
             }
-            None => format!("{word}: {}", self.text),
+            None => format!("{word}: {}", self.health.text),
         }
     }
 
@@ -126,7 +113,7 @@ impl Overview {
 
     /// For monitors: the state, and the worst finding.
     pub(super) fn line(&self) -> String {
-        let mut wrong = self.findings.iter().filter(|finding| finding.state != State::Healthy);
+        let mut wrong = self.health.findings.iter().filter(|finding| finding.state != State::Healthy);
         let first = wrong.next().map(|finding| format!("; {finding}")).unwrap_or_default();
         let rest = match wrong.count() {
             0 => String::new(),
@@ -140,7 +127,7 @@ impl Overview {
         let headline = wrap(&one_line(&self.names.tell(&self.headline())), width);
         let mut lines: Vec<String> =
             self.names.title().iter().map(|title| paint.strong(&cut(title, width))).collect();
-        lines.extend(headline.iter().map(|line| paint.level(self.state.level(), line)));
+        lines.extend(headline.iter().map(|line| paint.level(self.health.state.level(), line)));
         let has_names = self.names.is_any();
         let cells: Vec<Vec<String>> = self.nodes.iter().map(|row| row.cells(has_names)).collect();
         let (names, rows) = columns(&COLUMNS, &cells);
@@ -149,10 +136,10 @@ impl Overview {
             let row = cut(&row, width);
             lines.push(if node.level == Level::Ok { row } else { paint.level(node.level, &row) });
         }
-        if !self.findings.is_empty() {
+        if !self.health.findings.is_empty() {
             lines.push(String::new());
         }
-        for finding in &self.findings {
+        for finding in &self.health.findings {
             let text = wrap(&one_line(&self.names.tell(&finding.to_string())), width);
             let level = finding.state.level();
             lines.extend(text.into_iter().map(|line| match level {
@@ -162,75 +149,6 @@ impl Overview {
         }
         lines
     }
-}
-
-/// The members by the newest list that any node has.
-fn members(answers: &[Answer]) -> &[MemberStatus] {
-    let statuses = answers.iter().filter_map(Answer::status);
-    let newest = statuses.max_by_key(|status| (status.view_id, status.epoch_id));
-    newest.map(|status| status.members.as_slice()).unwrap_or_default()
-}
-
-/// The state of the cluster, and the sentence behind it.
-fn headline(
-    local: &str,
-    answers: &[Answer],
-    primary: Option<&Primary>,
-    findings: &[Finding],
-) -> (State, String) {
-    let there: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
-    let worst = findings.iter().map(|finding| finding.state).min().unwrap_or(State::Healthy);
-    if there.is_empty() {
-        return (State::NoAnswer, "no agent answers, so nothing is known of the servers".to_owned());
-    }
-    if there.iter().all(|status| status.cluster.is_none()) {
-        // An agent starts every server like this.
-        let is_closed = there.iter().all(|status| status.mysql.alive && !status.mysql.writable);
-        let until = if is_closed { ", and until then its server takes no writes" } else { "" };
-        let text =
-            format!("this node belongs to none yet{until}; to form one: xenoncli cluster add NODE,NODE");
-        return (State::NoCluster, text);
-    }
-    let writable: Vec<&str> = there
-        .iter()
-        .filter(|status| status.mysql.alive && status.mysql.writable)
-        .map(|status| status.id.as_str())
-        .collect();
-    if writable.len() > 1 {
-        let text = format!(
-            "clients can write to {}. The agent of the one that does not lead closes it; if it does not, run there: \
-             xenoncli mysql shutdown",
-            writable.join(" and ")
-        );
-        return (State::TwoWritable, text);
-    }
-    if let Some(why) = warnings::no_primary(local, answers) {
-        return (State::NoPrimary, why);
-    }
-    let Some(Primary { node, for_s, .. }) = primary else {
-        let leader = there.iter().find_map(|status| status.leader.as_ref());
-        let who = leader.map_or("nobody".to_owned(), ToString::to_string);
-        return (worst.min(State::NodeDown), format!("{who} leads, and does not answer here"));
-    };
-    let text = format!("{node} has been the primary for {}", words::span(*for_s));
-    match (findings::degraded(answers), held_up(answers)) {
-        (Some(_), _) => (State::Degraded, format!("{text}, and commits wait for no replica")),
-        (None, Some(why)) => (worst.min(State::Weakened), format!("{text}, and no commit ends: {why}")),
-        (None, None) => (worst, text),
-    }
-}
-
-/// Why no commit of the primary ends. Of two nodes it soon goes on alone.
-fn held_up(answers: &[Answer]) -> Option<String> {
-    let leader = warnings::leader(answers)?;
-    if leader.warnings.iter().any(|warning| warning.starts_with(LOCKED)) {
-        return Some("a session has locked all tables; see below".to_owned());
-    }
-    let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter).count();
-    let (_, needed, connected) = leader.mysql.semi_sync_source.filter(|(is_on, ..)| *is_on)?;
-    (voters > 2 && connected < needed).then(|| {
-        format!("each waits for {needed} replica(s) to acknowledge it, and {connected} can; see below")
-    })
 }
 
 fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeStatus>) -> Row {
@@ -279,13 +197,13 @@ fn role(status: &NodeStatus, member: Option<&MemberStatus>) -> String {
 }
 
 /// A node whose agent does not answer.
-fn silent(answer: &Answer, answers: &[Answer]) -> Row {
-    let (state, server) = match warnings::agent_down(answer, answers) {
+fn silent(answer: &Answer, cluster: &Cluster) -> Row {
+    let (state, server) = match cluster.agent_down(&answer.id) {
         Some(down) if down.replicating => (State::AgentDown, "replicating"),
         Some(_) => (State::AgentDown, "running"),
         None => (State::NodeDown, "unknown"),
     };
-    let maintenance = warnings::maintenance(&answer.id, answers);
+    let maintenance = cluster.maintenance(&answer.id);
     Row {
         node: answer.id.clone(),
         name: None,

@@ -9,6 +9,7 @@ use crate::{warnings, words};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use xenon_api::{Event, EventKind, Level, NodeStatus};
+use xenon_diagnosis::State;
 
 /// Lines of events where the output has no height, and lines of warnings.
 const EVENT_LINES: usize = 12;
@@ -24,6 +25,7 @@ pub(super) struct Frame {
     rows: Vec<Row>,
     leader: String,
     term: u64,
+    state: Option<State>,
     commits_per_s: Option<f64>,
     warnings: Vec<String>,
     events: Vec<Event>,
@@ -57,7 +59,10 @@ impl History {
         now: Instant,
     ) -> Frame {
         let statuses: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
-        let leader = warnings::leader(&answers);
+        let cluster = warnings::cluster(local, &answers);
+        let (leader, health) = (cluster.leader(), cluster.health());
+        // The first line already names a primary that has no problem.
+        let headline = (!health.ok).then(|| health.text.clone());
         let failure = answers.iter().find_map(|answer| answer.status.as_ref().err().cloned());
         let mut frame = Frame {
             clock: jiff::Zoned::now().strftime("%H:%M:%S").to_string(),
@@ -66,27 +71,19 @@ impl History {
             leader: leader.map(|status| names.tell(status.id.as_str())).unwrap_or_default(),
             term: statuses.iter().map(|status| status.view_id).max().unwrap_or(0),
             commits_per_s: leader.and_then(|leader| self.speed(leader, now)),
-            warnings: warnings::no_primary(local, &answers).into_iter().collect(),
+            state: Some(health.state),
+            warnings: headline.into_iter().chain(health.findings.iter().map(ToString::to_string)).collect(),
             events: events.iter().map(|event| names.told(event.clone())).collect(),
             silent: if statuses.is_empty() { failure } else { None },
         };
         for answer in &answers {
             match &answer.status {
-                Ok(status) => {
-                    frame.rows.push(row(status, leader));
-                    let unfit = status.unfit.iter().map(|why| format!("may not lead: {why}"));
-                    let told = status.warnings.iter().cloned().chain(unfit);
-                    frame.warnings.extend(told.map(|warning| format!("{}: {warning}", status.id)));
-                }
-                Err(failure) => {
+                Ok(status) => frame.rows.push(row(status, leader)),
+                Err(_) => {
                     let mut cells: [String; 9] = Default::default();
                     cells[0].clone_from(&answer.id);
                     "UNKNOW".clone_into(&mut cells[1]);
                     frame.rows.push(Row { level: Level::Error, cells });
-                    frame.warnings.push(match warnings::agent_down(answer, &answers) {
-                        Some(down) => format!("{}: {}", answer.id, down.words()),
-                        None => failure.what().to_owned(),
-                    });
                 }
             }
         }
@@ -155,7 +152,8 @@ impl Frame {
         };
         let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
         let first = format!("{}  {title}{leads}", self.clock);
-        let mut lines = vec![paint.strong(&cut(&first, width)), String::new()];
+        let state = self.state.map(|it| paint.level(it.level(), &cut(it.word(), width)));
+        let mut lines = vec![paint.strong(&cut(&first, width)), state.unwrap_or_default()];
         let (names, rows) = page::columns(&COLUMNS, &self.cells());
         lines.push(paint.strong(&cut(&names, width)));
         for (row, line) in self.rows.iter().zip(rows) {
@@ -220,6 +218,7 @@ mod tests {
             rows: Vec::new(),
             leader: String::new(),
             term: 3,
+            state: None,
             commits_per_s: Some(12.3),
             warnings: Vec::new(),
             events: Vec::new(),

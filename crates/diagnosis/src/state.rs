@@ -1,12 +1,11 @@
-//! How the cluster is, in a word.
+//! The headline state of a cluster.
 
-use crate::exit::Exit;
 use serde::{Serialize, Serializer};
 use xenon_api::Level;
 
-/// How the cluster is, worst first. The words are those of the dashboard.
+/// The headline state, ordered from worst to best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum State {
+pub enum State {
     /// No agent answers.
     NoAnswer,
     /// This host's node belongs to no cluster.
@@ -27,18 +26,50 @@ pub(super) enum State {
     AgentDown,
     /// Nobody is elected.
     Paused,
+    /// A rebuild is due and cannot proceed.
+    RepairBlocked,
     /// An agent repairs its server's data.
     Repairing,
+    /// No replica could take over if the primary failed now.
+    NoFailover,
     /// A node does not replicate, or may not lead.
     Weakened,
     /// Anything else that somebody should look at.
     Attention,
-    /// All is well.
+    /// Only a planned maintenance prevents a failover.
+    Maintenance,
+    /// Nothing is wrong, and every failover that the configuration allows would work.
     Healthy,
 }
 
 impl State {
-    pub(super) fn word(self) -> &'static str {
+    /// One state for each word.
+    pub const ALL: [State; 16] = [
+        State::NoAnswer,
+        State::NoCluster,
+        State::TwoWritable,
+        State::NoPrimary,
+        State::Degraded,
+        State::NodeDown,
+        State::ServerDown,
+        State::Invalid,
+        State::AgentDown,
+        State::Paused,
+        State::RepairBlocked,
+        State::Repairing,
+        State::NoFailover,
+        State::Attention,
+        State::Maintenance,
+        State::Healthy,
+    ];
+
+    /// Returns whether nobody needs to be alerted.
+    pub fn is_ok(self) -> bool {
+        self >= State::Maintenance
+    }
+
+    /// Returns the word in the headline and in JSON.
+    pub fn word(self) -> &'static str {
         match self {
             State::NoAnswer => "NO ANSWER",
             State::NoCluster => "NO CLUSTER",
@@ -52,25 +83,17 @@ impl State {
             State::Paused => "PAUSED",
             State::Repairing => "REPAIRING",
             State::Weakened | State::Attention => "ATTENTION",
+            State::RepairBlocked => "REPAIR BLOCKED",
+            State::NoFailover => "NO FAILOVER",
+            State::Maintenance => "MAINTENANCE",
             State::Healthy => "HEALTHY",
         }
     }
 
-    /// The exit code of `status --check`.
-    pub(super) fn exit(self) -> Exit {
+    /// Returns the level that selects the colour.
+    pub fn level(self) -> Level {
         match self {
-            State::NoAnswer | State::NoCluster => Exit::Failed,
-            State::TwoWritable | State::NoPrimary => Exit::NoPrimary,
-            State::Attention => Exit::Attention,
-            State::Healthy => Exit::Done,
-            _ => Exit::Weakened,
-        }
-    }
-
-    /// For its colour.
-    pub(super) fn level(self) -> Level {
-        match self {
-            State::NoCluster => Level::Unknown,
+            State::NoCluster | State::Maintenance => Level::Unknown,
             State::Healthy => Level::Ok,
             State::NoAnswer
             | State::TwoWritable

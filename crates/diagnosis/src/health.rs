@@ -1,0 +1,154 @@
+//! The verdict on a whole cluster.
+
+use crate::cluster::voters;
+use crate::finding::merged;
+use crate::{Cluster, Failover, Finding, NoPrimary, Remedy, State, text};
+use serde::Serialize;
+use xenon_api::{Code, Command, Level, NodeStatus};
+
+/// The outage before the current primary is mentioned for this long, in seconds.
+const OUTAGE_SHOWN_S: u64 = 6 * 3_600;
+/// Shorter outages are normal for a switchover and are not mentioned.
+const OUTAGE_SHOWN_MIN_MS: f64 = 1_000.0;
+
+/// The health of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "ClusterHealth"))]
+pub struct Health {
+    /// True if nobody needs to be alerted: the state is HEALTHY or MAINTENANCE.
+    pub ok: bool,
+    /// The headline state, such as HEALTHY or NO FAILOVER.
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub state: State,
+    /// The level that selects the colour.
+    pub level: Level,
+    /// The primary and its age; without a primary the reason, and what to do.
+    pub text: String,
+    /// The command that ends an outage which needs an operator.
+    pub remedy: Option<Remedy>,
+    /// The outcome if the primary failed now.
+    pub failover: Failover,
+    /// The problems, worst first, and then the notes.
+    pub findings: Vec<Finding>,
+}
+
+impl Health {
+    /// Returns all commands that an operator is asked to run, the most urgent first.
+    pub fn remedies(&self) -> impl Iterator<Item = &Remedy> {
+        self.remedy.iter().chain(self.findings.iter().flat_map(|finding| &finding.remedies))
+    }
+}
+
+impl Cluster<'_> {
+    /// Diagnoses the cluster.
+    pub fn health(&self) -> Health {
+        let no_primary = self.no_primary();
+        let mut findings = Vec::new();
+        for node in &self.nodes {
+            match &node.status {
+                Ok(status) => findings.extend(self.answering_node(status, no_primary.is_some())),
+                Err(silence) => findings.push(self.silent_node(node.id, silence, no_primary.is_some())),
+            }
+        }
+        findings.extend(self.pause());
+        if let Some(leader) = self.leader() {
+            findings.extend(promotion(leader));
+            findings.extend(past_outage(leader));
+            // Any other problem is the cause of this one.
+            if findings.iter().all(|it| it.state.is_ok()) {
+                findings.extend(degraded(leader));
+            }
+        }
+        let (failover, explained) = self.failover();
+        findings.extend(explained);
+        let findings = merged(findings);
+        let worst = findings.first().map_or(State::Healthy, |finding| finding.state);
+        let ((state, text), remedy) = match no_primary {
+            Some(NoPrimary { text, remedy }) => ((State::NoPrimary, text), remedy),
+            None => (self.headline(worst), None),
+        };
+        Health { ok: state.is_ok(), state, level: state.level(), text, remedy, failover, findings }
+    }
+
+    fn headline(&self, worst: State) -> (State, String) {
+        if self.statuses().next().is_none() {
+            return (State::NoAnswer, "no agent answers, so nothing is known of the servers".to_owned());
+        }
+        if self.statuses().all(|status| status.cluster.is_none()) {
+            let is_closed = self.statuses().all(|status| status.mysql.alive && !status.mysql.writable);
+            let until = if is_closed { ", and until then its server takes no writes" } else { "" };
+            let text =
+                format!("this node belongs to none yet{until}; to form one: xenoncli cluster add NODE,NODE");
+            return (State::NoCluster, text);
+        }
+        let writable: Vec<&str> =
+            self.statuses().filter(|it| it.takes_writes()).map(|it| it.id.as_str()).collect();
+        if writable.len() > 1 {
+            let text = format!(
+                "clients can write to {}. The agent of the one that does not lead closes it; if it does not, run \
+                 there: xenoncli mysql shutdown",
+                writable.join(" and ")
+            );
+            return (State::TwoWritable, text);
+        }
+        let Some(primary) = self.primary() else {
+            let leader = self.statuses().find_map(|status| status.leader.as_ref());
+            let who = leader.map_or("nobody".to_owned(), ToString::to_string);
+            return (worst.min(State::NodeDown), format!("{who} leads, and does not answer here"));
+        };
+        let text = format!("{} has been the primary for {}", primary.id, text::span(primary.state_uptime_s));
+        if primary.warns_of(&[Code::Degraded]) {
+            return (State::Degraded, format!("{text}, and commits wait for no replica"));
+        }
+        match commits_blocked(primary) {
+            Some(why) => (worst.min(State::Weakened), format!("{text}, and no commit ends: {why}")),
+            None => (worst, text),
+        }
+    }
+
+    fn pause(&self) -> Option<Finding> {
+        // Only the leader knows when the pause ends.
+        let mut statuses = self.leader().into_iter().chain(self.statuses());
+        let (status, pause) = statuses.find_map(|it| Some((it, it.warning(Code::Paused)?)))?;
+        let text = pause.message.trim_start_matches(NodeStatus::PAUSED).trim_start_matches([':', ' ']);
+        let remedies = vec![Remedy::new(&status.id, Command::Resume)];
+        Some(Finding { remedies, ..Finding::of_cluster(State::Paused, Code::Paused.warning(text)) })
+    }
+}
+
+fn degraded(leader: &NodeStatus) -> Option<Finding> {
+    let message = leader.warning(Code::Degraded)?.message;
+    Some(Finding::of_cluster(
+        State::Degraded,
+        Code::Degraded.warning(message.trim_start_matches(NodeStatus::DEGRADED)),
+    ))
+}
+
+/// Reports the step that a leader is at while its server is still closed.
+fn promotion(leader: &NodeStatus) -> Option<Finding> {
+    let step = leader.doing.first().filter(|_| !leader.mysql.writable)?;
+    let text = format!("{step}; if that lasts: xenoncli events --since 5m");
+    Some(Finding::of_node(State::NoPrimary, &leader.id, Code::PromotionWaiting.warning(text)))
+}
+
+/// Reports the outage that this primary has ended.
+fn past_outage(leader: &NodeStatus) -> Option<Finding> {
+    let promotion = leader.last_promotion.as_ref().filter(|promotion| promotion.term == leader.view_id)?;
+    let seconds = promotion.outage_ms.filter(|ms| *ms >= OUTAGE_SHOWN_MIN_MS)? / 1e3;
+    let text =
+        format!("before that, clients could not write for {seconds:.1} s; why: xenoncli failover show");
+    (leader.mysql.writable && leader.state_uptime_s < OUTAGE_SHOWN_S)
+        .then(|| Finding::of_cluster(State::Healthy, Code::RecentOutage.warning(text)))
+}
+
+/// Returns why no commit ends. The primary of two voters soon goes on alone.
+fn commits_blocked(primary: &NodeStatus) -> Option<String> {
+    if primary.warns_of(&[Code::WritesLocked]) {
+        return Some("a session has locked all tables; see below".to_owned());
+    }
+    let (_, needed, connected) = primary.mysql.semi_sync_source.filter(|(is_on, ..)| *is_on)?;
+    (voters(primary).count() > 2 && connected < needed).then(|| {
+        format!("each waits for {needed} replica(s) to acknowledge it, and {connected} can; see below")
+    })
+}

@@ -1,0 +1,22 @@
+//! Cluster health as a pure function of the nodes' statuses.
+//!
+//! [`Cluster::health`] is the only place that decides the verdict. `xenoncli`, the HTTP API, the dashboard, the metrics
+//! and the simulator show or act on its result.
+
+mod cluster;
+mod failover;
+mod finding;
+mod health;
+mod no_primary;
+mod node;
+mod state;
+mod symptom;
+pub mod text;
+
+pub use cluster::{Cluster, Node, Silence};
+pub use failover::Failover;
+pub use finding::{Finding, Remedy};
+pub use health::Health;
+pub use no_primary::NoPrimary;
+pub use state::State;
+pub use symptom::{Symptom, symptoms};

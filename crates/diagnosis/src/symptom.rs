@@ -1,0 +1,78 @@
+//! Symptoms in the status of one node, before they are weighed against the rest of the cluster.
+
+use crate::text;
+use xenon_api::{Code, NodeStatus, Warning};
+use xenon_gtid::GtidSet;
+
+/// Something that is wrong with a node, or goes on there.
+#[derive(Debug)]
+pub enum Symptom<'a> {
+    /// An operator has taken it out until a time.
+    Maintenance(String),
+    /// The agent repairs the server's data, or is about to.
+    Repair(&'a str),
+    /// The node is no member any more.
+    Removed,
+    /// The node has transactions that the leader lacks.
+    Errant(&'a GtidSet),
+    /// Why it may not lead.
+    Unfit(&'a str),
+    /// The node lags by so much.
+    Lag(String),
+    /// The node keeps a scheduled switchover.
+    Planned(String),
+    /// The node serves a copy of its data.
+    Donor(String),
+    /// The agent's own warning.
+    Warning(Warning),
+    /// mysqld does not run; the error with which it has ended, if any.
+    Down(&'a str),
+    /// mysqld runs, and does not answer; the error.
+    NoAnswer(&'a str),
+    /// The error of receiver or applier.
+    Replication(&'a str),
+}
+
+/// Returns the symptoms in a node's status.
+pub fn symptoms(status: &NodeStatus) -> Vec<Symptom<'_>> {
+    let mysql = &status.mysql;
+    let warnings = || status.typed_warnings().into_owned().into_iter().map(Symptom::Warning);
+    if let Some(maintenance) = status.own_maintenance().filter(|_| !status.leads()) {
+        let text = text::maintenance(maintenance, status.kept_back.len());
+        return std::iter::once(Symptom::Maintenance(text)).chain(warnings()).collect();
+    }
+    if let Some(repair) = &status.repair {
+        // Its agent repairs the server: advice how to do it by hand would only do harm.
+        return std::iter::once(Symptom::Repair(repair)).chain(warnings()).collect();
+    }
+    let mut found = Vec::new();
+    if status.cluster.is_some() && !status.members.iter().any(|member| member.id == status.id) {
+        found.extend((!status.warns_of(&[Code::EndpointChanged])).then_some(Symptom::Removed));
+    } else if !status.errant.is_empty() {
+        found.push(Symptom::Errant(&status.errant));
+    } else if let Some(why) = status.unfit.as_deref().filter(|_| status.state != "IDLE") {
+        // A pause is also among the warnings.
+        if status.unfit_cause() != Some(Code::Paused) {
+            found.push(Symptom::Unfit(why));
+        }
+    }
+    found.extend(text::lag(status).map(Symptom::Lag));
+    found.extend(text::planned(status).map(Symptom::Planned));
+    found.extend(text::gives(status).map(Symptom::Donor));
+    found.extend(warnings());
+    if !status.mysqld.running {
+        found.push(Symptom::Down(&status.mysqld.last_error));
+    } else if !mysql.alive {
+        found.push(Symptom::NoAnswer(&mysql.last_error));
+    }
+    let is_reported =
+        status.warns_of(&[Code::ApplierStopped, Code::ReceiverStopped, Code::SourceUnreachable]);
+    if let Some(replication) = mysql
+        .replication
+        .as_ref()
+        .filter(|it| mysql.alive && !mysql.writable && !it.last_error.is_empty() && !is_reported)
+    {
+        found.push(Symptom::Replication(&replication.last_error));
+    }
+    found
+}
