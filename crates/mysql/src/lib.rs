@@ -86,6 +86,7 @@ pub use disk::{
     keep_dropped, keep_server_id, position_on_disk, relay_ranges, relay_rest, rename_server, start_options,
 };
 pub use mariadb::copies::written_at;
+pub use mariadb::definers::PrivilegedObject;
 pub use mysql_client::MysqlClient;
 pub use mysql57::renew_server_id;
 pub use options::{MysqlClientOptions, Secret};

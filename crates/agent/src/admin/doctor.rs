@@ -25,6 +25,8 @@ use xenon_node::Snapshot;
 
 /// How long another agent may take.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for listing the definers of stored objects.
+const DEFINERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long one query of a server may take.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long disks and names may take: a network disk that hangs, a DNS that does not answer.
@@ -111,6 +113,11 @@ impl Order {
                 };
                 found.ok("server", format!("mysqld answers: {family} {version}"));
                 judge::server(settings, host.as_ref().ok(), &beside, &mut found);
+                judge::encryption::check(settings, &mut found);
+                if settings.is_mariadb() && beside.leads {
+                    let objects = self.context.mysql_client.privileged_objects(DEFINERS_TIMEOUT).await;
+                    judge::definers::check(objects, &mut found);
+                }
                 if settings.is_mariadb() {
                     let tool =
                         find_kit(Tool::Mariabackup, &self.context.kit_places()).await.map(|kit| kit.version);

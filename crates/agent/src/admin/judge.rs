@@ -1,5 +1,7 @@
 //! Findings of a check, each with a hint, from what was observed. Pure.
 
+pub(super) mod definers;
+pub(super) mod encryption;
 mod machine;
 pub(super) mod mariadb;
 pub(super) mod mysql57;

@@ -13,6 +13,7 @@
 
 mod account;
 pub(crate) mod copies;
+pub(crate) mod definers;
 mod folder;
 mod forget;
 pub(crate) mod locks;

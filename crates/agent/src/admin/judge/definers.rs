@@ -1,0 +1,43 @@
+//! Reports MariaDB's stored objects that run with a privilege to write on a replica.
+
+use super::Findings;
+use xenon_api::Level;
+use xenon_mysql::{PrivilegedObject, SqlError};
+
+const CHECK: &str = "privileged-definers";
+const NAMED_MAX: usize = 20;
+
+pub(in crate::admin) fn check(objects: Result<Vec<PrivilegedObject>, SqlError>, found: &mut Findings) {
+    let objects = match objects {
+        Ok(objects) if objects.is_empty() => {
+            return found.ok(CHECK, "no routine, trigger, view or event has a definer that passes read_only");
+        }
+        Ok(objects) => objects,
+        Err(error) => {
+            return found.add(
+                CHECK,
+                Level::Unknown,
+                error.to_string(),
+                "check the DEFINER columns of ROUTINES, TRIGGERS, VIEWS and EVENTS in information_schema",
+            );
+        }
+    };
+    let mut names: Vec<String> = objects
+        .iter()
+        .take(NAMED_MAX)
+        .map(|PrivilegedObject { kind, name, definer }| format!("{kind} {name} ({definer})"))
+        .collect();
+    if objects.len() > NAMED_MAX {
+        names.push(format!("and {} more", objects.len() - NAMED_MAX));
+    }
+    found.add(
+        CHECK,
+        Level::Warn,
+        format!(
+            "these objects run as a definer that may pass read_only, and a write on a replica makes it INVALID: {}",
+            names.join(", ")
+        ),
+        "on the primary, recreate them with a DEFINER account that has neither READ_ONLY ADMIN nor SUPER, or give \
+         routines and views SQL SECURITY INVOKER",
+    );
+}

@@ -1,0 +1,45 @@
+//! Finds stored objects that run as an account which `read_only` does not stop.
+
+use std::time::Duration;
+
+use crate::link::text;
+use crate::{MysqlClient, SqlError};
+
+/// `USER_PRIVILEGES` does not list roles, so a definer counts as privileged unless it is listed without the privilege.
+const PRIVILEGED_OBJECTS: &str = "SELECT kind, CONCAT(db, '.', name), definer FROM ( \
+       SELECT LOWER(ROUTINE_TYPE) AS kind, ROUTINE_SCHEMA AS db, ROUTINE_NAME AS name, DEFINER AS definer \
+         FROM information_schema.ROUTINES WHERE SECURITY_TYPE = 'DEFINER' \
+       UNION ALL SELECT 'trigger', TRIGGER_SCHEMA, TRIGGER_NAME, DEFINER FROM information_schema.TRIGGERS \
+       UNION ALL SELECT 'event', EVENT_SCHEMA, EVENT_NAME, DEFINER FROM information_schema.EVENTS \
+       UNION ALL SELECT 'view', TABLE_SCHEMA, TABLE_NAME, DEFINER FROM information_schema.VIEWS \
+         WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys') AND SECURITY_TYPE = 'DEFINER') objects \
+     WHERE db NOT IN ('mysql', 'sys') AND BINARY definer NOT IN ( \
+       SELECT BINARY REPLACE(GRANTEE, CHAR(39 USING utf8), '') FROM information_schema.USER_PRIVILEGES GROUP BY 1 \
+       HAVING SUM(PRIVILEGE_TYPE IN ('READ_ONLY ADMIN', 'SUPER')) = 0) \
+     ORDER BY kind IN ('trigger', 'view'), db, name LIMIT 10000";
+
+/// A routine, trigger, view or event whose definer may write on a read-only server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PrivilegedObject {
+    /// The type in lower case, such as `procedure`.
+    pub kind: String,
+    /// The database and the name, such as `app.put`.
+    pub name: String,
+    /// The account or role that the object runs as.
+    pub definer: String,
+}
+
+impl MysqlClient {
+    /// Lists the privileged objects of a MariaDB server, routines and events first.
+    ///
+    /// # Errors
+    /// As [`MysqlClient::observe`]. The server reads every table definition, so very many tables cause a timeout.
+    pub async fn privileged_objects(&self, deadline: Duration) -> Result<Vec<PrivilegedObject>, SqlError> {
+        let sets = self
+            .ask_once("listing the definers of stored objects", |_| PRIVILEGED_OBJECTS.to_owned(), deadline)
+            .await?;
+        let object =
+            |row| Some(PrivilegedObject { kind: text(row, 0)?, name: text(row, 1)?, definer: text(row, 2)? });
+        Ok(sets.iter().flatten().filter_map(object).collect())
+    }
+}
