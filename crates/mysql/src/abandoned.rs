@@ -243,6 +243,16 @@ impl Session {
 
     /// A client, not a thread of the server or of replication.
     pub(crate) fn is_client(&self) -> bool {
+        !self.is_killed() && self.belongs_to_client()
+    }
+
+    /// Returns whether a client may still be connected. MariaDB also shows "Killed" after `KILL QUERY`, which leaves the
+    /// connection open.
+    pub(crate) fn may_have_client(&self, is_mariadb: bool) -> bool {
+        if is_mariadb { self.belongs_to_client() } else { self.is_client() }
+    }
+
+    fn belongs_to_client(&self) -> bool {
         const SERVER_USERS: [&str; 6] = [
             "system user",
             "event_scheduler",
@@ -251,8 +261,8 @@ impl Session {
             "mysql.sys",
             "mysql.infoschema",
         ];
-        const SERVER_COMMANDS: [&str; 6] =
-            ["daemon", "binlog dump", "binlog dump gtid", "connect", "group replication data", "killed"];
+        const SERVER_COMMANDS: [&str; 5] =
+            ["daemon", "binlog dump", "binlog dump gtid", "connect", "group replication data"];
         !SERVER_USERS.contains(&self.user.as_str())
             && !SERVER_COMMANDS.contains(&self.command.to_ascii_lowercase().as_str())
     }

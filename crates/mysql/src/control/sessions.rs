@@ -30,10 +30,11 @@ impl Control {
         let mysql_client = self.mysql_client.clone();
         let link = self.link()?;
         let own = link.id();
+        let is_mariadb = link.dialect().is_mariadb();
         let found = sessions(link, what, until).await?;
         let owners = Owners::read(link, what, until).await?;
         let mut ended = Ended::default();
-        for session in found.iter().filter(|session| session.is_client()) {
+        for session in found.iter().filter(|session| session.may_have_client(is_mariadb)) {
             if session.id == own
                 || mysql_client.abandoned().is_open(session.id)
                 || owners.is_agent(session.id)
