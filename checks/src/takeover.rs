@@ -260,6 +260,7 @@ fn server_state(state: &State, node: &Node) -> ServerState {
         folder: None,
         gtid_domain: 0,
         waits_for_one: false,
+        unacknowledged_commits: 0,
         unacknowledged_marker: None,
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },
         unlogged: String::new(),

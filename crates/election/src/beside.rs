@@ -50,6 +50,19 @@ impl Election {
         all
     }
 
+    /// Returns the transactions that all other members with data have received, if this node leads MariaDB servers. A
+    /// member without a known position has none. An errant member is left out, because it needs a rebuild anyway.
+    pub(crate) fn received_by_all(&self) -> Option<GtidSet> {
+        let (Role::Leader(leader), Some(config)) = (&self.role, self.config()) else { return None };
+        xenon_gtid::mariadb::server_of(&self.record.server_uuid?)?;
+        let others = config.members.keys().filter(|id| **id != self.id && !config.is_witness(id));
+        others
+            .map(|id| leader.peers.get(id).and_then(|peer| peer.report.position.as_ref()))
+            .filter(|position| position.is_none_or(|position| position.errant.is_empty()))
+            .map(|position| position.map(|position| position.data.clone()).unwrap_or_default())
+            .reduce(|all, one| all.intersect(&one))
+    }
+
     /// F2: what speaks against this node's following or leading, unless it changes no rows.
     pub fn unexplained(&self) -> GtidSet {
         let suspect = self.suspect.as_ref().map(|suspect| suspect.set.clone()).unwrap_or_default();

@@ -294,6 +294,7 @@ impl Election {
             primary: None,
             target: None,
             of_targets: Box::default(),
+            received_by_all: self.received_by_all().map(Box::new),
             commits_wait: self.local.server.as_ref().is_none_or(|server| server.waiting_commits > 0),
         }
     }

@@ -47,6 +47,9 @@ pub struct LeaderInfo {
     /// any, so it may be errant.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub of_targets: Box<GtidSet>,
+    /// MariaDB: the transactions that every other member with data is known to have received (W6).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub received_by_all: Option<Box<GtidSet>>,
 }
 
 impl LeaderInfo {

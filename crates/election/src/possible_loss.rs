@@ -62,7 +62,8 @@ impl Election {
             let is_primary = matches!(&self.role, Role::Leader(leader) if leader.open);
             if before.is_some() && server.drops_relay_logs && !is_primary {
                 self.possible_loss(
-                    "mysqld was started with relay_log_recovery=ON, which discards what was received and not applied",
+                    "mysqld was started with relay_log_recovery=ON or with unreadable relay logs, which discards \
+                     what was received and not applied",
                     PossibleLoss::of_the_end,
                     out,
                 );

@@ -137,6 +137,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         folder: None,
         gtid_domain: 0,
         waits_for_one: false,
+        unacknowledged_commits: 0,
         unacknowledged_marker: None,
         unlogged,
         passes_over: passes_over(&column(17), &column(18)),

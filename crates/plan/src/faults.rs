@@ -1,5 +1,6 @@
 //! L6: what is wrong with a server that answers its probes: where its files lie, and whether its commits end.
 
+use crate::commit_groups::released_warning;
 use crate::commits::Standstill;
 use crate::disk::Disk;
 use crate::step::brief;
@@ -55,6 +56,10 @@ pub struct Faults {
     pub standstill: Option<Standstill>,
     /// Transactions that enough voters have, and whose commits wait all the same.
     pub unreleased: Option<GtidSet>,
+    /// MariaDB: commits have waited for some time, and no replica is connected.
+    pub commits_stranded: bool,
+    /// MariaDB: the number of commits that recently ended without an acknowledgement.
+    pub released_commits: Option<u64>,
     /// The error that the applier has stopped with, between two attempts at it, too.
     pub applier: Option<String>,
     /// Why the agent has not been let in for some time.
@@ -97,7 +102,7 @@ impl Faults {
 
     /// What an operator should know, and do.
     pub fn warnings(&self) -> Vec<Warning> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.released_commits.map(released_warning));
         match &self.folder {
             Folder::Moved(to) => warnings.push(Code::DataDirectoryLost.warning(format!(
                 "the data folder {} was moved to {to} under the running mysqld: move it back, or stop mysqld \

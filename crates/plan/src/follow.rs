@@ -3,7 +3,7 @@
 use crate::depose;
 use crate::fitness::broken_applier;
 use crate::observation::{ReceiverState, Replication, ServerState, SourceAddress};
-use crate::role::{Seen, Variables};
+use crate::role::{BinlogReset, Seen, Variables};
 use crate::step::{Plan, Step, brief};
 use crate::warning::{Code, Command, Warning};
 use xenon_gtid::GtidSet;
@@ -14,8 +14,16 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
     if seen.clients_first {
         return;
     }
+    if let BinlogReset::AfterLeader(gtids) = &seen.binlog_reset {
+        let why = "the leader has removed this replica's last transactions, which change no rows, from its binary log";
+        // The relay logs are fully applied. If they stayed, the same transactions would be applied again.
+        plan.push(Step::StopReplication, why);
+        plan.push(Step::ForgetSource, why);
+        plan.push(Step::ForgetOwn { gtids: gtids.clone() }, why);
+        return;
+    }
     let own = seen.harmless_here.intersect(&server.executed);
-    if server.takes_in_order && !own.is_empty() {
+    if server.takes_in_order && !own.is_empty() && seen.binlog_reset == BinlogReset::Allowed {
         plan.push(
             Step::ForgetOwn { gtids: own },
             "they change no rows, and the source gives out the same numbers (FLUSH and the like)",
@@ -263,7 +271,9 @@ fn reset_source(
 
 /// Says whether it is to be started: one that has stopped with an error is tried again now and then only.
 fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
-    if !replication.applier_error.is_empty() && !seen.retry_due {
+    if !replication.applier_error.is_empty()
+        && (!seen.retry_due || seen.binlog_reset == BinlogReset::Postponed)
+    {
         return false;
     }
     semi_sync_source_off(server, seen, plan);
@@ -273,6 +283,13 @@ fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, p
 
 /// Whatever this node is to be: with a broken applier it falls behind, and cannot lead.
 pub(crate) fn tell_broken_applier(seen: &Seen, plan: &mut Plan) {
+    if seen.binlog_reset == BinlogReset::Postponed {
+        plan.warnings.push(Code::BinlogsHeld.warning(
+            "a FLUSH or a similar statement on this replica blocks its applier until the binary log is reset. The reset \
+             waits up to a minute, because another member lacks transactions of that log. Use FLUSH LOCAL on replicas",
+        ));
+        return;
+    }
     if let Some(error) = broken_applier(seen) {
         plan.warnings.push(Code::ApplierStopped.warning(format!(
             "the applier has stopped: {error}. This node falls behind and may not lead until the cause is repaired \

@@ -56,11 +56,15 @@ pub struct ServerState {
     /// Its commits wait for one acknowledgement, and cannot wait for more (MariaDB).
     #[serde(default)]
     pub waits_for_one: bool,
+    /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).
+    #[serde(default)]
+    pub unacknowledged_commits: u64,
     /// The term whose marker this server has written, and nobody is known to have acknowledged. MariaDB shows it as
     /// executed all the same.
     #[serde(default)]
     pub unacknowledged_marker: Option<u64>,
-    /// `@@relay_log_recovery`: a start throws away what was received and not applied (S3).
+    /// The start threw away what was received and not applied (S3): `@@relay_log_recovery` is on, or the relay logs of
+    /// a MariaDB server are unreadable.
     pub relay_log_recovery: bool,
     /// Binlog, redo log and relay log are synced with every transaction (`sync_binlog=1`,
     /// `innodb_flush_log_at_trx_commit=1`, `sync_relay_log=1`): a loss of power takes nothing back (S3).

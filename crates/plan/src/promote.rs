@@ -1,8 +1,9 @@
 //! L2: the order in which a server becomes the primary.
 
+use crate::commit_groups::keep_clients_away;
 use crate::health::Verdict;
 use crate::observation::{ReceiverState, SemiSyncSource, ServerState};
-use crate::role::{Address, Process, Seen, Variables};
+use crate::role::{Address, BinlogReset, Process, Seen, Variables};
 use crate::step::{Plan, Step, brief};
 use crate::warning::Code;
 use xenon_gtid::{Gtid, GtidSet, SourceInterval, Uuid};
@@ -92,7 +93,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         plan.push(Step::AllowOwnWrites, "the marker must be written before clients write");
     }
     // Before the marker: replicas cannot log in either, and it waits for them.
-    if server.offline_mode {
+    if !keep_clients_away(server, seen, plan) && server.offline_mode {
         let why = match seen.offline_is_ours {
             true => "this node is still the leader, and clients may come back",
             false => "somebody has set offline_mode, and neither clients nor replicas get into the primary",
@@ -273,6 +274,13 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
     }
     let own = seen.in_the_way();
     if !own.is_empty() {
+        if seen.binlog_reset == BinlogReset::Postponed {
+            plan.warnings.push(Code::PromotionWaiting.warning(
+                "the promotion waits for a replica to fetch this server's binary log, which must then be reset because \
+                 of a local FLUSH or a similar statement",
+            ));
+            return false;
+        }
         // Replication has stopped then, and goes on from what is to be seen.
         let why = "they change no rows, and stand in the way of what was received";
         plan.push(Step::ForgetOwn { gtids: own }, why);

@@ -114,6 +114,8 @@ pub struct Seen {
     /// Transactions of its own that change no rows: on a follower those that the leader lacks, on a leader those that
     /// stand in the way of what it has received.
     pub harmless_here: GtidSet,
+    /// MariaDB: whether the binary log may be reset to remove harmless transactions.
+    pub binlog_reset: BinlogReset,
     /// Faults of the server that its answers do not show.
     pub faults: Faults,
 }
@@ -127,6 +129,17 @@ impl Seen {
             .filter(waits)
             .map_or_else(GtidSet::new, |server| self.harmless_here.intersect(&server.executed))
     }
+}
+
+/// MariaDB can remove a transaction from its binary log only by deleting the whole log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BinlogReset {
+    /// The log is reset if it has transactions of [`Seen::harmless_here`].
+    Allowed,
+    /// W6: another member lacks transactions that the log holds.
+    Postponed,
+    /// The log ends with these harmless transactions of the leader, which the leader has removed from its own log.
+    AfterLeader(GtidSet),
 }
 
 /// The mysqld process.

@@ -159,6 +159,7 @@ impl World {
                 server.applier = false;
                 server.forget_own(gtids);
                 self.stop_receiver(at);
+                self.close_all_of(at);
                 return Some(Turn::Ended(StepOutcome::Done(None)));
             }
             Step::WriteMarker { term, .. } => return Some(self.write_mariadb_marker(at, *term, late)),

@@ -78,6 +78,7 @@ impl Mysqld {
             applier_running: self.applier,
             retrieved: self.retrieved.clone(),
             receiver_error: self.receiver_error.to_owned(),
+            receiver_errno: if self.receiver_error.starts_with("error 1236") { 1236 } else { 0 },
             applier_error: self.applier_error.to_owned(),
             // T1: nobody closes writes for one that is so far behind.
             lag_us: runs.then_some(if self.applier_slow && !self.relay.is_empty() { 2_000_000 } else { 0 }),

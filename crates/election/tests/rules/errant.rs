@@ -147,6 +147,7 @@ fn f2_what_a_leader_lacks_at_its_election_it_lacks_for_good() {
         primary: None,
         target: None,
         of_targets: Box::default(),
+        received_by_all: None,
     };
     node.hear(
         "n2",

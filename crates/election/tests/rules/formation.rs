@@ -86,6 +86,7 @@ fn d4_a_suspended_leader_gives_a_fresh_node_neither_term_nor_config() {
         primary: None,
         target: None,
         of_targets: Box::default(),
+        received_by_all: None,
     };
     let config = three();
     let heartbeat =

@@ -270,6 +270,7 @@ impl Node {
             primary: None,
             target: None,
             of_targets: Box::default(),
+            received_by_all: None,
         };
         self.hear(from, Message::Heartbeat { term, round: 1, config, members, info, rank: 1 })
     }

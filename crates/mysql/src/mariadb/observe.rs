@@ -31,7 +31,7 @@ const STATEMENTS: &str = "SHOW SLAVE STATUS FOR CHANNEL ''; \
      SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'; \
      SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
      'Rpl_semi_sync_master_status', 'Rpl_semi_sync_slave_status', 'Threads_connected', 'Binlog_snapshot_file', \
-     'Binlog_snapshot_position')";
+     'Binlog_snapshot_position', 'Rpl_semi_sync_master_no_tx')";
 
 /// How many acknowledgements a commit waits for; there is no variable for it.
 const ACKNOWLEDGEMENTS: &str = "1";
@@ -86,6 +86,10 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         relay_logs_end_with_source: true,
         takes_in_order: true,
         waits_for_one: true,
+        unacknowledged_commits: status
+            .get("rpl_semi_sync_source_no_tx")
+            .and_then(|count| count.parse().ok())
+            .unwrap_or(0),
         relay_log_recovery: is_on(&column(10)),
         synced: (11..=13).all(|index| column(index) == "1"),
         commits: commit_sync(&column(11), &column(12)),

@@ -15,7 +15,8 @@ use xenon_plan::disk::worst;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{
-    ApplierWatch, ClosedWatch, Commits, Committing, Faults, Folder, LockedOut, ServerPaths, SqlError,
+    ApplierWatch, ClosedWatch, CommitGroupWatch, Commits, Committing, Faults, Folder, LockedOut, ServerPaths,
+    SqlError,
 };
 
 /// Turned away for so long, the agent counts as locked out.
@@ -33,6 +34,7 @@ const FOUND_OPEN_WINDOW: Duration = Duration::from_secs(600);
 pub(crate) struct FaultWatch {
     disks: Vec<WatchedDisk>,
     commits: Commits,
+    commit_groups: CommitGroupWatch,
     applier: ApplierWatch,
     data: PathBuf,
     /// The process that runs now has said where its files are.
@@ -181,6 +183,7 @@ impl Server {
         let watch = &mut self.watch;
         (watch.turned_away, watch.blind) = (None, None);
         watch.commits.on_observation(state, &held, &markers);
+        watch.commit_groups.on_observation(now_ms, state);
         watch.applier.on_observation(now_ms, state);
         if let Some(folder) = watch.binlog.as_ref().filter(|_| !state.binlog_file.is_empty()) {
             let file = folder.join(&state.binlog_file);
@@ -248,6 +251,7 @@ impl Server {
     pub(super) fn reset_watch(&mut self, cx: &ServerContext, out: &mut Out) {
         let watch = &mut self.watch;
         watch.commits = Commits::default();
+        watch.commit_groups.on_process_change();
         (watch.turned_away, watch.blind) = (None, None);
         watch.paths_known = false;
         watch.folder = Folder::Unknown;
@@ -286,6 +290,8 @@ impl Server {
             standstill: watch.commits.stand_still(&disk),
             applier: watch.applier.error().map(str::to_owned),
             unreleased: watch.commits.unreleased().cloned(),
+            commits_stranded: watch.commit_groups.are_stranded(now_ms),
+            released_commits: watch.commit_groups.recently_released(now_ms),
             locked_out: watch
                 .turned_away
                 .as_ref()
@@ -313,7 +319,12 @@ impl Server {
         let was_tried = self.local.threads_retry.is_some_and(|at| at > cx.now);
         let replication = self.local.server().and_then(|server| server.replication.as_ref());
         let stands = was_tried && replication.is_some_and(|replication| !replication.applier_running);
-        let broken = self.watch.faults.applier.as_ref().filter(|_| promoting && stands);
+        let broken = self
+            .watch
+            .faults
+            .applier
+            .as_ref()
+            .filter(|_| promoting && stands && self.harmless_here(cx).is_empty());
         let hopeless = broken.map(|error| format!("it cannot apply its relay log: {error}"));
         let reason = self.watch.faults.cannot_serve().or(hopeless)?;
         if !cx.core.has_successor() {

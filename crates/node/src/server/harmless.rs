@@ -33,6 +33,8 @@ pub(crate) struct Harmless {
     taken_over: TakenOver,
     /// Transactions for which candidates were refused, and which are not read yet.
     asked: GtidSet,
+    /// The refused end of the binary log that was last queued for reading.
+    refused_tail: GtidSet,
     own: Option<Own>,
     /// Readings under way of what was written a moment ago: the core hears of it when it is known what it is.
     reads_soon: u32,
@@ -254,6 +256,14 @@ impl Server {
     /// Reads what counts against this node and may be harmless. Called at the end of every turn.
     pub(crate) fn check_harmless(&mut self, cx: &ServerContext, out: &mut Out) {
         self.accept_own_history(cx, out);
+        self.track_binlog_reset(cx);
+        if let Some(tail) = self
+            .refused_tail(cx)
+            .filter(|tail| *tail != self.harmless.refused_tail && !self.harmless.reads_all)
+        {
+            self.harmless.asked.union_with(&tail);
+            (self.harmless.refused_tail, self.harmless.retry_at) = (tail, None);
+        }
         // What stands in the way of what was received may be unknown since the agent was started again.
         let in_the_way =
             if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };

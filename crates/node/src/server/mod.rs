@@ -1,5 +1,6 @@
 //! The local server: what it is to be, what is seen of it, and what is done to it.
 
+mod binlog_reset;
 mod connections;
 pub(crate) mod disk;
 mod faults;
@@ -45,6 +46,7 @@ pub(crate) struct Server {
     logs: Logs,
     history: HistoryNote,
     harmless: Harmless,
+    pending_reset: Option<binlog_reset::PendingReset>,
     watch: FaultWatch,
     startup: Startup,
     non_members: NonMemberWatch,
@@ -68,6 +70,7 @@ impl Server {
             logs: Logs::new(logs),
             history: HistoryNote::new(history),
             harmless: Harmless::default(),
+            pending_reset: None,
             watch: FaultWatch::default(),
             startup: Startup::new(now),
             non_members: NonMemberWatch::default(),

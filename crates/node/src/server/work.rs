@@ -62,6 +62,7 @@ impl Server {
             offline_is_ours: local.offline_is_ours,
             harmless_elsewhere: cx.core.harmless_elsewhere(),
             harmless_here: self.harmless_here(cx),
+            binlog_reset: self.binlog_reset(cx),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
             opens_at_once: cx.core.opens_at_once(),
             has_opened: local.promoted == Some(cx.core.record().term),
@@ -252,6 +253,12 @@ impl Server {
 
     /// Whether a plan may be made now.
     pub(crate) fn may_plan_now(&self, cx: &ServerContext) -> bool {
+        // S3: starting replication deletes unreadable relay logs, so the possible loss must be on disk first.
+        let drops_relay_logs =
+            self.local.server().is_some_and(|server| server.relay_log_recovery && server.read_only);
+        if drops_relay_logs && matches!(self.local.role, DesiredRole::Replica { .. }) && !cx.core.is_saved() {
+            return false;
+        }
         // W4: the server is about to be ended, or what it has is not verified yet.
         self.local.op.is_none() && !cx.config.raft.witness && !cx.rebuild_holds_role
     }

@@ -75,6 +75,10 @@ codes! {
     WritesLocked "writes-locked" Critical;
     /// Commits wait although enough replicas have them.
     AcknowledgementLost "acknowledgement-lost" Warning;
+    /// MariaDB ended commits without an acknowledgement.
+    UnacknowledgedCommits "unacknowledged-commits" Warning;
+    /// A MariaDB primary refuses clients until a replica connects.
+    ClientsRefused "clients-refused" Critical;
     /// The server switched semi-sync off by itself.
     SemiSyncOff "semi-sync-off" Warning;
     /// A replica that is not a member acknowledges commits.
