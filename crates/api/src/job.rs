@@ -77,6 +77,66 @@ impl JobStatus {
     }
 }
 
+/// The reason why a rebuild does not begin or continue. It stays in the status while the agent retries.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BlockedRepair {
+    /// The kind of obstacle.
+    pub cause: BlockCause,
+    /// The obstacle, as a sentence.
+    pub detail: String,
+    /// The next step for the operator; empty if `detail` includes it.
+    pub hint: String,
+}
+
+impl BlockedRepair {
+    /// Describes an obstacle.
+    pub fn new(cause: BlockCause, detail: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { cause, detail: detail.into(), hint: hint.into() }
+    }
+}
+
+impl std::fmt::Display for BlockedRepair {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.hint.as_str() {
+            "" => f.write_str(&self.detail),
+            hint => write!(f, "{}; {hint}", self.detail),
+        }
+    }
+}
+
+/// Kinds of obstacles to a rebuild.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum BlockCause {
+    /// Another node is being rebuilt, and this one follows automatically.
+    Queued,
+    /// The cluster is paused.
+    Paused,
+    /// No leader with a running server answers.
+    NoLeader,
+    /// Too few other voters hold this node's transactions, or could acknowledge commits in its place.
+    TooFewCopies,
+    /// No member can serve a copy.
+    NoDonor,
+    /// The donor's server rejects the replication account.
+    DonorLogin,
+    /// This node's disk cannot take the copy.
+    Disk,
+    /// The last attempt failed, and another one follows.
+    AttemptFailed,
+    /// An operator has to start the rebuild.
+    Operator,
+    /// The node is in maintenance.
+    Maintenance,
+    /// The node may have the only copy of some data, which an operator has to save first.
+    OnlyCopy,
+    /// Any other cause, including those that only a newer agent knows.
+    #[serde(other)]
+    Other,
+}
+
 /// Kinds of jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -38,8 +38,8 @@ pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compar
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
 pub use history::History;
 pub use job::{
-    BackupOptions, DonorFacts, GivenCopy, JobKind, JobState, JobStatus, RebuildOptions, RestoreOptions,
-    ToolFacts,
+    BackupOptions, BlockCause, BlockedRepair, DonorFacts, GivenCopy, JobKind, JobState, JobStatus,
+    RebuildOptions, RestoreOptions, ToolFacts,
 };
 pub use maintenance::{CheckedGlobal, Maintenance};
 pub use majority::{LastPrimary, LeftOrLost, MajorityPlan, SurvivorFacts};

@@ -1,6 +1,6 @@
 //! The status of a node, for every table of `xenoncli`.
 
-use crate::job::{GivenCopy, JobStatus};
+use crate::job::{BlockedRepair, GivenCopy, JobStatus};
 use crate::maintenance::Maintenance;
 use crate::outage::Outage;
 use crate::planned::PlannedSwitchover;
@@ -94,6 +94,9 @@ pub struct NodeStatus {
     /// What the agent does, or is about to do, to repair the node's data. What that repairs is not among `troubles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
+    /// The reason why a rebuild of this node does not begin or continue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair_blocked: Option<BlockedRepair>,
     /// Its binary logs, and the members that they are kept for.
     #[serde(default)]
     pub purge: PurgeStatus,

@@ -4,6 +4,10 @@
 //!
 //! `xenoncli` checks that first, too; callers of the HTTP API may not.
 
+pub(crate) mod inspection;
+mod seen;
+mod words;
+
 use crate::action::Action;
 use crate::chance::Chance;
 use crate::{Asker, Caller, Context, CoreRequest, Out};

@@ -185,6 +185,7 @@ fn never_the_last_copy() {
         data_voters,
         is_voter,
         acknowledges: false,
+        cannot_receive: false,
         healthy_others,
     };
     // Voters with data, this node among them: so many others must be well.
@@ -204,6 +205,24 @@ fn never_the_last_copy() {
     }
     assert!(permit(&ClusterSeen { leader_serves: false, ..seen(3, true, 2) }).is_err());
     assert!(permit(&ClusterSeen { paused: true, ..seen(3, true, 2) }).is_err());
+}
+
+#[test]
+fn a_voter_that_cannot_receive_needs_only_the_leader_and_a_complete_copy() {
+    for data_voters in 3..=7 {
+        let seen = || ClusterSeen {
+            leader_serves: true,
+            data_voters,
+            is_voter: true,
+            cannot_receive: true,
+            healthy_others: 1,
+            ..ClusterSeen::default()
+        };
+        assert_eq!(permit(&seen()), Ok(Permit::IfCopyIsComplete));
+        assert_eq!(permit(&ClusterSeen { leader_serves: false, ..seen() }), Err(Denial::NoLeader));
+        assert_eq!(permit(&ClusterSeen { paused: true, ..seen() }), Err(Denial::Paused));
+        assert!(permit(&ClusterSeen { is_voter: false, ..seen() }).is_err());
+    }
 }
 
 #[test]

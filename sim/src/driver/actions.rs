@@ -108,17 +108,33 @@ impl World {
                 self.tell_agent(at, 5 * MS, Input::PurgeAnswers(answers));
             }
             Action::Purge { within } => self.purge(at, within.as_ref()),
-            Action::InspectNewcomers { newcomers, known } => self.inspect_newcomers(at, newcomers, known, 0),
-            Action::CompareData { .. } => {
-                self.tell_agent(at, 5 * MS, Input::Lacked(Some(Default::default())));
+            Action::InspectNewcomers { newcomers, known } => {
+                self.start_procedure(
+                    at,
+                    |host| async move { xenon_node::inspect(&host, newcomers, known).await },
+                );
+            }
+            Action::CompareData { leader } => {
+                let me = self.nodes[at].id.clone();
+                self.start_procedure(at, |host| async move {
+                    Input::Lacked(xenon_node::compare_data(&host, &me, &leader).await)
+                });
+            }
+            Action::People { request: Request::FormationFacts, caller, snapshot } => {
+                self.tell_agent(
+                    at,
+                    2 * MS,
+                    Input::Answered(caller, self.formation_facts(at, snapshot.never_led)),
+                );
+            }
+            Action::DescribeDonor { order, caller } => {
+                self.tell_agent(at, 2 * MS, Input::Answered(caller, super::facts::donor_facts(order.facts)));
             }
             Action::Address(order) => self.on_address_request(at, order),
             Action::RunHook { up, .. } => self.run_hook(at, up),
             Action::EndHook => self.end_hook(at),
             Action::Stream { caller, stream } => self.stream(at, caller, stream),
-            Action::People { caller, .. }
-            | Action::DescribeDonor { caller, .. }
-            | Action::DryRun { caller, .. } => {
+            Action::People { caller, .. } | Action::DryRun { caller, .. } => {
                 self.on_answer(
                     caller,
                     Some(Reply::refused("nothing is known of that here", "ask a real one")),

@@ -115,6 +115,7 @@ impl World {
             hung: false,
             inbox: VecDeque::new(),
             saving: None,
+            procedures: Vec::new(),
             unwritten: BTreeMap::new(),
             observer: Observer::default(),
             process,

@@ -1,9 +1,9 @@
 //! Calls between agents, and of operators.
 
-use super::rebuild::Asked;
 use crate::schedule::text::node_of;
 use crate::world::World;
 use crate::world::queue::{Happening, MS, SECOND, Us};
+use std::sync::mpsc::Sender;
 use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request};
 use xenon_election::NodeId;
 use xenon_node::{Caller, Input};
@@ -16,8 +16,11 @@ pub(crate) enum Waits {
     Nobody,
     /// An operator, who reads it.
     Operator,
-    /// W4: the leader says whose turn it is.
-    Turn(Asked),
+    /// A procedure of this node waits for a reply or a timer.
+    Procedure {
+        at: usize,
+        answer: Sender<Option<Reply>>,
+    },
     /// W2: an operation here waits for the end of a dead server's log.
     Tail {
         at: usize,
@@ -80,7 +83,11 @@ impl World {
                 });
                 self.answer = Some(reply);
             }
-            (Some(Waits::Turn(asked)), reply) => self.on_lock(asked, reply),
+            (Some(Waits::Procedure { at, answer }), reply) => {
+                // The procedure is gone if its agent has ended.
+                let _ = answer.send(reply);
+                self.poll_procedures(at);
+            }
             (Some(Waits::Tail { at, op }), _) => {
                 self.on_tail(at, op, Err("it does not answer".to_owned()));
             }

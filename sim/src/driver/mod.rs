@@ -5,7 +5,8 @@ mod actions;
 mod boot;
 mod calls;
 mod dead;
-mod formation;
+mod facts;
+mod host;
 mod observer;
 mod operation;
 mod process;
@@ -48,6 +49,7 @@ pub(crate) struct Agent {
     /// The loop waits for the disk.
     saving: Option<Box<Record>>,
     observer: Observer,
+    procedures: Vec<host::Procedure>,
     /// Notes that are not on disk yet.
     unwritten: BTreeMap<NoteFile, Option<Vec<u8>>>,
     /// The server process that is watched.

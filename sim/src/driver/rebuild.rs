@@ -1,19 +1,15 @@
 //! The phases of a rebuild, as in `crates/agent/src/io/rebuild`.
 
-use super::Waits;
 use crate::mutants::Mutant;
 use crate::mysqld::{Data, Process};
 use crate::schedule::text::node_of;
 use crate::world::World;
 use crate::world::queue::{Happening, MS, SECOND, Us};
 use std::path::PathBuf;
-use xenon_api::{Refusal, Reply, Request};
-use xenon_node::{
-    CheckRequest, Checked, Input, LeftRebuild, PhaseEvent, PhaseOutcome, PhaseRequest, Polled, Refused, Work,
-    candidates, cluster_seen, leader_of, rebuilds,
-};
+use xenon_api::{BlockCause, BlockedRepair};
+use xenon_node::{Input, LeftRebuild, PhaseEvent, PhaseOutcome, PhaseRequest, Work, admission};
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::rebuild::{CopyMethod, Donor, Journal, OnDisk, choose, permit};
+use xenon_plan::rebuild::{Journal, OnDisk};
 
 /// What lies beside the data folder, and the journal in the agent's own.
 #[derive(Default)]
@@ -21,14 +17,6 @@ pub(crate) struct Folders {
     journal: Option<Journal>,
     copy: Option<Data>,
     old: Option<Data>,
-}
-
-/// A node waits for its turn, and this is its news then.
-pub(crate) struct Asked {
-    at: usize,
-    agent: u64,
-    work: u64,
-    then: PhaseOutcome,
 }
 
 /// A copy of another server's data is being made.
@@ -60,6 +48,7 @@ impl World {
     pub(super) fn work_on_rebuild(&mut self, at: usize, id: u64, work: Work, order: &PhaseRequest) {
         let can_save = !self.nodes[at].saves.fail && !self.nodes[at].saves.stall;
         let folders = &mut self.nodes[at].folders;
+        let report = move |what| Input::Rebuild(Box::new(PhaseEvent { work: id, what }));
         let what = match work {
             Work::Note | Work::GiveUp => {
                 if matches!(work, Work::GiveUp) {
@@ -72,24 +61,26 @@ impl World {
                     can_save.then_some(()).ok_or_else(|| "the disk does not answer".to_owned()),
                 )
             }
-            Work::Check(order) => match self.check(at, &order) {
-                Ok(checked) => {
-                    return self.ask_for_lock(at, id, &order, PhaseOutcome::Checked(Box::new(Ok(checked))));
-                }
-                Err(refused) => PhaseOutcome::Checked(Box::new(Err(refused))),
-            },
-            Work::CheckBackup { .. } => {
-                PhaseOutcome::Checked(Box::new(Err(Refused::new("there is no backup", "make one"))))
+            Work::Check(request) => {
+                return self.start_procedure(at, |host| async move {
+                    report(PhaseOutcome::Checked(Box::new(admission::admit(&host, *request).await)))
+                });
             }
+            Work::CheckBackup { .. } => PhaseOutcome::Checked(Box::new(Err(BlockedRepair::new(
+                BlockCause::Other,
+                "there is no backup",
+                "make one",
+            )))),
             Work::Copy { .. } => return self.begin_copy(at, id, order),
             Work::Verify => PhaseOutcome::Verified(match folders.copy {
                 Some(_) => Ok(Some(PathBuf::from("/old"))),
                 None => Err("there is no copy".to_owned()),
             }),
-            Work::MayStop(order) => match permit(&cluster_seen(&order, &self.polled(at, &order), true)) {
-                Ok(()) => return self.ask_for_lock(at, id, &order, PhaseOutcome::MayStop(Ok(()))),
-                Err(why) => PhaseOutcome::MayStop(Err(why)),
-            },
+            Work::MayStop(request) => {
+                return self.start_procedure(at, |host| async move {
+                    report(PhaseOutcome::MayStop(admission::admit_swap(&host, *request).await))
+                });
+            }
             Work::Swap => PhaseOutcome::Swapped(self.swap(at)),
             Work::Settle => PhaseOutcome::Settled(self.settle(at, order)),
             Work::PutBack => PhaseOutcome::PutBack(self.put_back(at)),
@@ -104,57 +95,6 @@ impl World {
 
     fn tell_rebuild(&mut self, at: usize, work: u64, delay: Us, what: PhaseOutcome) {
         self.tell_agent(at, delay, Input::Rebuild(Box::new(PhaseEvent { work, what })));
-    }
-
-    fn polled(&self, at: usize, order: &CheckRequest) -> Vec<Polled> {
-        order.others.iter().map(|(id, _)| (id.clone(), self.status_of(at, id))).collect()
-    }
-
-    fn check(&self, at: usize, order: &CheckRequest) -> Result<Checked, Refused> {
-        let polled = self.polled(at, order);
-        if let Some(other) = polled.iter().find_map(rebuilds) {
-            let refused = Refused::new(format!("{other} is being rebuilt"), Refusal::LATER);
-            return Err(Refused { in_line: true, ..refused });
-        }
-        if !order.force {
-            permit(&cluster_seen(order, &polled, true))
-                .map_err(|why| Refused::new(why, "see to the others"))?;
-        }
-        let candidates = candidates(order, &polled);
-        let best = choose(&candidates, &order.recipient, order.from.as_deref())
-            .map_err(|none| Refused::new(none.to_string(), "fix what is said of them"))?;
-        let executed = best.executed.clone();
-        let donor = Donor { id: best.id.clone(), host: String::new(), port: 3306, data_bytes: 1, executed };
-        Ok(Checked { donor, way: CopyMethod::Clone, lines: Vec::new() })
-    }
-
-    /// One node at a time: the leader says whose turn it is.
-    fn ask_for_lock(&mut self, at: usize, work: u64, order: &CheckRequest, then: PhaseOutcome) {
-        let leader = leader_of(&self.polled(at, order)).or_else(|| order.leader.clone());
-        let Some(agent) = self.nodes[at].agent.as_ref().map(|agent| agent.number) else { return };
-        let asked = Asked { at, agent, work, then };
-        let Some(leader) = leader else { return self.on_lock(asked, None) };
-        let request = Request::MayRebuild { node: order.me.clone(), over: false };
-        self.call(at, &leader, request, Waits::Turn(asked));
-    }
-
-    pub(super) fn on_lock(&mut self, asked: Asked, reply: Option<Reply>) {
-        let Asked { at, agent, work, then } = asked;
-        if self.agent(at, agent).is_none() {
-            return;
-        }
-        let refused = match reply {
-            Some(Reply::Ok(_)) => return self.tell_rebuild(at, work, MS, then),
-            Some(Reply::Refused(refusal)) => {
-                Refused { in_line: refusal.is_for_the_moment(), ..Refused::new(refusal.what, Refusal::LATER) }
-            }
-            None => Refused::new("the leader does not answer", Refusal::LATER),
-        };
-        let what = match then {
-            PhaseOutcome::Checked(_) => PhaseOutcome::Checked(Box::new(Err(refused))),
-            _ => PhaseOutcome::MayStop(Err(refused.what)),
-        };
-        self.tell_rebuild(at, work, MS, what);
     }
 
     fn begin_copy(&mut self, at: usize, work: u64, order: &PhaseRequest) {

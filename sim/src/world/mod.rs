@@ -285,12 +285,6 @@ impl World {
             H::Heal => self.heal(),
             H::Inspect => self.inspect(),
             H::Form => self.form(),
-            H::Newcomers { at, agent, order, rounds } => {
-                let (newcomers, known) = *order;
-                if self.agent(at, agent).is_some() {
-                    self.inspect_newcomers(at, newcomers, known, rounds);
-                }
-            }
             H::AgentStarts { at } => self.on_agent_starts(at),
             H::AgentBooted { at, agent } => self.on_agent_booted(at, agent),
             H::AgentWakes { at, agent } => self.on_agent_wakes(at, agent),

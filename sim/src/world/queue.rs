@@ -4,7 +4,7 @@ use crate::driver::Copying;
 use crate::mysqld::Tx;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use xenon_node::{Caller, Input, KnownCluster, Newcomers};
+use xenon_node::{Caller, Input};
 
 /// Virtual time since the run began, and spans of it, microseconds.
 pub(crate) type Us = u64;
@@ -26,8 +26,6 @@ pub(crate) enum Happening {
     Heal,
     /// An operator forms the cluster.
     Form,
-    /// Nodes that are to come in are inspected once more.
-    Newcomers { at: usize, agent: u64, order: Box<(Newcomers, KnownCluster)>, rounds: u32 },
     /// Is all well?
     Inspect,
     /// The agent's program starts.

@@ -64,21 +64,14 @@ async fn rebuilds_replicas_that_cannot_reconnect() -> Result<()> {
     for id in session.rows::<u64>(senders, SHORT).await? {
         session.run(&format!("KILL {id}"), SHORT).await?;
     }
-    // A waiting commit blocks CLONE, so the operator follows the advice in the status.
-    story.warning(leader, "xenoncli cluster pause", Instant::now(), HEALS).await?;
-    let write = session.run("UPDATE shop.t SET id = 4 WHERE id = 3", Duration::from_secs(1)).await;
-    ensure!(write.is_err(), "a commit was acknowledged without a replica");
-    let is_copying = async || story.cluster.status(leader).await.ok()?.gives;
-    story.cluster.wait_until(HEALS, "a copy has begun", is_copying).await?;
-    ensure!(status_text(&story, leader).await?.contains("xenoncli cluster pause"));
-    ensure!(story.xenoncli(leader, &["cluster", "pause"]).await?.status.success());
-    story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
-    let is_back = async || {
-        ensure_imported(&story, leader).await.ok()?;
-        story.cluster.status(leader).await.ok()?.mysql.alive.then_some(())
+    let has_no_replica = async || {
+        let (_, _, replicas) = story.cluster.status(leader).await.ok()?.mysql.semi_sync_source?;
+        (replicas == 0).then_some(())
     };
-    story.cluster.wait_until(HEALS, "mysqld answers again", is_back).await?;
-    ensure!(story.xenoncli(leader, &["cluster", "resume"]).await?.status.success());
+    story.cluster.wait_until(HEALS, "no replica is connected", has_no_replica).await?;
+    // This commit blocks CLONE until the agent restarts mysqld, and must never be acknowledged.
+    let write = session.run("UPDATE shop.t SET id = 4 WHERE id = 3", HEALS).await;
+    ensure!(write.is_err(), "a commit was acknowledged without a replica");
     story.rebuilt((leader + 1) % 3, REBUILT).await?;
     end_with_rebuilt_replicas(Story::of(story.cluster).await?, leader).await
 }

@@ -50,6 +50,7 @@ mod primary_killed;
 mod primary_shut_down;
 mod purge;
 mod rebuild;
+mod rebuild_admission;
 mod rebuild_ends;
 mod rebuild_faults;
 mod rebuild_phases;

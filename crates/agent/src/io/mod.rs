@@ -9,8 +9,8 @@ pub(crate) mod copy;
 mod disks;
 pub(crate) mod drain;
 mod duties;
-pub(crate) mod formation;
 mod hooks;
+pub(crate) mod host;
 mod marker;
 pub(crate) mod observer;
 mod operation;
@@ -178,10 +178,10 @@ impl Io {
             Action::AskForPurge(config) => drop(tokio::spawn(agents::ask_for_purge(context, config))),
             Action::Purge { within } => drop(tokio::spawn(questions::purge(context, within))),
             Action::InspectNewcomers { newcomers, known } => {
-                tokio::spawn(formation::inspect(context, newcomers, known));
+                tokio::spawn(host::inspect(context, newcomers, known));
             }
             Action::CompareData { leader } => {
-                tokio::spawn(formation::compare_data(context, leader));
+                tokio::spawn(host::compare_data(context, leader));
             }
             Action::People { request, caller, snapshot } => {
                 self.admin.answer(context, request, caller, *snapshot);

@@ -95,6 +95,7 @@ pub(crate) fn full() -> Measured {
             ..PurgeStatus::default()
         },
         holds_binlogs: None,
+        repair_blocked: None,
         outage: None,
         last_promotion: Some(TimingStatus {
             term: 7,

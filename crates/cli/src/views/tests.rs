@@ -69,6 +69,7 @@ pub(crate) fn primary() -> NodeStatus {
         repair: None,
         purge: PurgeStatus::default(),
         holds_binlogs: None,
+        repair_blocked: None,
         service_address: Vec::new(),
         outage: None,
         last_promotion: None,

@@ -337,6 +337,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         repair: None,
         purge: PurgeStatus::default(),
         holds_binlogs: None,
+        repair_blocked: None,
         service_address: Vec::new(),
         outage: None,
         last_promotion: None,

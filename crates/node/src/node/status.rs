@@ -63,6 +63,7 @@ impl Node {
             findings: warnings,
             repair,
             purge: self.purge.status(self.server.observed()),
+            repair_blocked: self.rebuild.blocked(),
             holds_binlogs: self.rebuild.holds_binlogs(),
             service_address: self.address.status(),
             outage: self.reports.outage(&context!(self)),

@@ -1,10 +1,11 @@
 //! Automatic rebuilds (the policy: `cluster set --rejoin`).
 
+use super::blocked::Obstacle;
 use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
 use crate::rebuild::follow::follows_well;
 use crate::{Context, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{EventKind, Maintenance};
+use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance};
 use xenon_election::{Rejoin, State};
 use xenon_plan::rebuild::{Ended, Need, Phase};
 
@@ -20,22 +21,27 @@ pub(crate) struct Auto {
     need: Option<(Need, Instant, Instant)>,
     next_check: Option<Instant>,
     /// Why nothing is done about it.
-    waits: Option<String>,
-    told: Option<String>,
+    pub(super) obstacle: Obstacle,
     /// The last rebuild was given up: an operator has to begin the next one, until the need is gone.
     given_up: bool,
 }
 
 impl Auto {
-    pub(super) fn refused(&mut self, now: Instant, why: String) {
-        self.waits = Some(why);
+    pub(super) fn refused(&mut self, now: Instant, out: &mut Out, blocked: BlockedRepair) {
+        self.block(now, out, blocked);
         self.next_check = Some(now + RETRY_INTERVAL);
+    }
+
+    fn block(&mut self, now: Instant, out: &mut Out, blocked: BlockedRepair) {
+        if let Some((need, ..)) = &self.need {
+            self.obstacle.set(now, out, &format!("this node must be rebuilt ({need})"), blocked);
+        }
     }
 
     /// The warning for the status.
     pub(super) fn warning(&self) -> Option<String> {
         let (need, ..) = self.need.as_ref()?;
-        let waits = self.waits.as_ref()?;
+        let waits = self.obstacle.current()?;
         Some(format!("this node must be rebuilt ({need}): {waits}"))
     }
 }
@@ -44,7 +50,7 @@ impl Rebuild {
     /// A rebuild that begins by itself when its need has lasted long enough.
     pub(super) fn announced_rebuild(&self, cx: &Context) -> Option<String> {
         let auto = &self.auto;
-        let (need, since, _) = auto.need.as_ref().filter(|_| auto.waits.is_none())?;
+        let (need, since, _) = auto.need.as_ref().filter(|_| auto.obstacle.current().is_none())?;
         let policy = cx.core.record().config.as_ref()?.rejoin;
         let left =
             Duration::from_secs(need.patience_s()).saturating_sub(cx.now.duration_since(*since)).as_secs();
@@ -61,7 +67,8 @@ impl Rebuild {
             return;
         }
         if let Some(maintenance) = maintenance {
-            return self.auto.refused(now, format!("it is {maintenance}"));
+            let blocked = BlockedRepair::new(BlockCause::Maintenance, format!("it is {maintenance}"), "");
+            return self.auto.refused(now, out, blocked);
         }
         let Some(config) = cx.core.record().config.as_ref() else { return };
         let takes_part = !cx.leads() && !matches!(cx.core.state(), State::Stopped | State::Candidate);
@@ -95,20 +102,13 @@ impl Rebuild {
         let ended = |how| last.is_some_and(|job| job.journal.ended == Some(how));
         auto.given_up |= ended(Ended::Failed);
         let waits = waits_for_a_person(policy, ended(Ended::Cancelled), auto.given_up).map(str::to_owned);
-        let waits = only_copy.or(waits);
-        if waits.is_some() {
-            if auto.told != waits {
-                auto.told.clone_from(&waits);
-                auto.waits = waits;
-                if let Some(warning) = self.auto.warning() {
-                    out.log(EventKind::Warning, warning);
-                }
-            }
-            return;
+        let cause = if only_copy.is_some() { BlockCause::OnlyCopy } else { BlockCause::Operator };
+        if let Some(why) = only_copy.or(waits) {
+            return auto.block(now, out, BlockedRepair::new(cause, why, ""));
         }
         let journal = journal_of(cx.unix_ms, "policy".to_owned(), need.to_string(), true);
         self.begin(Job::new(cx.now, journal, None));
-        if self.auto.told.take().is_none() && self.auto.waits.is_none() {
+        if self.auto.obstacle.current().is_none() {
             let text = format!("this node is to be rebuilt, as the policy says: {need}");
             out.log(EventKind::Job, text);
         }

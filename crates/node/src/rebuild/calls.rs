@@ -1,15 +1,16 @@
 //! Requests of operators and other agents about rebuilds.
 
-use super::work::{CheckRequest, Dropped, PhaseRequest, Refused, Work};
+use super::work::{CheckRequest, Dropped, PhaseRequest, Work};
 use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
 use crate::action::Action;
 use crate::rebuild::follow::follows_well;
 use crate::rebuild::restore::is_counted_on;
 use crate::{Caller, Context, Out};
 use std::time::Duration;
-use xenon_api::{EventKind, Maintenance, RebuildOptions, Reply, Response};
+use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOptions, Reply, Response};
 use xenon_election::{LeaderInfo, State};
 use xenon_gtid::GtidSet;
+use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Ended, Journal, Phase, Recipient};
 
 /// A check that was refused is repeated at this interval.
@@ -32,7 +33,8 @@ impl Rebuild {
         who: &str,
         reply: Caller,
     ) {
-        if let Some(refusal) = self.cannot_rebuild(cx, maintenance) {
+        let replaces = self.is_rechecking() || options.force && self.only_waits();
+        if let Some(refusal) = self.cannot_rebuild(cx, maintenance, replaces) {
             out.answer(reply, refusal);
             return;
         }
@@ -43,6 +45,11 @@ impl Rebuild {
             };
             out.act(Action::DryRun { order: Box::new(order), caller: reply });
             return;
+        }
+        if let Some(job) = self.job.as_mut().filter(|_| replaces) {
+            // If the new job is refused, the policy may start another one.
+            job.journal.outlived = true;
+            self.cancel_rebuild(cx, out);
         }
         let mut journal =
             journal_of(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
@@ -55,7 +62,18 @@ impl Rebuild {
         self.begin(job);
     }
 
-    fn cannot_rebuild(&self, cx: &Context, maintenance: Option<Maintenance>) -> Option<Reply> {
+    /// Returns whether a rebuild is waiting for admission or for its next attempt.
+    fn only_waits(&self) -> bool {
+        let rebuild = self.job.as_ref().filter(|job| job.is_active() && job.journal.backup.is_none());
+        rebuild.is_some_and(|job| job.journal.phase == Phase::Check || job.obstacle.current().is_some())
+    }
+
+    fn cannot_rebuild(
+        &self,
+        cx: &Context,
+        maintenance: Option<Maintenance>,
+        replaces: bool,
+    ) -> Option<Reply> {
         if cx.config.raft.witness {
             return Some(Reply::refused("this node is a witness: it has no data", "name a node with data"));
         }
@@ -83,14 +101,8 @@ impl Rebuild {
                 format!("end that first: xenoncli maintenance {} --end", cx.core.id()),
             ));
         }
-        if let Some(refused) = self.other_job() {
+        if let Some(refused) = self.other_job().filter(|_| !replaces) {
             return Some(refused);
-        }
-        if let Some(phase) = self.phase() {
-            return Some(Reply::refused(
-                format!("this node is being rebuilt already (phase {phase})"),
-                "see how far it is (xenoncli status), or cancel it: xenoncli mysql cancelrebuild",
-            ));
         }
         if cx.server.mysqld().is_none() && cx.server.observed().is_some() {
             return Some(Reply::refused(
@@ -155,7 +167,11 @@ impl Rebuild {
     pub(super) fn check_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
         if cx.leads() {
             let what = "this node leads now, and a leader is never rebuilt";
-            return self.on_check_refused(cx, out, Refused::new(what, "hand over first"));
+            return self.on_check_refused(
+                cx,
+                out,
+                BlockedRepair::new(BlockCause::Other, what, "hand over first"),
+            );
         }
         if self.spare_only_copy(cx, out) {
             return;
@@ -242,23 +258,23 @@ impl Rebuild {
     }
 
     /// Answers an operator who waits; a rebuild that was begun before, or by the agent itself, is tried again.
-    pub(super) fn on_check_refused(&mut self, cx: &Context, out: &mut Out, refused: Refused) {
+    pub(super) fn on_check_refused(&mut self, cx: &Context, out: &mut Out, refused: BlockedRepair) {
         let Some(job) = &mut self.job else { return };
         let begun = !job.journal.automatic || job.journal.tries > 0;
-        if refused.in_line && begun {
-            return self.wait_in_line(cx, out, refused.what);
+        if refused.cause == BlockCause::Queued && begun {
+            return self.wait_in_line(cx, out, refused);
         }
-        let Refused { what, hint, .. } = refused;
+        let what = refused.detail.clone();
         if let Some(reply) = job.reply.take() {
             out.log(EventKind::Warning, format!("no rebuild: {what}"));
-            out.answer(reply, Reply::refused(what, hint));
+            out.answer(reply, Reply::refused(what, refused.hint));
             // Nothing was begun, so nothing has failed.
             self.job = None;
             return;
         }
         if job.journal.automatic && job.journal.tries == 0 {
             // Nothing was begun: it waits until the cluster allows it, and says why it does not.
-            self.auto.refused(cx.now, what);
+            self.auto.refused(cx.now, out, refused);
             self.job = None;
             return;
         }
@@ -266,6 +282,7 @@ impl Rebuild {
         // lasts.
         let since = *job.checks_since.get_or_insert(cx.now);
         if cx.now.duration_since(since) < CHECK_TIMEOUT {
+            job.obstacle.set(cx.now, out, "the rebuild waits", refused);
             job.again = Some(cx.now + CHECK_INTERVAL);
             return;
         }
@@ -275,8 +292,10 @@ impl Rebuild {
     }
 
     /// Waits for another node's rebuild, however long it takes, without spending an attempt.
-    fn wait_in_line(&mut self, cx: &Context, out: &mut Out, what: String) {
+    fn wait_in_line(&mut self, cx: &Context, out: &mut Out, queued: BlockedRepair) {
         let Some(job) = &mut self.job else { return };
+        let what = queued.detail.clone();
+        job.obstacle.set(cx.now, out, "the rebuild waits", queued);
         job.again = Some(cx.now + CHECK_INTERVAL);
         job.checks_since = None;
         if job.in_line {
@@ -286,7 +305,6 @@ impl Rebuild {
         let text = format!("{what}: this one begins when that is done");
         job.line(text.clone());
         job.promise = Some(format!("{text}; to stop waiting: xenoncli mysql cancelrebuild"));
-        out.log(EventKind::Job, text);
         self.note_journal(cx, out);
     }
 
@@ -318,6 +336,7 @@ impl Rebuild {
             leader: cx.core.leader().cloned(),
             is_voter: config.is_some_and(|config| config.is_voter(&me)),
             is_well: follows_well(cx),
+            cannot_receive: self.cannot_receive(cx),
             paused: cx.core.is_paused(),
             recipient: Recipient {
                 id: me.to_string(),
@@ -333,6 +352,20 @@ impl Rebuild {
             wanted: self.job.as_ref().and_then(|job| job.journal.wanted),
             data_dir: cx.server.data_dir(),
         }
+    }
+
+    /// Returns whether this node's position is known, and cannot grow before the node is repaired.
+    fn cannot_receive(&self, cx: &Context) -> bool {
+        // A backup is older than the data that it replaces.
+        if self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.backup.is_some()) {
+            return false;
+        }
+        let Some(server) = cx.server.observed() else { return cx.server.faults().folder.is_lost() };
+        let replication = server.replication.as_ref();
+        let has_error =
+            replication.is_some_and(|it| !it.applier_error.is_empty() || !it.receiver_error.is_empty());
+        replication.is_none_or(|it| it.receiver == ReceiverState::Stopped)
+            && (has_error || self.need_of_rebuild(cx).is_some())
     }
 
     /// What every phase needs to know.

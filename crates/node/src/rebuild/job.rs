@@ -1,5 +1,6 @@
 //! One rebuild: its journal, the work under way, and its progress.
 
+use super::blocked::Obstacle;
 use super::work::Told;
 use crate::Caller;
 use std::collections::VecDeque;
@@ -91,6 +92,8 @@ pub(crate) struct Job {
     pub(super) checks_since: Option<Instant>,
     /// The rebuild waits until another node is done, and that was logged.
     pub(super) in_line: bool,
+    /// The reason why the last check refused.
+    pub(super) obstacle: Obstacle,
     /// Since when the reason for the rebuild is gone.
     pub(super) needless_since: Option<Instant>,
     /// What was applied when the node first seemed to replicate well with the copy.
@@ -124,6 +127,7 @@ impl Job {
             well_since: None,
             checks_since: None,
             in_line: false,
+            obstacle: Obstacle::default(),
             needless_since: None,
             applied: None,
             stuck: None,
@@ -139,14 +143,20 @@ impl Job {
         self.is_active() && self.journal.phase == Phase::Stop && !self.may_stop && self.killed.is_none()
     }
 
-    /// The rebuild lock is held from the choice of the donor on, but not between two attempts.
+    /// The rebuild lock is held from the choice of the donor on, but not between two attempts, nor while the job
+    /// waits for other nodes: they may need a rebuild first.
     pub(super) fn holds_lock(&self) -> bool {
-        self.is_active() && self.journal.donor.is_some() && self.journal.phase != Phase::Check
+        self.is_active()
+            && self.journal.donor.is_some()
+            && self.journal.phase != Phase::Check
+            && self.obstacle.current().is_none()
     }
 
     /// This attempt has failed: the next one begins after a pause, or the rebuild is given up. Says which.
     pub(super) fn fail(&mut self, now: Instant, why: &str, may_repeat: bool) -> String {
         why.clone_into(&mut self.journal.last_error);
+        self.obstacle.clear();
+        self.progress = Progress::default();
         let number = self.journal.tries + 1;
         // A backup that is damaged or does not start will not be better the next time.
         let may_repeat = may_repeat && self.journal.backup.is_none();
@@ -189,7 +199,8 @@ impl Job {
 
     pub(super) fn status(&self, now: Instant) -> JobStatus {
         let Progress { done, total, .. } = self.progress;
-        let bytes_per_s = if self.is_active() { self.progress.bytes_per_s() } else { 0 };
+        let is_copying = self.is_active() && self.journal.phase == Phase::Copy;
+        let bytes_per_s = if is_copying { self.progress.bytes_per_s() } else { 0 };
         let percent = match self.journal.ended {
             Some(Ended::Done) => 100,
             _ => u8::try_from(done.saturating_mul(100).checked_div(total).unwrap_or(0).min(99)).unwrap_or(99),
@@ -270,7 +281,7 @@ mod tests {
     #[test]
     fn the_time_left_is_reckoned_from_the_last_seconds() {
         let mut now = Instant::now();
-        let mut job = Job::new(now, Journal::default(), None);
+        let mut job = Job::new(now, Journal { phase: Phase::Copy, ..Journal::default() }, None);
         assert_eq!((job.status(now).percent, job.status(now).eta_s), (0, None));
         // Slow at first; then 10 MiB a second.
         for (after_s, done_mib) in [(0, 0), (60, 10), (5, 60), (5, 110), (5, 160)] {

@@ -5,7 +5,7 @@ use crate::action::Action;
 use crate::{Context, Out};
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};
-use xenon_election::{NodeId, State};
+use xenon_election::NodeId;
 use xenon_plan::rebuild::Phase;
 
 /// A lock that is not renewed expires after this.
@@ -32,11 +32,10 @@ impl Rebuild {
     /// Renews the lock while a rebuild needs it.
     pub(super) fn renew_lock(&mut self, cx: &Context, out: &mut Out) {
         let now = cx.now;
-        let lets_voters_go = matches!(cx.core.state(), State::Idle | State::Learner)
-            && cx.core.followed().is_some_and(|(_, leader)| !leader.open);
+        let leader_is_closed = cx.core.followed().is_some_and(|(_, leader)| !leader.open);
         let Some(job) = self.job.as_mut().filter(|job| job.holds_lock()) else { return };
         // W4: it catches up only with an open leader, and that may wait for a voter that needs the lock.
-        let over = lets_voters_go && job.journal.phase == Phase::Follow;
+        let over = leader_is_closed && job.journal.phase == Phase::Follow;
         if job.lock_asked.is_some_and(|at| now - at < RENEW_INTERVAL) {
             return;
         }

@@ -5,16 +5,19 @@
 //! is next. Every phase is in the journal before it begins, so a killed agent continues
 //! (`xenon_plan::rebuild::resume`).
 
+pub mod admission;
 mod auto;
 pub(crate) mod backup;
+mod blocked;
 mod calls;
 mod donor;
 mod follow;
 pub(crate) mod gaps;
+pub(crate) mod import;
 mod job;
 mod lock;
 mod news;
-pub(crate) mod others;
+mod others;
 mod restore;
 mod serves;
 pub(crate) mod status;
@@ -417,6 +420,7 @@ impl Rebuild {
     fn enter(&mut self, cx: &Context, out: &mut Out, phase: Phase, line: String) {
         let Some(job) = &mut self.job else { return };
         job.journal.phase = phase;
+        job.obstacle.clear();
         job.attempt = Attempt::NotYet;
         (job.killed, job.may_stop, job.applied, job.core_is_told) = (None, false, None, false);
         job.line(line.clone());

@@ -1,14 +1,14 @@
 //! Reports about the work of a rebuild, and what follows from them.
 
-use super::work::{Checked, PhaseEvent, PhaseOutcome, Refused};
+use super::work::{Checked, PhaseEvent, PhaseOutcome};
 use super::{ForRebuild, Rebuild, job};
 use crate::rebuild::lock::report_lock;
 use crate::report::follow_up::FollowUp;
 use crate::{Context, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{EventKind, Reply, Response};
+use xenon_api::{BlockedRepair, EventKind, Reply, Response};
 use xenon_election::Event;
-use xenon_plan::rebuild::{Ended, Phase};
+use xenon_plan::rebuild::{Ended, Permit, Phase};
 
 /// Pause before something is written again that the disk did not take.
 const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,6 +64,8 @@ impl Rebuild {
             }
             PhaseOutcome::Checked(result) => self.on_checked(cx, out, *result),
             PhaseOutcome::Copied(Ok(())) => {
+                // Until now the total was the donor's estimate.
+                job.progress.total = job.progress.done;
                 self.enter(
                     cx,
                     out,
@@ -89,18 +91,16 @@ impl Rebuild {
                         .to_owned(),
                 );
             }
-            PhaseOutcome::MayStop(Ok(())) => job.may_stop = true,
-            PhaseOutcome::MayStop(Err(why)) => {
-                // The copy is complete, and keeps; the node goes on as it is meanwhile.
-                let why = format!(
-                    "the copy is complete, and this node's own data is kept until the others are well: {why}"
-                );
+            PhaseOutcome::MayStop(Ok(permit)) => self.on_swap_permitted(cx, out, permit),
+            PhaseOutcome::MayStop(Err(blocked)) => {
+                let prefix =
+                    "the copy is complete, and this node's own data is kept until the others are well";
                 job.again = Some(cx.now + Duration::from_secs(2));
-                if job.journal.last_error != why {
-                    job.journal.last_error.clone_from(&why);
-                    job.line(why.clone());
-                    out.log(EventKind::Warning, why);
+                if let Some(line) = job.obstacle.set(cx.now, out, prefix, blocked) {
+                    job.journal.last_error.clone_from(&line);
+                    job.line(line);
                 }
+                self.release_lock_if_over(cx, out);
             }
             PhaseOutcome::Swapped(Ok(())) => {
                 self.enter(
@@ -146,6 +146,23 @@ impl Rebuild {
             }
         }
         None
+    }
+
+    fn on_swap_permitted(&mut self, cx: &Context, out: &mut Out, permit: Permit) {
+        // The receiver may have run while the members were polled.
+        let current = self.check_order(cx, None, false, true);
+        let Some(job) = &mut self.job else { return };
+        job.obstacle.clear();
+        let donor = job.journal.donor.as_ref();
+        let is_complete = donor.is_some_and(|donor| donor.executed.contains_set(&current.recipient.received));
+        match permit {
+            Permit::IfCopyIsComplete if !current.cannot_receive => {}
+            Permit::IfCopyIsComplete if !is_complete => {
+                let why = "this node received transactions during the copy that too few other nodes have";
+                self.attempt_failed(cx, out, why, true);
+            }
+            Permit::IfCopyIsComplete | Permit::Redundant => job.may_stop = true,
+        }
     }
 
     /// The core has heard that the copy is verified: says whether that is on disk, and the node follows with it now.
@@ -201,7 +218,7 @@ impl Rebuild {
         true
     }
 
-    fn on_checked(&mut self, cx: &Context, out: &mut Out, checked: Result<Checked, Refused>) {
+    fn on_checked(&mut self, cx: &Context, out: &mut Out, checked: Result<Checked, BlockedRepair>) {
         let caller = self.job.as_ref().and_then(|job| job.reply);
         let has_left = caller.is_some_and(|caller| out.has_left(caller));
         let Some(job) = &mut self.job else { return };
@@ -214,6 +231,8 @@ impl Rebuild {
         match checked {
             Ok(Checked { donor, way, lines }) => {
                 (job.checks_since, job.in_line) = (None, false);
+                job.obstacle.clear();
+                self.auto.obstacle.clear();
                 job.journal.tries += 1;
                 job.progress.total = donor.data_bytes;
                 job.progress.done = 0;

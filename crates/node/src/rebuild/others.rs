@@ -7,10 +7,10 @@ use xenon_gtid::GtidSet;
 use xenon_plan::rebuild::{Candidate, ClusterSeen, Phase};
 
 /// A member, and its status, or why there is none.
-pub type Polled = (NodeId, Result<Box<NodeStatus>, String>);
+pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, String>);
 
 /// The one of the highest term, of those that say that they lead.
-pub fn leader_of(polled: &[Polled]) -> Option<NodeId> {
+pub(super) fn leader_of(polled: &[Polled]) -> Option<NodeId> {
     let leads = |(id, status): &Polled| {
         let status = status.as_ref().ok().filter(|status| status.state == "LEADER")?;
         Some((status.view_id, id.clone()))
@@ -22,19 +22,26 @@ fn active(status: &NodeStatus) -> Option<&JobStatus> {
     status.job.as_ref().filter(|job| job.is_active())
 }
 
-/// It copies, or has a copy. Between two tries it does neither, for up to a quarter of an hour, and keeps nobody
-/// waiting. Whether one without a vote does while it catches up, the leader's lock says.
-fn is_given_to(status: &NodeStatus) -> Option<&NodeId> {
-    let job = active(status)?;
-    let only_catches_up =
-        job.phase == Phase::Follow.word() && matches!(status.state.as_str(), "IDLE" | "LEARNER");
+/// Returns the donor of a member whose rebuild makes others wait. A rebuild that itself waits for other nodes does not.
+/// For a member that only catches up, the leader's lock decides if it has no vote or no primary is open.
+fn donor_of<'a>(status: &'a NodeStatus, statuses: &[Polled]) -> Option<&'a NodeId> {
+    let job = active(status).filter(|_| status.repair_blocked.is_none())?;
+    let has_primary = statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|it| it.mysql.writable));
+    let only_catches_up = job.phase == Phase::Follow.word()
+        && (!has_primary || matches!(status.state.as_str(), "IDLE" | "LEARNER"));
     let copies = job.kind == JobKind::Rebuild && job.phase != Phase::Check.word() && !only_catches_up;
     job.donor.as_ref().filter(|_| copies)
 }
 
-/// Another node that is being rebuilt.
-pub fn rebuilds((id, status): &Polled) -> Option<&NodeId> {
-    is_given_to(status.as_ref().ok()?).map(|_| id)
+/// Returns another member that is being rebuilt.
+pub(super) fn being_rebuilt(statuses: &[Polled]) -> Option<&NodeId> {
+    statuses.iter().find_map(|(id, status)| donor_of(status.as_ref().ok()?, statuses).map(|_| id))
+}
+
+/// Returns whether a member still receives, and has received all of `gtids`. It may be unable to apply them.
+fn has_received(status: &NodeStatus, gtids: &GtidSet) -> bool {
+    let receiving = status.mysql.replication.as_ref().filter(|it| status.mysql.alive && it.io_running);
+    receiving.is_some_and(|it| it.retrieved.union(&status.mysql.executed).contains_set(gtids))
 }
 
 /// Returns the part of the leader's `gtid_purged` that `member` has not executed.
@@ -45,14 +52,12 @@ fn lacked_purged(order: &CheckRequest, statuses: &[Polled], member: &NodeStatus)
 }
 
 /// `waited`: a leader that is still closed gets no acknowledgements, perhaps for want of this very node.
-pub fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
+pub(super) fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
     let well = |status: &NodeStatus| {
         let follows = status.mysql.replication.as_ref().is_some_and(|r| r.io_running && r.sql_running);
         let role = match status.state.as_str() {
             "LEADER" => status.mysql.writable || waited,
-            // Replicas that the primary rejects after an import keep what they have acknowledged, and must not wait for
-            // each other. A replica that still acknowledges lets them go first.
-            "FOLLOWER" => follows || !order.is_well && !lacked_purged(order, statuses, status).is_empty(),
+            "FOLLOWER" => follows,
             // What it has acknowledged it has, whatever it has besides (F2).
             "INVALID" => true,
             _ => false,
@@ -60,8 +65,12 @@ pub fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> 
         role && status.mysql.alive && status.possible_loss.is_none()
     };
     let is_voter = |id: &NodeId| order.others.iter().any(|(other, votes)| other == id && *votes);
+    // Damaged replicas must not wait for each other. A healthy one lets them go first.
+    let counts = |status: &NodeStatus| {
+        well(status) || !order.is_well && has_received(status, &order.recipient.received)
+    };
     let healthy =
-        statuses.iter().filter(|(id, status)| is_voter(id) && status.as_ref().is_ok_and(|s| well(s)));
+        statuses.iter().filter(|(id, status)| is_voter(id) && status.as_ref().is_ok_and(|s| counts(s)));
     let leader = statuses.iter().find(|(id, _)| order.leader.as_ref() == Some(id));
     ClusterSeen {
         leader_serves: leader
@@ -70,15 +79,17 @@ pub fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> 
         data_voters: order.others.iter().filter(|(_, votes)| *votes).count() + usize::from(order.is_voter),
         is_voter: order.is_voter,
         acknowledges: order.is_voter && order.is_well,
+        cannot_receive: order.cannot_receive,
         healthy_others: healthy.count(),
     }
 }
 
 /// The members that could be the donor.
-pub fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candidate> {
+pub(super) fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candidate> {
     let donors_of_others = |id: &NodeId| {
-        let is_it =
-            |(_, status): &&Polled| status.as_ref().is_ok_and(|status| is_given_to(status) == Some(id));
+        let is_it = |(_, status): &&Polled| {
+            status.as_ref().is_ok_and(|status| donor_of(status, statuses) == Some(id))
+        };
         statuses.iter().find(is_it).map(|(other, _)| format!("it is the donor of {other}"))
     };
     statuses

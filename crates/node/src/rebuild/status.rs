@@ -2,8 +2,8 @@
 
 use super::Rebuild;
 use crate::Context;
-use xenon_api::{BackupStatus, Code, JobKind, JobStatus, Warning};
-use xenon_plan::rebuild::Ended;
+use xenon_api::{BackupStatus, BlockCause, BlockedRepair, Code, Command, JobKind, JobStatus, Warning};
+use xenon_plan::rebuild::{Ended, Phase};
 
 /// How the last job of its kind stands, for counters.
 pub(crate) struct JobOutcome {
@@ -35,8 +35,30 @@ impl Rebuild {
     /// What this node does by itself to get sound data again, or is about to do: nobody is to do that by hand
     /// meanwhile.
     pub(crate) fn repair(&self, cx: &Context) -> Option<String> {
-        let job = self.job.as_ref().filter(|job| job.is_active()).map(|job| job.status(cx.now).sentence());
+        let job = self
+            .job
+            .as_ref()
+            .filter(|job| job.is_active() && !self.is_rechecking())
+            .map(|job| job.status(cx.now).sentence());
         job.or_else(|| self.announced_rebuild(cx))
+    }
+
+    /// Returns whether the job only repeats a check that has refused an automatic rebuild. It is not shown as a rebuild.
+    pub(super) fn is_rechecking(&self) -> bool {
+        let job = self.job.as_ref().filter(|job| job.is_active());
+        job.is_some_and(|job| job.journal.automatic && job.journal.tries == 0)
+            && self.auto.obstacle.current().is_some()
+    }
+
+    /// Returns the reason why a rebuild does not begin or continue.
+    pub(crate) fn blocked(&self) -> Option<BlockedRepair> {
+        let Some(job) = self.job.as_ref().filter(|job| job.is_active() && !self.is_rechecking()) else {
+            return self.auto.obstacle.current().cloned();
+        };
+        let error = &job.journal.last_error;
+        let has_failed = job.journal.phase == Phase::Check && !error.is_empty();
+        let failure = has_failed.then(|| BlockedRepair::new(BlockCause::AttemptFailed, error, ""));
+        job.obstacle.current().cloned().or(failure)
     }
 
     /// In the words of the Go tool's table.
@@ -55,7 +77,8 @@ impl Rebuild {
 
     /// The one under way, else the one that began last.
     pub(crate) fn job_status(&self, cx: &Context) -> Option<JobStatus> {
-        let jobs = [self.job.as_ref().map(|job| job.status(cx.now)), self.backups.status()];
+        let rebuild = self.job.as_ref().filter(|_| !self.is_rechecking());
+        let jobs = [rebuild.map(|job| job.status(cx.now)), self.backups.status()];
         jobs.into_iter().flatten().max_by_key(|job| (job.is_active(), job.started_unix_ms))
     }
 
@@ -68,7 +91,15 @@ impl Rebuild {
 
     /// Why a rebuild that is needed does not begin.
     pub(crate) fn warning(&self) -> Option<Warning> {
-        let needed = self.auto.warning().map(|text| Code::RebuildNeeded.warning(text));
-        needed.or_else(|| self.gaps.unlogged.warning().map(|text| Code::UnloggedData.warning(text)))
+        let blocked = self.blocked()?;
+        let text =
+            self.auto.warning().unwrap_or_else(|| format!("the rebuild of this node waits: {blocked}"));
+        Some(match blocked.cause {
+            BlockCause::Operator => Code::RebuildNeeded.warning(text).with_command(Command::RebuildMe),
+            BlockCause::Queued | BlockCause::Maintenance | BlockCause::OnlyCopy => {
+                Code::RebuildNeeded.warning(text)
+            }
+            cause => Code::RebuildBlocked.warning(text).about(format!("{cause:?}")),
+        })
     }
 }

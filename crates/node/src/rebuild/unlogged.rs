@@ -3,7 +3,6 @@
 
 use crate::Context;
 use std::time::{Duration, Instant};
-use xenon_election::Report;
 use xenon_gtid::GtidSet;
 use xenon_plan::brief;
 use xenon_plan::rebuild::Need;
@@ -20,8 +19,6 @@ pub(super) struct Unlogged {
     awaited: GtidSet,
     /// The part of the leader's `gtid_purged` that this server lacks.
     lacked: GtidSet,
-    /// This server is the primary, and has rejected every replica for lacking part of `purged`.
-    rejects_all_replicas: bool,
     next_check: Option<Instant>,
 }
 
@@ -40,7 +37,6 @@ impl Unlogged {
             return false;
         }
         self.next_check = Some(cx.now + CHECK_INTERVAL);
-        self.rejects_all_replicas = rejects_all_replicas(cx, &server.purged.without_uuid(&config.cluster));
         let missing = cx.core.followed().and_then(|(_, leader)| {
             Some(leader.received.subtract(&server.received()).without_uuid(&leader.server_uuid?))
         });
@@ -65,18 +61,6 @@ impl Unlogged {
         })
     }
 
-    /// Returns the way out of a deadlock: commits wait for a rebuilt replica, and CLONE waits for those commits. Crash
-    /// recovery completes them without acknowledging them to clients, and the pause prevents a failover meanwhile.
-    pub(super) fn warning(&self) -> Option<String> {
-        self.rejects_all_replicas.then(|| {
-            "no replica can connect, because each lacks transactions that are in no binary log here. Waiting commits \
-             block a copy of this server. If the rebuild makes no progress, stop all clients that write until a \
-             replica is rebuilt, and run on this node: xenoncli cluster pause; kill -9 its mysqld; and when mysqld \
-             answers again: xenoncli cluster resume"
-                .to_owned()
-        })
-    }
-
     /// Returns why only an operator may replace this node's data, if it has errant GTIDs that are in no binary log.
     pub(super) fn only_copy(&self, cx: &Context) -> Option<String> {
         let record = cx.core.record();
@@ -91,16 +75,4 @@ impl Unlogged {
             )
         })
     }
-}
-
-fn rejects_all_replicas(cx: &Context, purged: &GtidSet) -> bool {
-    let is_rejected = |report: &Report| {
-        report.receiver_errno != 0
-            && report.position.as_ref().is_some_and(|position| !position.data.contains_set(purged))
-    };
-    let mut replicas = cx.core.heard_reports().filter(|report| report.server_uuid.is_some()).peekable();
-    cx.core.is_open_leader()
-        && cx.core.degraded().is_none()
-        && replicas.peek().is_some()
-        && replicas.all(is_rejected)
 }

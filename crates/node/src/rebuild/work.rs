@@ -1,9 +1,10 @@
 //! The work that a rebuild gives to the agent, one phase at a time, and the results.
 
 use std::path::PathBuf;
+use xenon_api::BlockedRepair;
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Recipient};
+use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Permit, Recipient};
 
 /// What every phase needs to know.
 #[derive(Debug, Clone, Default)]
@@ -44,6 +45,8 @@ pub struct CheckRequest {
     pub is_voter: bool,
     /// This node replicates, and lacks nothing that it had.
     pub is_well: bool,
+    /// This node's receiver cannot run until it is rebuilt, and its position is known.
+    pub cannot_receive: bool,
     /// The cluster is paused.
     pub paused: bool,
     /// What this node has, and its version.
@@ -111,24 +114,6 @@ pub struct Checked {
     pub lines: Vec<String>,
 }
 
-/// A check that refuses the rebuild.
-#[derive(Debug, Clone)]
-pub struct Refused {
-    /// The reason.
-    pub what: String,
-    /// What to try.
-    pub hint: String,
-    /// Only another node's rebuild blocks it: this one begins after that.
-    pub in_line: bool,
-}
-
-impl Refused {
-    /// A refusal that lasts until something is done about its reason.
-    pub fn new(what: impl Into<String>, hint: impl Into<String>) -> Refused {
-        Refused { what: what.into(), hint: hint.into(), in_line: false }
-    }
-}
-
 /// Progress of a piece of work.
 #[derive(Debug, Clone)]
 pub enum Told {
@@ -151,13 +136,13 @@ pub enum PhaseOutcome {
     /// The journal is on disk, or why not.
     Noted(Result<(), String>),
     /// The result of either check.
-    Checked(Box<Result<Checked, Refused>>),
+    Checked(Box<Result<Checked, BlockedRepair>>),
     /// The copy is complete, or why not.
     Copied(Result<(), String>),
     /// The copy is verified: where the old data will be; or why it cannot be used.
     Verified(Result<Option<PathBuf>, String>),
     /// This node's own data may go, or why not yet.
-    MayStop(Result<(), String>),
+    MayStop(Result<Permit, BlockedRepair>),
     /// The copy is in its place, or why not.
     Swapped(Result<(), String>),
     /// The server on the copy is this node's own, or why not.

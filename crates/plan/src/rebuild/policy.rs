@@ -109,7 +109,7 @@ impl Need {
 /// What a node sees of its cluster before it gives up its data.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterSeen {
-    /// A leader is heard, and its server is open for writes.
+    /// An elected leader answers. Its server is open for writes, or waits for a replica to acknowledge.
     pub leader_serves: bool,
     /// T4: the cluster is paused.
     pub paused: bool,
@@ -119,41 +119,78 @@ pub struct ClusterSeen {
     pub is_voter: bool,
     /// It follows, and its acknowledgements are counted on: an operator may want a node rebuilt that is well.
     pub acknowledges: bool,
-    /// The others of them whose server answers and that lead, or follow without an error, and that cannot have lost
-    /// transactions.
+    /// Its receiver cannot run until the node is repaired, and its position is known. It acknowledges nothing new.
+    pub cannot_receive: bool,
+    /// The number of other voters that are healthy, or are seen to hold every transaction of this damaged node.
     pub healthy_others: usize,
 }
 
-/// May a node be rebuilt? Its data is given up for the others', so they must be there: enough that whatever was
-/// acknowledged is among them without this node (L4), and a leader that serves, which has all of it (I2).
+/// The reason why a node's data may be replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Permit {
+    /// Enough other voters hold every acknowledged transaction (L4).
+    Redundant,
+    /// The copy must contain everything that the node has received. Then no transaction loses a copy.
+    IfCopyIsComplete,
+}
+
+/// The reason why a node's data may not be replaced now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Denial {
+    /// T4: nothing is replaced during a pause.
+    #[error("the cluster is paused")]
+    Paused,
+    /// Only an elected leader is known to have every acknowledged transaction (I2).
+    #[error("no leader with a running server answers")]
+    NoLeader,
+    /// The primary needs this node's acknowledgements.
+    #[error(
+        "only {healthy} other voter(s) with data are healthy, {needed} are needed: commits would wait while this node \
+         is down"
+    )]
+    CommitsWouldWait {
+        /// The number of healthy other voters.
+        healthy: usize,
+        /// The required number.
+        needed: usize,
+    },
+    /// This node may be the only replica that has an acknowledged transaction.
+    #[error(
+        "only {healthy} other voter(s) with data are healthy, {needed} are needed, so that this node's old data cannot \
+         be the last copy of anything"
+    )]
+    TooFewCopies {
+        /// The number of healthy other voters.
+        healthy: usize,
+        /// The required number.
+        needed: usize,
+    },
+}
+
+/// Decides whether a node may be rebuilt. Damaged voters never wait for each other: those that still receive count
+/// for each other, and one that cannot receive needs only the leader.
 ///
 /// # Errors
-/// Why not.
-pub fn permit(seen: &ClusterSeen) -> Result<(), String> {
+/// The reason why the node has to wait.
+pub fn permit(seen: &ClusterSeen) -> Result<Permit, Denial> {
     if seen.paused {
-        return Err("the cluster is paused".to_owned());
+        return Err(Denial::Paused);
     }
     if !seen.leader_serves {
-        return Err("no leader is open for writes".to_owned());
+        return Err(Denial::NoLeader);
     }
+    let (healthy, majority) = (seen.healthy_others, seen.data_voters / 2 + 1);
     // A majority without this node; of two, the primary, which is in every majority (C5).
-    let wanted = if seen.is_voter { seen.data_voters.div_ceil(2) } else { seen.data_voters / 2 + 1 };
-    let majority = seen.data_voters / 2 + 1;
-    if seen.acknowledges && seen.data_voters > 2 && (wanted..majority).contains(&seen.healthy_others) {
-        return Err(format!(
-            "only {} other voter(s) with data are healthy, {majority} are needed: commits would wait while this node \
-             is down",
-            seen.healthy_others
-        ));
+    let needed = if seen.is_voter { seen.data_voters.div_ceil(2) } else { majority };
+    if seen.acknowledges && seen.data_voters > 2 && (needed..majority).contains(&healthy) {
+        Err(Denial::CommitsWouldWait { healthy, needed: majority })
+    } else if healthy >= needed {
+        Ok(Permit::Redundant)
+    } else if seen.is_voter && seen.cannot_receive {
+        Ok(Permit::IfCopyIsComplete)
+    } else {
+        Err(Denial::TooFewCopies { healthy, needed })
     }
-    if seen.healthy_others < wanted {
-        return Err(format!(
-            "only {} other voter(s) with data are healthy, {wanted} are needed, so that this node's old data cannot \
-             be the last copy of anything",
-            seen.healthy_others
-        ));
-    }
-    Ok(())
 }
 
 /// Seconds to wait before the try with this number, counted from 1; `None`: no more tries.

@@ -8,7 +8,7 @@ mod work;
 
 pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
-pub(crate) use room::{in_the_way, note_disk, room};
+pub(crate) use room::{note_disk, room};
 pub(crate) use stream::{
     ServeRequest, StreamCopyRequest, donor_for_streams, forget_given, give, no_clone_here, tool_of, tools,
 };

@@ -1,9 +1,10 @@
 //! W4: whether a copy can be made here at all, and on the right disk.
 
 use super::{CopyPaths, blocking, work};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use xenon_gtid::GtidSet;
 use xenon_mysql::{CopyError, Layout, MysqldOptions};
+use xenon_node::DiskSpace;
 
 impl CopyPaths {
     /// What the copy has, as far as its data does not say it.
@@ -17,31 +18,8 @@ impl CopyPaths {
     }
 }
 
-/// What the check must know of this node's disk.
-#[derive(Debug)]
-pub(crate) struct Room {
-    pub(crate) data: PathBuf,
-    pub(crate) free_bytes: u64,
-    /// Old data of earlier rebuilds that is kept.
-    pub(crate) kept: usize,
-}
-
-/// Why no copy is made here unless an operator insists, and a hint. Changes nothing.
-pub(crate) async fn in_the_way(options: &MysqldOptions) -> Option<(String, String)> {
-    let options = options.clone();
-    let missing = tokio::task::spawn_blocking(move || xenon_mysql::disk_missing(&options));
-    let top = missing.await.ok()??;
-    let what = format!(
-        "the data was on a disk that was mounted at {}, and none is mounted there now: a copy would fill the disk \
-         below, and be hidden when the right one is back",
-        top.display()
-    );
-    let hint = "mount it: mysqld is then started by itself; or, if it is gone for good: --force";
-    Some((what, hint.to_owned()))
-}
-
 /// Checks that the data folder can be replaced, and measures the free space for it.
-pub(crate) async fn room(options: &MysqldOptions) -> Result<Room, String> {
+pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace, String> {
     let options = options.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
@@ -54,7 +32,7 @@ pub(crate) async fn room(options: &MysqldOptions) -> Result<Room, String> {
             source: error.into(),
         })?;
         let kept = layout.kept();
-        Ok(Room { data: layout.data, free_bytes: space.f_bavail.saturating_mul(space.f_frsize), kept })
+        Ok(DiskSpace { data: layout.data, free_bytes: space.f_bavail.saturating_mul(space.f_frsize), kept })
     })
     .await
 }

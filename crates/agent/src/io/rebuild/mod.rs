@@ -1,15 +1,12 @@
 //! W4: the phases of a rebuild or a restore, one task each; and the donor's side. The node decides when each begins.
 
-mod check;
-mod import;
 mod journal;
 mod restore;
-
-pub(super) use import::lacked_purged;
 
 pub(crate) use journal::{Kept, load};
 
 use super::copy::{self, CopyPaths, ServeRequest, StreamCopyRequest};
+use super::host::RealHost;
 use super::{Context, process};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,6 +22,7 @@ use xenon_gtid::GtidSet;
 use xenon_mysql::{MysqlClient, SqlError};
 use xenon_node::{
     Caller, CheckRequest, Checked, DonorRequest, Input, PhaseEvent, PhaseOutcome, PhaseRequest, Work,
+    admission, refuse_while_importing,
 };
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Phase, ToolSeen};
@@ -91,11 +89,12 @@ async fn carry_out(
     let kept = Kept { journal: order.journal.clone(), places: places.clone() };
     let file = journal::file(context.meta_dir());
     let for_copy = copy_order(context, &order, places);
+    let host = &RealHost::new(context, order.data_dir.clone());
     match work {
         Work::Note => PhaseOutcome::Noted(journal::save(&file, kept).await),
-        Work::Check(check) => PhaseOutcome::Checked(Box::new(check::check(context, *check).await)),
+        Work::Check(check) => PhaseOutcome::Checked(Box::new(admission::admit(host, *check).await)),
         Work::CheckBackup { backup, force, cluster } => {
-            PhaseOutcome::Checked(Box::new(restore::check(context, &for_copy, &backup, force, cluster).await))
+            PhaseOutcome::Checked(Box::new(restore::check(host, &for_copy, &backup, force, cluster).await))
         }
         Work::Copy { own } => PhaseOutcome::Copied(match &order.journal.backup {
             Some(backup) => copy::copy_backup(&for_copy, backup.as_ref(), &tell).await,
@@ -106,7 +105,7 @@ async fn carry_out(
             *known.lock().unwrap_or_else(PoisonError::into_inner) = (began, places);
             old_data
         })),
-        Work::MayStop(check) => PhaseOutcome::MayStop(check::still_permitted(context, *check).await),
+        Work::MayStop(check) => PhaseOutcome::MayStop(admission::admit_swap(host, *check).await),
         Work::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await),
         Work::Settle => {
             let wanted = order.journal.donor.map(|donor| donor.executed).unwrap_or_default();
@@ -215,9 +214,9 @@ async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> 
 
 /// What a rebuild would do. Changes nothing.
 pub(super) async fn dry_run(context: Arc<Context>, order: Box<CheckRequest>, caller: Caller) {
-    let answer = match check::check(&context, *order).await {
+    let answer = match admission::admit(&RealHost::new(&context, order.data_dir.clone()), *order).await {
         Ok(checked) => Reply::Ok(Response::Done { message: in_words(&checked) }),
-        Err(refused) => Reply::refused(refused.what, refused.hint),
+        Err(refused) => Reply::refused(refused.detail, refused.hint),
     };
     context.answer(caller, answer).await;
 }
@@ -239,7 +238,9 @@ fn in_words(checked: &Checked) -> String {
 /// Another agent wants to copy this node's data.
 pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, caller: Caller) {
     let DonorRequest { mut facts, data_dir, streams } = order;
-    if let Some(refusal) = import::refuse_while_importing(&context).await {
+    if let Some(refusal) =
+        refuse_while_importing(context.mysql_client.unlogged_session(STATEMENT_TIMEOUT).await)
+    {
         return context.answer(caller, refusal).await;
     }
     let checked = if streams {

@@ -1,44 +1,53 @@
 //! The check of a restore: a rebuild whose data comes from a backup.
 
-use super::check::permitted;
-use crate::io::{Context, copy};
+use crate::io::copy;
 use std::path::Path;
-use xenon_node::{CheckRequest, Checked, Refused};
+use xenon_api::{BlockCause, BlockedRepair};
+use xenon_node::{CheckRequest, Checked, Host, admission};
 use xenon_plan::rebuild::{CopyMethod, Donor};
 
 /// Checks all that can be checked before a restore, and changes nothing. `cluster`: this node's data and
 /// acknowledgements count there.
 pub(super) async fn check(
-    context: &Context,
+    host: &impl Host,
     order: &copy::CopyRequest,
     backup: &Path,
     force: bool,
     mut cluster: Option<Box<CheckRequest>>,
-) -> Result<Checked, Refused> {
-    if !force && let Some((what, hint)) = copy::in_the_way(&order.mysqld).await {
-        return Err(Refused::new(what, hint));
+) -> Result<Checked, BlockedRepair> {
+    if !force {
+        admission::check_mount(host).await?;
     }
     let facts = match copy::backup_facts(order, backup).await {
         Ok(facts) => facts,
-        Err(why) => return Err(Refused::new(why, "name a complete backup that suits this server")),
+        Err(why) => {
+            return Err(BlockedRepair::new(
+                BlockCause::Other,
+                why,
+                "name a complete backup that suits this server",
+            ));
+        }
     };
     if let Some(data) = facts.own_data.filter(|_| !force) {
-        return Err(Refused::new(
+        return Err(BlockedRepair::new(
+            BlockCause::Disk,
             format!("this node has data of its own: {data}"),
             "restore on a fresh node; or, if it is to be replaced: --force (it is moved aside and kept)",
         ));
     }
     if let Some(cluster) = &mut cluster {
-        permitted(context, cluster).await.map_err(|why| {
-            Refused::new(
-                why,
+        admission::check_cluster(host, cluster).await.map_err(|blocked| {
+            BlockedRepair::new(
+                blocked.cause,
+                blocked.detail,
                 "repair the other nodes first; or, to restore all the same, take this node out of the elections \
                  before: xenoncli raft disable (and back when it is restored: xenoncli raft enable)",
             )
         })?;
     }
     if facts.free_bytes < facts.wanted_bytes {
-        return Err(Refused::new(
+        return Err(BlockedRepair::new(
+            BlockCause::Disk,
             format!(
                 "{} MiB are needed beside the data folder, and {} MiB are free",
                 facts.wanted_bytes >> 20,

@@ -2,20 +2,15 @@
 
 use super::seen::{Seen, misfits, refusal};
 use super::words::{around, choose};
-use crate::input::Input;
-use crate::io::Context;
-use futures_util::StreamExt;
+use super::{Entry, KnownCluster, Newcomers};
+use crate::Input;
+use crate::host::{CallError, Host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
-use xenon_api::{Call, PATH_CALL, PROTOCOL_VERSION, Refusal, Reply, Request, Response};
-use xenon_channel::ChannelError;
+use xenon_api::{Refusal, Reply, Request, Response};
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
-use xenon_gtid::{Gtid, GtidSet, SourceInterval, Uuid};
-use xenon_mysql::SqlError;
-use xenon_node::Entry;
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::formation::{Beginning, Server, begin};
 
 /// A node that does not answer within this counts as new: it gets the config when it is up.
@@ -27,15 +22,22 @@ const STARTS: Duration = Duration::from_millis(1500);
 const AGAIN: Duration = Duration::from_millis(200);
 /// How long another node may take to do its part.
 const DONE: Duration = Duration::from_secs(3);
-const ASKED_AT_ONCE: usize = 16;
 /// Members that are compared with a newcomer at most.
 const COMPARED: usize = 64;
-/// How long it may take to write the empty transactions for what replicas have of their own.
-const ACCEPTED: Duration = Duration::from_secs(2);
 
-pub(super) struct Inspection<'a> {
-    pub(super) context: &'a Context,
-    pub(super) known: xenon_node::KnownCluster,
+/// Inspects nodes that are to join or form a cluster, and returns the result as an input for the node.
+pub async fn inspect(host: &impl Host, newcomers: Newcomers, known: KnownCluster) -> Input {
+    let Newcomers { nodes, idle, keep, reply } = newcomers;
+    let inspection = Inspection { host, known };
+    match inspection.entry(nodes, idle, keep.as_ref()).await {
+        Ok((nodes, entry)) => Input::Enter(Newcomers { nodes, idle, keep, reply }, entry),
+        Err(answer) => Input::Answered(reply, answer),
+    }
+}
+
+struct Inspection<'a, H> {
+    host: &'a H,
+    known: KnownCluster,
 }
 
 /// The nodes that are to join.
@@ -49,10 +51,10 @@ struct Asked {
     seen: Vec<Seen>,
 }
 
-impl Inspection<'_> {
+impl<H: Host> Inspection<'_, H> {
     /// The names by which the nodes join, and how; or the answer to the caller, when they do not, or another node
     /// forms the cluster.
-    pub(super) async fn entry(
+    async fn entry(
         &self,
         mut named: Vec<NodeId>,
         idle: bool,
@@ -141,7 +143,7 @@ impl Inspection<'_> {
         let keep = NodeId::new(keep);
         let others = nodes.iter().filter(|id| **id != keep).cloned().collect();
         let request = Request::FormAround { nodes: others, keep: keep.clone() };
-        Err(self.ask(&keep, request, DONE).await.unwrap_or_else(|error| {
+        Err(self.host.call(&keep, request, DONE).await.unwrap_or_else(|error| {
             Reply::Refused(refusal(
                 format!("{keep} is to form the cluster, since it has the data, and did not answer: {error}"),
                 "see xenoncli status there, and repeat the command",
@@ -163,7 +165,7 @@ impl Inspection<'_> {
         }
         for node in members {
             let (id, Some(cluster)) = (&node.status.id, node.status.cluster) else { continue };
-            let why = match self.ask(id, Request::Disband { cluster }, DONE).await {
+            let why = match self.host.call(id, Request::Disband { cluster }, DONE).await {
                 Ok(Reply::Ok(_)) => continue,
                 Ok(Reply::Refused(no)) => no.what,
                 Err(error) => error.to_string(),
@@ -178,11 +180,10 @@ impl Inspection<'_> {
 
     async fn ask_all(&self, named: Vec<NodeId>) -> Result<Asked, Refusal> {
         let named: BTreeSet<NodeId> = named.into_iter().collect();
-        let answers = futures_util::stream::iter(named)
-            .map(|name| async move { (name.clone(), self.inspect(&name).await) });
-        let mut answers = answers.buffered(ASKED_AT_ONCE);
+        let inspections = named.iter().map(|name| self.inspect(name)).collect();
+        let answers = self.host.join(inspections).await;
         let mut asked = Asked::default();
-        while let Some((name, answer)) = answers.next().await {
+        for (name, answer) in named.into_iter().zip(answers) {
             let (own, node) = answer?;
             if !asked.nodes.contains(&own) {
                 asked.nodes.push(own.clone());
@@ -190,20 +191,19 @@ impl Inspection<'_> {
             }
             asked.names.insert(name, own);
         }
-        drop(answers);
         Ok(asked)
     }
 
     /// The name of a node by its own configuration, and its answer, if it gives one. Operators may write the name in
     /// other letters, or give an address: under that name the node's messages would not be accepted.
     async fn inspect(&self, named: &NodeId) -> Result<(NodeId, Option<Seen>), Refusal> {
-        let mut answer = self.ask(named, Request::Status, ANSWER).await;
+        let mut answer = self.host.call(named, Request::Status, ANSWER).await;
         let mut id = named.clone();
-        if let Err(ChannelError::WrongPeer { presented, .. }) = &answer
-            && presented.parse::<Endpoint>().is_ok()
+        if let Err(CallError::OtherName(_, presented)) = &answer
+            && presented.as_str().parse::<Endpoint>().is_ok()
         {
-            id = NodeId::new(presented.clone());
-            answer = self.ask(&id, Request::Status, ANSWER).await;
+            id = presented.clone();
+            answer = self.host.call(&id, Request::Status, ANSWER).await;
             if let Err(error) = &answer {
                 return Err(refusal(
                     format!(
@@ -215,7 +215,7 @@ impl Inspection<'_> {
         }
         let status = match answer {
             Ok(Reply::Ok(Response::Status(status))) => *status,
-            Ok(_) | Err(ChannelError::Unreachable { .. } | ChannelError::Timeout { .. }) => {
+            Ok(_) | Err(CallError::NoAnswer(_)) => {
                 return Ok((id, None));
             }
             // It could never be a member.
@@ -223,22 +223,18 @@ impl Inspection<'_> {
                 return Err(refusal(error.to_string(), "fix that, and repeat the command"));
             }
         };
-        let until = Instant::now() + STARTS;
+        let until = self.host.running_for() + STARTS;
         loop {
-            let facts = match self.ask(&id, Request::FormationFacts, FACTS).await {
+            let facts = match self.host.call(&id, Request::FormationFacts, FACTS).await {
                 Ok(Reply::Ok(Response::Formation(facts))) => Some(*facts),
                 _ => None,
             };
             let node = Seen { status: status.clone(), facts };
-            if node.is_known() || !status.mysqld.running || Instant::now() > until {
+            if node.is_known() || !status.mysqld.running || self.host.running_for() > until {
                 return Ok((status.id, Some(node)));
             }
-            tokio::time::sleep(AGAIN).await;
+            self.host.sleep(AGAIN).await;
         }
-    }
-
-    async fn ask(&self, id: &NodeId, request: Request, timeout: Duration) -> Result<Reply, ChannelError> {
-        ask(self.context, id, request, timeout).await
     }
 
     fn may_form(&self, node: &Seen, idle: bool) -> Result<(), Refusal> {
@@ -270,9 +266,8 @@ impl Inspection<'_> {
             return Ok(());
         }
         // One that was made by copying a member's data folder or machine.
-        let members: Vec<NodeId> = self.known.members.iter().take(COMPARED).cloned().collect();
-        let answers = futures_util::stream::iter(members).map(|id| async move { self.inspect(&id).await });
-        let members: Vec<_> = answers.buffer_unordered(ASKED_AT_ONCE).collect().await;
+        let inspections = self.known.members.iter().take(COMPARED).map(|id| self.inspect(id)).collect();
+        let members = self.host.join(inspections).await;
         let members: Vec<Seen> = members.into_iter().flatten().filter_map(|(_, node)| node).collect();
         if misfits(&members).is_some() {
             // A newcomer changes nothing about that.
@@ -288,18 +283,7 @@ impl Inspection<'_> {
         if own.is_empty() {
             return Ok(());
         }
-        let until = Instant::now() + ACCEPTED;
-        let written = async {
-            let mut control = self.context.mysql_client.control(ACCEPTED).await?;
-            for SourceInterval { uuid, tag, first, last } in own.intervals() {
-                for number in first..=last {
-                    let left = until.saturating_duration_since(Instant::now());
-                    control.release_commits(&Gtid { uuid, tag, number }, left).await?;
-                }
-            }
-            Ok::<_, SqlError>(())
-        };
-        written.await.map_err(|error| {
+        self.host.write_empty_transactions(own).await.map_err(|error| {
             refusal(
                 format!(
                     "its replicas have {} transaction(s) of their own, and {} cannot take them over as empty ones: \
@@ -322,28 +306,4 @@ fn wait_for_leader(asked: &Asked) -> Reply {
         return Reply::Ok(Response::Done { message });
     }
     Reply::Refused(refusal("no leader is elected yet that could add them", Refusal::LATER))
-}
-
-/// Asks a node, this one included.
-pub(super) async fn ask(
-    context: &Context,
-    id: &NodeId,
-    request: Request,
-    timeout: Duration,
-) -> Result<Reply, ChannelError> {
-    if *id != context.me {
-        return context.ask(id, request, timeout).await;
-    }
-    let call = Call { version: PROTOCOL_VERSION, who: format!("agent of {}", context.me), request };
-    let (reply, answer) = oneshot::channel();
-    let _ = context.inputs.send(Input::Call { call, reply }).await;
-    match tokio::time::timeout(timeout, answer).await {
-        Ok(Ok(reply)) => Ok(reply),
-        _ => Err(ChannelError::Timeout {
-            peer: id.to_string(),
-            path: PATH_CALL.to_owned(),
-            after: timeout,
-            stage: "waiting for its own loop",
-        }),
-    }
 }

@@ -1,0 +1,127 @@
+//! Runs the node's procedures on the real host.
+
+use super::{Context, copy};
+use crate::input::Input;
+use futures_util::StreamExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+use xenon_api::{Call, DonorFacts, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
+use xenon_channel::ChannelError;
+use xenon_election::NodeId;
+use xenon_gtid::{Gtid, GtidSet, SourceInterval};
+use xenon_mysql::{MysqldOptions, SqlError, rights_at};
+use xenon_node::{CallError, CallResult, DiskSpace, Host, KnownCluster, Newcomers};
+use xenon_plan::rebuild::ToolSeen;
+
+const SQL_TIMEOUT: Duration = Duration::from_secs(2);
+const CONCURRENT_CALLS: usize = 16;
+
+pub(super) async fn inspect(context: Arc<Context>, newcomers: Newcomers, known: KnownCluster) {
+    let result = xenon_node::inspect(&RealHost::new(&context, None), newcomers, known).await;
+    context.report(result).await;
+}
+
+pub(super) async fn compare_data(context: Arc<Context>, leader: NodeId) {
+    let lacked = xenon_node::compare_data(&RealHost::new(&context, None), &context.me, &leader).await;
+    context.report(xenon_node::Input::Lacked(lacked)).await;
+}
+
+pub(super) struct RealHost<'a> {
+    context: &'a Context,
+    mysqld: MysqldOptions,
+    began: Instant,
+}
+
+impl<'a> RealHost<'a> {
+    /// `data_dir` is the data directory as the server has reported it.
+    pub(super) fn new(context: &'a Context, data_dir: Option<PathBuf>) -> Self {
+        Self { context, mysqld: context.mysqld_options(data_dir), began: Instant::now() }
+    }
+}
+
+impl Host for RealHost<'_> {
+    async fn call(&self, node: &NodeId, request: Request, timeout: Duration) -> CallResult {
+        ask(self.context, node, request, timeout).await.map_err(|error| {
+            let message = error.to_string();
+            match error {
+                ChannelError::Unreachable { .. } | ChannelError::Timeout { .. } => {
+                    CallError::NoAnswer(message)
+                }
+                ChannelError::WrongPeer { presented, .. } => {
+                    CallError::OtherName(message, NodeId::new(presented))
+                }
+                _ => CallError::Incompatible(message),
+            }
+        })
+    }
+
+    async fn join<F: Future<Output: Send> + Send>(&self, futures: Vec<F>) -> Vec<F::Output> {
+        futures_util::stream::iter(futures).buffered(CONCURRENT_CALLS).collect().await
+    }
+
+    async fn sleep(&self, duration: Duration) {
+        tokio::time::sleep(duration).await;
+    }
+
+    fn running_for(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    async fn missing_mount(&self) -> Option<PathBuf> {
+        let options = self.mysqld.clone();
+        tokio::task::spawn_blocking(move || xenon_mysql::disk_missing(&options)).await.ok()?
+    }
+
+    async fn disk_space(&self) -> Result<DiskSpace, String> {
+        copy::room(&self.mysqld).await
+    }
+
+    async fn copy_tools(&self) -> (Vec<ToolSeen>, Option<String>) {
+        let places = self.context.kit_places();
+        tokio::join!(copy::tools(&places), copy::no_clone_here(&self.mysqld))
+    }
+
+    async fn grants_at(&self, donor: &DonorFacts) -> Result<Vec<String>, SqlError> {
+        let Context { replication_user: user, replication_password: password, replication_ssl, .. } =
+            self.context;
+        rights_at(&donor.host, donor.port, user, password, *replication_ssl, SQL_TIMEOUT).await
+    }
+
+    async fn write_empty_transactions(&self, gtids: &GtidSet) -> Result<(), SqlError> {
+        let until = Instant::now() + SQL_TIMEOUT;
+        let mut control = self.context.mysql_client.control(SQL_TIMEOUT).await?;
+        for SourceInterval { uuid, tag, first, last } in gtids.intervals() {
+            for number in first..=last {
+                let left = until.saturating_duration_since(Instant::now());
+                control.release_commits(&Gtid { uuid, tag, number }, left).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Asks a node, this one included.
+async fn ask(
+    context: &Context,
+    id: &NodeId,
+    request: Request,
+    timeout: Duration,
+) -> Result<Reply, ChannelError> {
+    if *id != context.me {
+        return context.ask(id, request, timeout).await;
+    }
+    let call = Call { version: PROTOCOL_VERSION, who: format!("agent of {}", context.me), request };
+    let (reply, answer) = oneshot::channel();
+    let _ = context.inputs.send(Input::Call { call, reply }).await;
+    match tokio::time::timeout(timeout, answer).await {
+        Ok(Ok(reply)) => Ok(reply),
+        _ => Err(ChannelError::Timeout {
+            peer: id.to_string(),
+            path: PATH_CALL.to_owned(),
+            after: timeout,
+            stage: "waiting for its own loop",
+        }),
+    }
+}

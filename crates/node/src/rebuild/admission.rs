@@ -1,0 +1,267 @@
+//! W4: rebuild admission. Checks the cluster, the donor and the disk, and takes the rebuild lock.
+
+use super::bytes;
+use super::others::{Polled, being_rebuilt, candidates, cluster_seen, leader_of};
+use super::work::{CheckRequest, Checked};
+use crate::host::{DiskSpace, Host, status_of};
+use std::time::Duration;
+use xenon_api::{BlockCause, BlockedRepair, DonorFacts, Refusal, Reply, Request, Response};
+use xenon_election::NodeId;
+use xenon_plan::rebuild::{
+    Candidate, CopyMethod, Denial, Donor, Permit, Side, ToolSeen, choose, choose_way, permit, room_needed,
+};
+
+/// How long the leader may take to grant the rebuild lock.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the donor may take to measure its data.
+const FACTS_TIMEOUT: Duration = Duration::from_secs(25);
+/// The members are polled several times, because a replica that reconnects or lags recovers within moments.
+const RETRIES: u32 = 5;
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// A node that turns INVALID repeatedly needs an operator, and each rebuild keeps another data directory.
+const KEPT_MAX: usize = 2;
+const SEE_STATUS: &str = "see: xenoncli status";
+
+/// Decides whether a rebuild may begin, from which donor, and by which method.
+///
+/// # Errors
+/// The first obstacle.
+pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Checked, BlockedRepair> {
+    let (best, answering) = find_donor(host, &mut request).await?;
+    // A refused check is repeated every few seconds, so this comes before the donor measures its data.
+    let space = check_disk(host, &request).await?;
+    let facts = donor_facts(host, &NodeId::new(best.id.clone())).await?;
+    let way = choose_method(host, &request, &best.id, &facts).await?;
+    let needed = room_needed(facts.data_bytes);
+    if space.free_bytes < needed {
+        let detail = format!(
+            "{} are needed beside {} (the data of {} and a little more), and {} are free: the old data is kept until \
+             the new data is verified",
+            bytes(needed),
+            space.data.display(),
+            best.id,
+            bytes(space.free_bytes)
+        );
+        return Err(BlockedRepair::new(
+            BlockCause::Disk,
+            detail,
+            "free space on that disk, or give the node a larger one",
+        ));
+    }
+    if !request.dry_run {
+        take_lock(host, &request).await?;
+    }
+    let lines = vec![
+        format!(
+            "S1-S3  donor: {}, {}{}, {} of data; {answering} member(s) answer",
+            best.id,
+            if best.leads { "the primary, since no replica can" } else { "a replica" },
+            best.lag_s.map(|lag| format!(" {lag} s behind")).unwrap_or_default(),
+            bytes(facts.data_bytes),
+        ),
+        format!("S3  by {}", way_in_words(way, &facts)),
+        format!("S3  room: {} free, {} needed", bytes(space.free_bytes), bytes(needed)),
+    ];
+    let DonorFacts { data_bytes, host, port, .. } = facts;
+    Ok(Checked { way, donor: Donor { id: best.id, host, port, data_bytes, executed: best.executed }, lines })
+}
+
+/// Checks again before the old data is replaced. During the copy, members may have failed, and a new leader may have
+/// given the lock to another node.
+///
+/// # Errors
+/// The first obstacle.
+pub async fn admit_swap(host: &impl Host, mut request: CheckRequest) -> Result<Permit, BlockedRepair> {
+    let permit = check_cluster(host, &mut request).await?;
+    take_lock(host, &request).await?;
+    Ok(permit)
+}
+
+/// Checks that the cluster can do without this node's data and acknowledgements.
+///
+/// # Errors
+/// The reason why it cannot.
+pub async fn check_cluster(host: &impl Host, request: &mut CheckRequest) -> Result<Permit, BlockedRepair> {
+    for _ in 0..RETRIES {
+        let statuses = poll_members(host, request).await;
+        if permit(&cluster_seen(request, &statuses, false)) == Ok(Permit::Redundant) {
+            return Ok(Permit::Redundant);
+        }
+        host.sleep(RETRY_INTERVAL).await;
+    }
+    let statuses = poll_members(host, request).await;
+    permit(&cluster_seen(request, &statuses, true)).map_err(denied)
+}
+
+/// Checks that the data directory's disk is mounted.
+///
+/// # Errors
+/// It is not.
+pub async fn check_mount(host: &impl Host) -> Result<(), BlockedRepair> {
+    let Some(mount) = host.missing_mount().await else { return Ok(()) };
+    let detail = format!(
+        "the data was on a disk that was mounted at {}, and none is mounted there now: a copy would fill the disk \
+         below, and be hidden when the right one is back",
+        mount.display()
+    );
+    let hint = "mount it: mysqld is then started by itself; or, if it is gone for good: --force";
+    Err(BlockedRepair::new(BlockCause::Disk, detail, hint))
+}
+
+fn denied(denial: Denial) -> BlockedRepair {
+    let (cause, hint) = match denial {
+        Denial::Paused => (BlockCause::Paused, "end the pause: xenoncli cluster resume"),
+        Denial::NoLeader => (BlockCause::NoLeader, SEE_STATUS),
+        Denial::CommitsWouldWait { .. } | Denial::TooFewCopies { .. } => (
+            BlockCause::TooFewCopies,
+            "repair the other nodes first, or run on this node: xenoncli mysql rebuildme --force",
+        ),
+    };
+    BlockedRepair::new(cause, denial.to_string(), hint)
+}
+
+/// Returns the best donor, and the number of members that answer.
+async fn find_donor(
+    host: &impl Host,
+    request: &mut CheckRequest,
+) -> Result<(Candidate, usize), BlockedRepair> {
+    let mut retries = 0;
+    loop {
+        let statuses = poll_members(host, request).await;
+        if let Some(other) = being_rebuilt(&statuses) {
+            let detail = format!("{other} is being rebuilt, one node at a time");
+            return Err(BlockedRepair::new(BlockCause::Queued, detail, "wait until it is done"));
+        }
+        let is_last = retries == RETRIES;
+        let best = best_donor(request, &statuses, is_last);
+        // A replica that lags for a moment is still a better donor than the primary.
+        let is_final = |best: &Candidate| !best.leads || request.from.is_some() || statuses.len() == 1;
+        if is_last || best.as_ref().is_ok_and(is_final) {
+            return Ok((best?, statuses.iter().filter(|(_, status)| status.is_ok()).count()));
+        }
+        retries += 1;
+        host.sleep(RETRY_INTERVAL).await;
+    }
+}
+
+fn best_donor(request: &CheckRequest, statuses: &[Polled], waited: bool) -> Result<Candidate, BlockedRepair> {
+    if !request.force {
+        permit(&cluster_seen(request, statuses, waited)).map_err(denied)?;
+    }
+    let hint = "name another donor with --from, or fix what is said of them";
+    choose(&candidates(request, statuses), &request.recipient, request.from.as_deref())
+        .cloned()
+        .map_err(|none| BlockedRepair::new(BlockCause::NoDonor, none.to_string(), hint))
+}
+
+/// Asks the other members for their status. Also updates the leader, which this node may not have heard yet.
+async fn poll_members(host: &impl Host, request: &mut CheckRequest) -> Vec<Polled> {
+    let calls = request.others.iter().map(|(id, _)| status_of(host, id)).collect();
+    let statuses = host.join(calls).await;
+    let polled: Vec<Polled> = request.others.iter().map(|(id, _)| id.clone()).zip(statuses).collect();
+    if let Some(leader) = leader_of(&polled) {
+        request.leader = Some(leader);
+    }
+    polled
+}
+
+async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpace, BlockedRepair> {
+    if !request.force {
+        check_mount(host).await?;
+    }
+    let space = host.disk_space().await.map_err(|why| {
+        let detail = format!("this node's data folder cannot be replaced: {why}");
+        BlockedRepair::new(BlockCause::Disk, detail, "fix that")
+    })?;
+    if request.automatic && space.kept >= KEPT_MAX {
+        let detail = format!(
+            "the old data of {} earlier rebuilds is still kept beside {}",
+            space.kept,
+            space.data.display()
+        );
+        let hint = "check it, remove it, and run: xenoncli mysql rebuildme";
+        return Err(BlockedRepair::new(BlockCause::Disk, detail, hint));
+    }
+    Ok(space)
+}
+
+async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, BlockedRepair> {
+    let (detail, hint) = match host.call(donor, Request::DonorFacts { streams: true }, FACTS_TIMEOUT).await {
+        Ok(Reply::Ok(Response::Donor(facts))) => return Ok(facts),
+        Ok(Reply::Refused(refusal)) => (format!("{donor}: {}", refusal.what), refusal.hint),
+        Ok(_) => (format!("{donor} sends an answer of another kind"), "use agents of one version".to_owned()),
+        Err(why) => (format!("{donor} does not answer: {why}"), SEE_STATUS.to_owned()),
+    };
+    Err(BlockedRepair::new(BlockCause::NoDonor, detail, hint))
+}
+
+async fn choose_method(
+    host: &impl Host,
+    request: &CheckRequest,
+    donor: &str,
+    facts: &DonorFacts,
+) -> Result<CopyMethod, BlockedRepair> {
+    let (mut cause, mut hint) = (BlockCause::NoDonor, "fix that, or name another donor with --from");
+    let ipv6 = facts.host.contains(':').then(|| format!("CLONE takes no IPv6 address ({})", facts.host));
+    let mut no_clone = facts.no_clone.clone().or(ipv6);
+    if no_clone.is_none() {
+        no_clone = clone_login_error(host, request, facts).await;
+        if no_clone.is_some() {
+            cause = BlockCause::DonorLogin;
+            hint = "check replication.user and replication.passwd, and that account's host and privileges on the donor";
+        }
+    }
+    let (tools, no_clone_here) = host.copy_tools().await;
+    let version = request.recipient.version.clone();
+    let here = Side { id: request.me.to_string(), version, no_clone: no_clone_here, tools };
+    let tools = facts.tools.iter().map(|tool| ToolSeen {
+        way: tool.method,
+        found: tool.version.clone().ok_or_else(|| tool.lacks.clone()),
+    });
+    let donor =
+        Side { id: donor.to_owned(), version: facts.version.clone(), no_clone, tools: tools.collect() };
+    choose_way(request.wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why, hint))
+}
+
+/// CLONE logs in from this host as the replication account, and the donor may have several accounts of that name.
+async fn clone_login_error(host: &impl Host, request: &CheckRequest, facts: &DonorFacts) -> Option<String> {
+    let grants = match host.grants_at(facts).await {
+        Ok(grants) => grants,
+        Err(error) => {
+            // The server's answer names the address that it saw. The full error would advise about mysql.admin.
+            let why = error.answer().map_or_else(|| error.to_string(), |(_, answer)| answer);
+            return Some(format!("the replication account cannot log in from {}: {why}", request.me));
+        }
+    };
+    let global = || grants.iter().filter(|grant| grant.contains(" ON *.* TO "));
+    let may_clone = |grant: &String| grant.contains("BACKUP_ADMIN") || grant.starts_with("GRANT ALL ");
+    let account = global().find_map(|grant| grant.split_once(" TO "))?.1;
+    (!global().any(may_clone)).then(|| {
+        format!(
+            "the replication account may not copy from there: on the primary, GRANT BACKUP_ADMIN ON *.* TO {account}"
+        )
+    })
+}
+
+fn way_in_words(way: CopyMethod, facts: &DonorFacts) -> String {
+    let tool = facts.tools.iter().find(|tool| tool.method == way);
+    match (way, tool.and_then(|tool| tool.version.as_deref())) {
+        (CopyMethod::Clone, _) => "the servers' own CLONE".to_owned(),
+        (way, version) => {
+            format!("a stream of {} {} through the agents", way.word(), version.unwrap_or_default())
+        }
+    }
+}
+
+/// The leader allows one rebuild at a time.
+async fn take_lock(host: &impl Host, request: &CheckRequest) -> Result<(), BlockedRepair> {
+    let Some(leader) = &request.leader else { return Err(denied(Denial::NoLeader)) };
+    let call = Request::MayRebuild { node: request.me.clone(), over: false };
+    let (cause, detail) = match host.call(leader, call, LOCK_TIMEOUT).await {
+        Ok(Reply::Ok(_)) => return Ok(()),
+        Ok(Reply::Refused(refusal)) if refusal.is_for_the_moment() => (BlockCause::Queued, refusal.what),
+        Ok(Reply::Refused(refusal)) => (BlockCause::NoLeader, refusal.what),
+        Err(error) => (BlockCause::NoLeader, error.to_string()),
+    };
+    Err(BlockedRepair::new(cause, detail, Refusal::LATER))
+}

@@ -1,0 +1,187 @@
+//! Damaged replicas and their leader never wait for each other, and a rebuild that is blocked says why.
+
+use anyhow::{Result, ensure};
+use std::time::Duration;
+use xenon_api::{BlockCause, BlockedRepair, JobState};
+use xenon_testkit::{Base, Family, LocalCluster};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options_of, xenoncli};
+
+const SHORT: Duration = Duration::from_secs(15);
+
+async fn begin(family: Family) -> Result<(Story, usize, [usize; 2])> {
+    let (story, leader) = Story::begin_with(options_of(family, 3)?, COMES_UP).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+    Ok((story, leader, [(leader + 1) % 3, (leader + 2) % 3]))
+}
+
+async fn run(cluster: &LocalCluster, node: usize, sql: &str) -> Result<()> {
+    cluster.admin(node).await?.run(sql, SHORT).await
+}
+
+async fn blocked(cluster: &LocalCluster, node: usize, cause: BlockCause) -> Result<BlockedRepair> {
+    let found = async || cluster.status(node).await.ok()?.repair_blocked.filter(|it| it.cause == cause);
+    Ok(cluster.wait_until(HEALS, &format!("the rebuild is blocked: {cause:?}"), found).await?.value)
+}
+
+async fn end_with_rebuilt(story: Story, replicas: [usize; 2]) -> Result<()> {
+    for node in replicas {
+        story.job(node, "the node is rebuilt", REBUILT, |job| job.state == JobState::Done).await?;
+    }
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rebuilds_two_replicas_that_may_lack_rows() -> Result<()> {
+    let (story, _, replicas) = begin(Family::MySql).await?;
+    for node in replicas {
+        run(&story.cluster, node, "SET GLOBAL replica_exec_mode = IDEMPOTENT").await?;
+    }
+    for node in replicas {
+        let unfit = async || story.cluster.status(node).await.ok().filter(|it| it.unfit.is_some());
+        let before =
+            story.cluster.wait_until(HEALS, "the setting is noticed", unfit).await?.value.mysql.executed;
+        let applied = async || unfit().await.filter(|status| status.mysql.executed != before);
+        story.cluster.wait_until(HEALS, "transactions are applied with it", applied).await?;
+    }
+    for node in replicas {
+        run(&story.cluster, node, "SET GLOBAL replica_exec_mode = STRICT").await?;
+    }
+    end_with_rebuilt(story, replicas).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rebuilds_two_replicas_with_stopped_appliers_without_force() -> Result<()> {
+    let (story, leader, replicas) = begin(Family::MySql).await?;
+    let delete_unknown_row = "CREATE TABLE app.stray (id INT PRIMARY KEY); SET sql_log_bin = 0; \
+                              INSERT INTO app.stray VALUES (1); SET sql_log_bin = 1; DELETE FROM app.stray";
+    run(&story.cluster, leader, delete_unknown_row).await?;
+    for node in replicas {
+        let stopped =
+            async || story.cluster.status(node).await.ok()?.mysql.replication.filter(|it| !it.sql_running);
+        story.cluster.wait_until(HEALS, "the applier stops with error 1032", stopped).await?;
+    }
+    for node in replicas {
+        story.begin_rebuild(node, None).await?;
+    }
+    end_with_rebuilt(story, replicas).await
+}
+
+/// The leader cannot open without the only other node, which lacks what the leader has purged.
+async fn rebuilds_from_an_elected_leader(family: Family) -> Result<()> {
+    let (story, lost, [behind, ahead]) = begin(family).await?;
+    story.cluster.switch_off(behind)?;
+    story.some_more().await?;
+    let written = story.cluster.status(lost).await?.mysql.executed;
+    let applied = async || {
+        story.cluster.status(ahead).await.ok().filter(|it| !written.contains_set(&it.mysql.executed))
+    };
+    story.cluster.wait_until(HEALS, "the other replica is ahead", applied).await?;
+    story.purge_binlogs(&[ahead]).await?;
+    story.cluster.switch_off(lost)?;
+    story.cluster.start_agent(behind)?;
+    story.rebuilt(behind, REBUILT).await?;
+    story.end(1, vec![lost]).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_rebuilds_from_an_elected_leader() -> Result<()> {
+    rebuilds_from_an_elected_leader(Family::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_rebuilds_from_an_elected_leader() -> Result<()> {
+    if lacks_mariadb()? {
+        return Ok(());
+    }
+    rebuilds_from_an_elected_leader(Family::MariaDb).await
+}
+
+/// The primary's waiting commits block mariadb-backup. `imported_dump` has the same case for CLONE.
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
+    if lacks_mariadb()? {
+        return Ok(());
+    }
+    let (story, leader, [empty, lost]) = begin(Family::MariaDb).await?;
+    story.cluster.switch_off(empty)?;
+    std::fs::remove_dir_all(story.cluster.node(empty)?.data())?;
+    story.cluster.start_agent(empty)?;
+    story.cluster.wait_for_agents(COMES_UP).await?;
+    let hears = async || story.cluster.status(empty).await.ok()?.leader;
+    story.cluster.wait_until(HEALS, "the empty node hears the leader", hears).await?;
+    story.cluster.switch_off(lost)?;
+    story.rebuilt(empty, REBUILT).await?;
+    ensure!(story.cluster.status(leader).await?.mysqld.starts == 2, "expected one restart of the primary");
+    story.end(1, vec![lost]).await.map(drop)
+}
+
+fn lacks_mariadb() -> Result<bool> {
+    let is_missing = Base::from_environment(Family::MariaDb)?.is_none();
+    if is_missing {
+        eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+    }
+    Ok(is_missing)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn force_replaces_a_waiting_rebuild() -> Result<()> {
+    if xenon_tests::never_pauses() {
+        return Ok(());
+    }
+    let (story, _, [node, lost]) = begin(Family::MySql).await?;
+    story.pause_at(node, "stop")?;
+    story.begin_rebuild(node, None).await?;
+    let job = story.stands_at(node, "stop").await?;
+    ensure!(job.eta_s.is_none() && job.bytes_done == job.bytes_total, "the copy has finished: {job:?}");
+    story.cluster.switch_off(lost)?;
+    story.pause_at(node, "")?;
+    blocked(&story.cluster, node, BlockCause::TooFewCopies).await?;
+    ensure!(story.xenoncli(node, &["mysql", "rebuildme", "--force"]).await?.status.success());
+    story.end(1, vec![lost]).await.map(drop)
+}
+
+/// The account admits only the endpoints' addresses, but connections come from 127.0.0.1.
+#[tokio::test(flavor = "multi_thread")]
+async fn admits_a_second_address_and_reports_a_rejected_login() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Family::MySql, 2)?)?;
+    configure(&cluster, "replication.user", |_, _| "narrow".into())?;
+    configure(&cluster, "replication.passwd", |node, _| ["Right-1", "Wrong-2"][node].into())?;
+    cluster.start_agents()?;
+    cluster.wait_for_agents(COMES_UP).await?;
+    let (first, second) = (cluster.node(0)?.endpoint, cluster.node(1)?.endpoint);
+    let network = first.split('.').take(3).collect::<Vec<_>>().join(".");
+    ensure!(second.starts_with(&network) && network != "127.0.0");
+    for node in 0..2 {
+        cluster.wait_until(COMES_UP, "the server is up", async || cluster.admin(node).await.ok()).await?;
+        let create = format!("CREATE USER narrow@'{network}.%' IDENTIFIED BY 'Right-1'");
+        run(
+            &cluster,
+            node,
+            &format!("SET GLOBAL super_read_only = 0; {create}; SET GLOBAL super_read_only = 1"),
+        )
+        .await?;
+    }
+    xenoncli(&cluster, 0, &["cluster", "add", &second, "--keep", &first, "--no-wait"])?;
+
+    let text = blocked(&cluster, 1, BlockCause::DonorLogin).await?.to_string();
+    ensure!(
+        text.contains("'narrow'@'") && text.contains("replication.passwd") && !text.contains("mysql.admin"),
+        "{text}"
+    );
+    // The agent checks again every five seconds.
+    let until = cluster.status(1).await?.uptime_s + 7;
+    let changed_or_retried = async || {
+        let status = cluster.status(1).await.ok()?;
+        let is_blocked = status.repair_blocked.is_some() && status.job.is_none() && status.repair.is_none();
+        (!is_blocked || status.uptime_s >= until).then_some(is_blocked)
+    };
+    ensure!(cluster.wait_until(HEALS, "a retry", changed_or_retried).await?.value, "a retry hid the cause");
+    ensure!(std::fs::read_to_string(cluster.node(1)?.agent_log())?.contains("account cannot log in"));
+
+    configure(&cluster, "replication.passwd", |_, _| "Right-1".into())?;
+    cluster.kill_agent(1)?;
+    cluster.start_agent(1)?;
+    let story = Story::of(cluster).await?;
+    story.rebuilt(1, REBUILT).await?;
+    story.end(1, Vec::new()).await.map(drop)
+}
