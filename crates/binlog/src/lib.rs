@@ -57,7 +57,7 @@ pub use header::EventKind;
 pub use last::{ClosedBy, LAST_BYTES, closed_by};
 pub use listing::{ListedEvent, Listing};
 pub use mariadb::add_received;
-pub use preamble::{WRITTEN_BY_BYTES, preamble_end, written_by};
+pub use preamble::{EventRole, WRITTEN_BY_BYTES, event_role, preamble_end, written_by};
 pub use scan::{Scan, Summary, Unfinished, scan};
 pub use tail::Outside;
 pub use touched::{Packed, Touched};

@@ -30,6 +30,30 @@ pub fn preamble_end(mut read: impl FnMut(u64) -> Option<[u8; 19]>) -> Option<u64
     Some(at)
 }
 
+/// The meaning of an event for a reader that copies transactions into another log file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EventRole {
+    /// The event describes the file, and a copy needs it in front of its transactions.
+    Description,
+    /// The event names a position in the log or ends the file. It would be wrong in a copy.
+    Position,
+    /// Any other event.
+    Content,
+}
+
+/// Returns the role of the event with this header, and its length in bytes.
+pub fn event_role(header: &[u8; HEADER_BYTES]) -> Option<(EventRole, u64)> {
+    let header = Header::of(header)?;
+    let role = match header.kind {
+        EventKind::FORMAT | EventKind::PREVIOUS_GTIDS => EventRole::Description,
+        EventKind::ROTATE | EventKind::STOP | EventKind::GTID_LIST | EventKind::CHECKPOINT => {
+            EventRole::Position
+        }
+        _ => EventRole::Content,
+    };
+    Some((role, u64::from(header.event_bytes).max(HEADER_BYTES as u64)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -205,6 +205,10 @@ pub struct ServerView {
     pub unapplied: u64,
     /// The age of the oldest of them, milliseconds; 0 when there is none or it is not known.
     pub behind_ms: u64,
+    /// W2: the applier has stopped on an error or is delayed on purpose, so waiting for it does not help.
+    pub cannot_apply: bool,
+    /// C3: the server has not executed everything that its leader reported before this observation.
+    pub history_pending: bool,
     /// The server acknowledges to its source.
     pub acknowledging: bool,
     /// Replicas that acknowledge to it.

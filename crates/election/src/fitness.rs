@@ -64,6 +64,7 @@ impl Election {
             position: self.position_hint(),
             unapplied: server.map_or(0, |server| server.unapplied),
             behind_ms: server.map_or(0, |server| server.behind_ms),
+            history_pending: server.is_some_and(|server| server.history_pending),
             acknowledging: server.is_some_and(|server| server.acknowledging),
             unfit: self.unfit(),
             wish: self.local.wish.clone(),

@@ -253,6 +253,9 @@ pub struct Report {
     /// The age of the oldest of them, milliseconds, by the clocks of both hosts; 0 when it is not known.
     #[serde(default)]
     pub behind_ms: u64,
+    /// C3: the node has yet to apply the leader's history; `false` from an older agent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_pending: bool,
     /// The node's mysqld may acknowledge to the leader's: the semi-sync replica side is switched on, or its receiver
     /// has yet to take up that it is off.
     pub acknowledging: bool,
@@ -339,6 +342,9 @@ pub enum Refusal {
         /// W2: its mysqld is dead, and its position was read from its files.
         #[serde(default)]
         dead: bool,
+        /// W2: its mysqld runs but cannot apply its relay log, and the candidate may fetch the missing transactions.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        offers_logs: bool,
     },
     /// The answering node does not vote.
     NotVoter,

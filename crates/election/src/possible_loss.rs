@@ -237,7 +237,14 @@ impl Election {
                 (recovery.at_rest, recovery.last_at_rest) = (recovery.at_rest + 1, observation);
             }
         }
-        let caught_up = recovery.wanted.as_ref().is_some_and(|wanted| server.received.contains_set(wanted));
+        // MariaDB reports only the last transaction of its relay log. That transaction implies the ones that earlier
+        // primaries wrote, which a stopped applier never adds to the set.
+        let is_implied =
+            server.cannot_apply && self.record.possible_loss.as_ref().is_some_and(|loss| !loss.holes);
+        let caught_up = recovery.wanted.as_ref().is_some_and(|wanted| match is_implied {
+            true => server.received.contains_set(&applicable(wanted, &server.received)),
+            false => server.received.contains_set(wanted),
+        });
         if caught_up {
             self.trust_again("it has caught up with the leader", out);
         }

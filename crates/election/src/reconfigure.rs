@@ -414,7 +414,9 @@ impl Election {
                     let what = format!("{id} is not reached: a learner until it has caught up again");
                     return Some((next, what, Vec::new()));
                 }
-                Standing::Joining if self.has_caught_up(leader, id) && self.may_be_raised(config, id) => {
+                Standing::Joining
+                    if self.has_applied_history(leader, id) && self.may_be_raised(config, id) =>
+                {
                     next.members.insert(id.clone(), Member { standing: Standing::Voter, ..member.clone() });
                     return Some((next, format!("{id} has caught up and votes now"), Vec::new()));
                 }
@@ -477,6 +479,12 @@ impl Election {
     /// A leader stays a voter: it must hand over first, which its config makes it do by priority.
     fn wishes_to_be_idle(&self, leader: &Leader, id: &NodeId) -> bool {
         *id != self.id && self.wish_of(leader, id).is_some_and(|wish| wish.idle)
+    }
+
+    /// C3: receiving the history is not enough for a vote, because the learner's applier may yet stop on it.
+    fn has_applied_history(&self, leader: &Leader, id: &NodeId) -> bool {
+        self.has_caught_up(leader, id)
+            && leader.peers.get(id).is_some_and(|peer| !peer.report.history_pending)
     }
 
     /// C3: it has all that the leader had when observed last, but for what is written between two observations, and gets

@@ -1,10 +1,13 @@
-//! W2: what a dead server alone has is fetched from its files before anybody leads.
+//! W2: a candidate fetches missing transactions from the log files of a voter that cannot lead.
 //!
 //! A candidate that lacks nothing but the vote of a node whose mysqld is dead, and is refused it because that server
 //! has more, fetches what it lacks, applies it, and campaigns again with the position that it reads then. Two voters
 //! are always in this case (C5: what is acknowledged to a client may be on the primary only), three and four when
 //! another one is gone, too. With a majority without the dead one nothing that was acknowledged to a client is on its
 //! disk alone, and nobody waits for it.
+//!
+//! The same applies to a running replica whose applier has failed or is delayed. Its relay log may hold the only
+//! remaining copy of an acknowledged transaction.
 
 use crate::candidate::{Candidate, Stage};
 use crate::core::{Election, Out, Role};
@@ -25,12 +28,20 @@ const LONGEST_PAUSE: u32 = 4;
 pub(crate) struct Rescue {
     /// The voters that have answered, and not with a vote.
     refused: BTreeSet<NodeId>,
-    /// The member whose server is dead and has more, and its position.
-    dead: Option<(NodeId, Position)>,
+    donor: Option<Donor>,
     /// The other voters had time to answer.
     waited: bool,
     /// The ticket of the rescue under way.
     ticket: Option<Ticket>,
+}
+
+/// A voter that is ahead of the candidate and can send its logs.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Donor {
+    id: NodeId,
+    position: Position,
+    /// Its mysqld is dead, so it may lead again after a restart.
+    is_dead: bool,
 }
 
 /// How rescues have gone lately.
@@ -44,15 +55,23 @@ pub(crate) struct Rescues {
 impl Rescue {
     pub(crate) fn refused(&mut self, from: &NodeId, refusal: &Refusal, position: &Position) {
         self.refused.insert(from.clone());
-        if let Refusal::Behind { mine: theirs, dead: true, .. } = refusal
+        if let Refusal::Behind { mine: theirs, dead, offers_logs, .. } = refusal
+            && (*dead || *offers_logs)
             && !position.at_least_as_recent_as(theirs)
         {
-            self.dead = Some((from.clone(), theirs.clone()));
+            self.donor = Some(Donor { id: from.clone(), position: theirs.clone(), is_dead: *dead });
         }
     }
 }
 
 impl Election {
+    /// Returns whether candidates may fetch transactions from the running server of this node. Logs with gaps are not
+    /// offered, because a later marker would hide the gap on the candidate (S3).
+    pub fn offers_logs(&self) -> bool {
+        self.local.server.as_ref().is_some_and(|server| server.cannot_apply)
+            && self.record.possible_loss.as_ref().is_none_or(|loss| !loss.holes && !loss.rows)
+    }
+
     pub(crate) fn is_rescuing(&self) -> bool {
         matches!(&self.role, Role::Candidate(Candidate { stage: Stage::Voting { rescue, .. }, .. })
             if rescue.ticket.is_some())
@@ -68,9 +87,9 @@ impl Election {
         else {
             return;
         };
-        let Some((from, theirs)) = &rescue.dead else { return };
+        let Some(Donor { id: from, position: theirs, is_dead }) = &rescue.donor else { return };
         // T1: with a receiver that still runs it freezes first, and asks again.
-        if unfrozen.is_some() || rescue.ticket.is_some() || !worth_a_rescue(config) {
+        if unfrozen.is_some() || rescue.ticket.is_some() || *is_dead && !worth_a_rescue(config) {
             return;
         }
         if granted.len() + doubtful.len() + 1 < config.majority() {
@@ -85,7 +104,7 @@ impl Election {
         if let Some(left) = self.rescues.let_pass.checked_sub(1) {
             self.rescues.let_pass = left;
             // Not again within this candidacy.
-            rescue.dead = None;
+            rescue.donor = None;
             return;
         }
         let (from, lacks) = (from.clone(), position.lacks(theirs));
@@ -122,7 +141,10 @@ impl Election {
         let Role::Candidate(Candidate { stage: Stage::Voting { rescue, .. }, told }) = &self.role else {
             return;
         };
-        let Some((from, _)) = rescue.dead.clone().filter(|_| rescue.ticket == Some(ticket)) else { return };
+        let Some(Donor { id: from, .. }) = rescue.donor.clone().filter(|_| rescue.ticket == Some(ticket))
+        else {
+            return;
+        };
         let told = *told;
         self.role = Role::Follower;
         out.note(Note::Rescued { from: from.clone(), result: result.clone() });

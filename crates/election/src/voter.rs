@@ -252,7 +252,9 @@ impl Election {
             let can_campaign = self.unfit_whatever_its_priority().is_none();
             // V4: a position of a server that does not answer was read from its files. A rescue reads the files again.
             let dead = self.local.server.is_none() && !self.local.stuck;
-            return self.deny(from, Refusal::Behind { mine: mine.clone(), can_campaign, dead }, out);
+            let refusal =
+                Refusal::Behind { mine: mine.clone(), can_campaign, dead, offers_logs: self.offers_logs() };
+            return self.deny(from, refusal, out);
         }
         if self.record.vote.as_ref() != Some(from) {
             self.record.vote = Some(from.clone());

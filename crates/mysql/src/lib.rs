@@ -82,8 +82,9 @@ pub use databases::{Databases, Tables};
 pub use dialect::{Dialect, Family, ServerVersion, Words};
 pub use disk::{
     BinlogTail, DiskError, DiskLimits, DiskPosition, FileRange, FileSeen, OldData, REWIND_STEPS, RelayRest,
-    Rewind, RewindError, binlog_tail_outside, ended_in_order, has_shut_down, judge_transactions,
-    keep_dropped, keep_server_id, position_on_disk, relay_ranges, relay_rest, rename_server, start_options,
+    ReplicaTail, Rewind, RewindError, binlog_tail_outside, ended_in_order, has_shut_down, judge_transactions,
+    keep_dropped, keep_server_id, position_on_disk, relay_ranges, relay_rest, rename_server, replica_tail,
+    start_options,
 };
 pub use mariadb::copies::written_at;
 pub use mariadb::definers::PrivilegedObject;

@@ -9,6 +9,9 @@ use xenon_gtid::GtidSet;
 /// transaction.
 const WELL_AGAIN_MS: u64 = 5_000;
 
+/// A restarted applier that has run this long without progress is busy or waiting, rather than about to repeat an error.
+const TRIAL_MS: u64 = 1_000;
+
 /// What a server says of an event in its relay log that it cannot read: 8.0 and later, and before.
 const TORN: [&str; 9] = [
     "Relay log read failure",
@@ -33,6 +36,14 @@ pub fn relay_log_is_torn(applier_error: &str) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ApplierWatch {
     broken: Option<Broken>,
+    trial: Option<Trial>,
+}
+
+/// An applier that was seen stopped with transactions left to apply.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Trial {
+    executed: GtidSet,
+    running_since_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,9 +57,17 @@ impl ApplierWatch {
     /// Takes in an observation of this moment.
     pub fn on_observation(&mut self, now_ms: u64, server: &ServerState) {
         let Some(replication) = &server.replication else {
-            self.broken = None;
+            *self = Self::default();
             return;
         };
+        if !replication.applier_running {
+            self.trial = Some(Trial { executed: server.executed.clone(), running_since_ms: None });
+        }
+        self.trial.take_if(|trial| {
+            let has_lasted = replication.applier_running
+                && now_ms.saturating_sub(*trial.running_since_ms.get_or_insert(now_ms)) >= TRIAL_MS;
+            has_lasted || trial.executed != server.executed || server.unapplied().is_empty()
+        });
         if !replication.applier_running && !replication.applier_error.is_empty() {
             self.broken = Some(Broken {
                 error: replication.applier_error.clone(),
@@ -64,6 +83,12 @@ impl ApplierWatch {
         if server.unapplied().is_empty() || broken.well.waited_ms() >= WELL_AGAIN_MS {
             self.broken = None;
         }
+    }
+
+    /// Returns whether the applier has yet to get past the transaction at which it last stopped. A restart of mysqld
+    /// clears the error, so this does not depend on one.
+    pub fn is_unproven(&self) -> bool {
+        self.trial.is_some()
     }
 
     /// What it stopped with; `None` when it is well.

@@ -62,6 +62,8 @@ pub struct Faults {
     pub released_commits: Option<u64>,
     /// The error that the applier has stopped with, between two attempts at it, too.
     pub applier: Option<String>,
+    /// See [`crate::ApplierWatch::is_unproven`].
+    pub applier_unproven: bool,
     /// Why the agent has not been let in for some time.
     pub locked_out: Option<LockedOut>,
 }

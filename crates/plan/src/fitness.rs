@@ -55,6 +55,13 @@ pub fn unfit(seen: &Seen) -> Option<String> {
         .map(|error| format!("its applier has stopped: {error}"))
 }
 
+/// Returns whether the applier has failed or is delayed on purpose, so that waiting for it does not help.
+pub fn cannot_apply(seen: &Seen) -> bool {
+    let replication = seen.server.as_ref().and_then(|server| server.replication.as_ref());
+    replication.is_some_and(|replication| replication.delay_s > 0)
+        || broken_applier(seen).is_some() && seen.in_the_way().is_empty()
+}
+
 /// Why this server could not even be a replica; `None` when it could.
 pub fn never_follows(server: &ServerState) -> Option<String> {
     if !server.gtid_mode_on {

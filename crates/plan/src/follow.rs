@@ -1,7 +1,8 @@
 //! F1–F3 and S3: following a leader without losing what was received.
 
 use crate::depose;
-use crate::fitness::broken_applier;
+use crate::fitness::{broken_applier, cannot_apply};
+use crate::health::Verdict;
 use crate::observation::{ReceiverState, Replication, ServerState, SourceAddress};
 use crate::role::{BinlogReset, Seen, Variables};
 use crate::step::{Plan, Step, brief};
@@ -55,9 +56,9 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
     if !settled {
         return;
     }
-    if !seen.account_checked {
+    if !seen.account_checked && seen.history_applied {
         // After all that makes it follow: an account that cannot be made right must not keep a voter from
-        // acknowledging.
+        // acknowledging. The history comes first, because a CREATE USER in it fails on an account that exists.
         let members = seen.members.clone();
         let why = "the others need it on this server when it becomes the primary";
         plan.push(Step::EnsureAccount { members }, why);
@@ -137,8 +138,10 @@ fn keeps_relay_logs(
     seen: &Seen,
 ) -> bool {
     if server.relay_logs_end_with_source {
-        // Only with a running applier, or with nothing to lose.
-        let starts_anew = !replication.applier_running && !server.unapplied().is_empty();
+        // The server deletes them when a thread is started while both are stopped.
+        let starts_anew = !replication.applier_running
+            && replication.receiver == ReceiverState::Stopped
+            && !server.unapplied().is_empty();
         return has_source(source, replication, seen)
             && !looks_in_vain(source, replication, seen)
             && !starts_anew;
@@ -147,6 +150,21 @@ fn keeps_relay_logs(
         || replication.applier_running
         || replication.receiver != ReceiverState::Stopped
         || !server.unapplied().is_empty()
+}
+
+/// S3: returns whether the replica can follow `source` only by discarding relay logs that it cannot apply.
+pub fn relay_logs_block_following(source: &SourceAddress, seen: &Seen) -> bool {
+    let Some(server) = &seen.server else { return false };
+    let Some(replication) = &server.replication else { return false };
+    if !cannot_apply(seen) || server.unapplied().is_empty() {
+        return false;
+    }
+    let needs_reset =
+        !is_configured(replication, seen) || !keeps_relay_logs(source, replication, server, seen);
+    if replication.applier_running || replication.applier_error.is_empty() {
+        return needs_reset && replication.delay_s > 0;
+    }
+    needs_reset || !has_source(source, replication, seen) || looks_in_vain(source, replication, seen)
 }
 
 /// Says whether the plan leads all the way; not when an observation is needed first.
@@ -160,8 +178,8 @@ fn repoint(
 ) -> bool {
     let in_vain = looks_in_vain(source, replication, seen);
     let elsewhere = in_vain || !has_source(source, replication, seen);
-    if elsewhere && !replication.applier_running {
-        if !start_applier(replication, server, seen, plan) {
+    if elsewhere && (!replication.applier_running || seen.faults.applier_unproven) {
+        if !replication.applier_running && !start_applier(replication, server, seen, plan) {
             plan.warnings
                 .push(Code::NotReplicating.warning("this node follows no one until its applier runs again"));
         }
@@ -279,6 +297,16 @@ fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, p
     semi_sync_source_off(server, seen, plan);
     plan.push(Step::StartApplier, "the applier does not run");
     true
+}
+
+/// Retries a failed applier while no node leads, so that the node can be elected once an operator has repaired it.
+pub(crate) fn retry_applier_without_leader(seen: &Seen, plan: &mut Plan) {
+    let Some(server) = seen.server.as_ref().filter(|server| server.super_read_only) else { return };
+    let Some(replication) = server.replication.as_ref().filter(|it| !it.applier_running) else { return };
+    let is_idle = !seen.led_by_another && plan.steps.is_empty() && seen.health == Verdict::Serving;
+    if is_idle && !replication.applier_error.is_empty() && cannot_apply(seen) {
+        start_applier(replication, server, seen, plan);
+    }
 }
 
 /// Whatever this node is to be: with a broken applier it falls behind, and cannot lead.

@@ -52,8 +52,8 @@ pub use connections::{Connections, Room, finds_none_free};
 pub use depose::looks_like_primary;
 pub use ended::{forgot_numbers, lost_rows, numbers_given_out_twice};
 pub use faults::{Faults, Folder, LockedOut};
-pub use fitness::{Danger, dangers, lacks_rows, never_follows, unfit};
-pub use follow::{is_ahead_of_source, lacks_purged};
+pub use fitness::{Danger, cannot_apply, dangers, lacks_rows, never_follows, unfit};
+pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
 pub use freeze::freezable;
 pub use locks::{HeldUp, InTheWay, LockWait, holds_all_writes};
 pub use logins::Logins;
@@ -115,6 +115,9 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
         DesiredRole::Suspended { reason } => depose::plan_suspended(reason, seen, &mut plan),
         DesiredRole::Invalid { errant } => follow::plan_invalid(errant, seen, &mut plan),
         DesiredRole::Removed => follow::plan_removed(seen, &mut plan),
+    }
+    if matches!(role, DesiredRole::Hold | DesiredRole::Fenced { .. }) {
+        follow::retry_applier_without_leader(seen, &mut plan);
     }
     follow::tell_broken_applier(seen, &mut plan);
     fitness::tell_settings(seen, &mut plan);

@@ -75,6 +75,8 @@ pub struct Seen {
     pub members: Members,
     /// The replication account was checked for them lately (see [`crate::account::AccountWatch`]).
     pub account_checked: bool,
+    /// The server has executed everything that its leader reported before the last observation.
+    pub history_applied: bool,
     /// The per-role variables set since the server started.
     pub variables: Option<Variables>,
     /// No application session is left from when the server was the primary: they were killed, or it never was.

@@ -104,6 +104,7 @@ fn any_seen() -> impl Strategy<Value = Seen> {
             address,
             variables,
             account_checked,
+            history_applied: true,
             sessions_killed,
             drain_timed_out,
             retry_due,

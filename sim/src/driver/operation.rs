@@ -119,8 +119,10 @@ impl World {
             Op::Quiesce(ticket) => (Purpose::Quiesce(ticket), vec![planned(Step::CloseWrites)]),
             Op::FreezeDead(..) => (Purpose::ReadDead, Vec::new()),
             Op::CatchUp(ticket, set) => (Purpose::CatchUp(ticket), vec![planned(Step::WaitApplied { set })]),
-            // Relay logs here are whole.
-            Op::RefetchRelayLogs => (Purpose::Plan, Vec::new()),
+            Op::RefetchRelayLogs => {
+                self.discard_relay_logs(at);
+                (Purpose::Plan, Vec::new())
+            }
             Op::Rescue(ticket, order) => (Purpose::Rescue(ticket, order), Vec::new()),
         };
         let agent = self.nodes[at].agent.as_ref().map_or(0, |agent| agent.number);

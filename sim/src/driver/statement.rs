@@ -250,6 +250,10 @@ impl World {
             Some(channel) => channel.source = source.clone(),
             None => return refused("no replication is configured"),
         }
+        if server.has_stray_row && server.hit_stray_row {
+            // A restarted applier fails again between the check and the statement, which then deletes the relay logs.
+            self.reset_source(at, source);
+        }
         Turn::Ended(StepOutcome::Done(None))
     }
 }

@@ -131,6 +131,10 @@ pub(crate) struct Mysqld {
     pub(crate) disk_full: bool,
     pub(crate) slow: bool,
     pub(crate) applier_slow: bool,
+    /// A stray row stops the applier at every transaction that changes rows.
+    pub(crate) has_stray_row: bool,
+    /// The applier has stopped at that row before.
+    pub(crate) hit_stray_row: bool,
     // In memory.
     /// So many of the binlog are committed in the engine.
     pub(crate) committed: usize,
@@ -231,6 +235,8 @@ impl Mysqld {
             disk_full: false,
             slow: false,
             applier_slow: false,
+            has_stray_row: false,
+            hit_stray_row: false,
             committed: 0,
             executed: GtidSet::new(),
             read_only: true,

@@ -160,6 +160,20 @@ impl World {
         }
     }
 
+    /// STOP REPLICA and RESET REPLICA. Unapplied transactions may go only when the possible loss is on disk (S3).
+    pub(crate) fn discard_relay_logs(&mut self, at: usize) {
+        if !self.nodes[at].mysqld.answers() {
+            return;
+        }
+        if self.nodes[at].record.as_ref().is_none_or(|record| record.possible_loss.is_none()) {
+            self.check_relay_logs(at);
+        }
+        self.stop_receiver(at);
+        let server = &mut self.nodes[at].mysqld;
+        (server.applier, server.applier_error, server.hit_stray_row) = (false, "", false);
+        server.delete_relay_logs();
+    }
+
     pub(crate) fn go_on_applying(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
         if !server.applier || server.applying || server.relay.is_empty() {
@@ -191,6 +205,13 @@ impl World {
                 return self.applied(at);
             }
             return self.plan(100 * MS, Happening::Apply { at, process });
+        }
+        server.hit_stray_row = server.has_stray_row && !tx.is_empty();
+        if server.hit_stray_row {
+            (server.applier, server.applying) = (false, false);
+            server.applier_error = "error 1062: Duplicate entry";
+            self.tell(at, "mysqld", || format!("cannot apply {}: duplicate entry", tx.gtid));
+            return self.wake_operation(at);
         }
         if server.refuses(&tx.gtid) {
             server.stop_out_of_order();

@@ -79,6 +79,8 @@ pub(crate) enum Fault {
     Flush { node: usize },
     /// Its applier is slow.
     ApplierSlow { node: usize, for_ms: u64 },
+    /// Its applier stops on a stray row, until an operator removes the row.
+    ApplierBroken { node: usize, for_ms: u64 },
     /// The host loses power: agent and mysqld are gone, and relay logs may lose what was not synced.
     PowerLoss { node: usize, for_ms: u64 },
     /// The leader's host loses power, and stays down until the others have a primary without it (I8).
@@ -165,6 +167,7 @@ impl Fault {
             | F::SkipErrors { node, .. }
             | F::ErrantWrite { node }
             | F::ApplierSlow { node, .. }
+            | F::ApplierBroken { node, .. }
             | F::PowerLoss { node, .. }
             | F::Cut { from: node, .. }
             | F::SavesFail { node, .. }
@@ -218,6 +221,7 @@ impl Fault {
             | F::ServerHang { for_ms, .. }
             | F::ServerSlow { for_ms, .. }
             | F::ApplierSlow { for_ms, .. }
+            | F::ApplierBroken { for_ms, .. }
             | F::PowerLoss { for_ms, .. }
             | F::SkipErrors { for_ms, .. }
             | F::Cut { for_ms, .. }

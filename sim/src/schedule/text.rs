@@ -59,6 +59,7 @@ impl fmt::Display for Fault {
             F::ServerStop { node } => write!(f, "server-stop {}", name(node)),
             F::Flush { node } => write!(f, "flush {}", name(node)),
             F::ServerSlow { node, for_ms } => write!(f, "server-slow {} {for_ms}", name(node)),
+            F::ApplierBroken { node, for_ms } => write!(f, "applier-broken {} {for_ms}", name(node)),
             F::ApplierSlow { node, for_ms } => write!(f, "applier-slow {} {for_ms}", name(node)),
             F::PowerLoss { node, for_ms } => write!(f, "power-loss {} {for_ms}", name(node)),
             F::Cut { from, to, traffic, for_ms } => {
@@ -200,6 +201,7 @@ fn fault_of(words: &mut Words<'_>) -> Result<Fault, String> {
         "server-stop" => F::ServerStop { node: words.node()? },
         "flush" => F::Flush { node: words.node()? },
         "server-slow" => F::ServerSlow { node: words.node()?, for_ms: words.number()? },
+        "applier-broken" => F::ApplierBroken { node: words.node()?, for_ms: words.number()? },
         "applier-slow" => F::ApplierSlow { node: words.node()?, for_ms: words.number()? },
         "power-loss" => F::PowerLoss { node: words.node()?, for_ms: words.number()? },
         "cut" => F::Cut {

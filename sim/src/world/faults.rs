@@ -48,6 +48,7 @@ impl World {
                 self.nodes[node].mysqld.slow = true;
             }
             F::ApplierSlow { node, .. } => self.nodes[node].mysqld.applier_slow = true,
+            F::ApplierBroken { node, .. } => self.nodes[node].mysqld.has_stray_row = true,
             F::PowerLoss { node, for_ms } => {
                 self.disturb(node, for_ms);
                 self.cut_power(node);
@@ -117,6 +118,7 @@ impl World {
             F::ServerHang { node, .. } => self.continue_server(node),
             F::ServerSlow { node, .. } => self.nodes[node].mysqld.slow = false,
             F::ApplierSlow { node, .. } => self.nodes[node].mysqld.applier_slow = false,
+            F::ApplierBroken { node, .. } => self.nodes[node].mysqld.has_stray_row = false,
             F::SkipErrors { node, .. } => self.nodes[node].skips_errors = false,
             F::PowerLoss { node, .. } => self.restore_power(node),
             F::Cut { from, to, traffic, .. } => {
@@ -229,6 +231,7 @@ impl World {
             node.skips_errors = false;
             node.mysqld.slow = false;
             node.mysqld.applier_slow = false;
+            node.mysqld.has_stray_row = false;
             node.mysqld.denies_agent = false;
             node.mysqld.is_full = false;
             self.write_notes(at);

@@ -10,7 +10,7 @@ fn standing(received: &str, config: GroupConfig) -> Node {
 }
 
 fn no(mine: &str, can_campaign: bool) -> Option<Refusal> {
-    Some(Refusal::Behind { mine: at(mine), can_campaign, dead: false })
+    Some(Refusal::Behind { mine: at(mine), can_campaign, dead: false, offers_logs: false })
 }
 
 #[test]

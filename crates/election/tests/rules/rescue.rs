@@ -18,7 +18,12 @@ fn asking(received: &str, config: GroupConfig) -> Node {
 fn dead(mine: &str) -> Message {
     Message::VoteReply {
         term: 2,
-        refusal: Some(Refusal::Behind { mine: at(mine), can_campaign: false, dead: true }),
+        refusal: Some(Refusal::Behind {
+            mine: at(mine),
+            can_campaign: false,
+            dead: true,
+            offers_logs: false,
+        }),
     }
 }
 

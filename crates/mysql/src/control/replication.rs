@@ -7,7 +7,7 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::{ReceiverState, Replication, ServerState, SourceAddress};
 
 use super::Control;
-use crate::link::{text, until};
+use crate::link::{named, text, until};
 use crate::literal::{quoted, quoted_line};
 use crate::{Secret, SqlError, mariadb, mysql57, observe};
 
@@ -344,7 +344,18 @@ impl Control {
     pub async fn forget_relay_logs(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "removing the relay logs";
         self.replica_statement(what, "STOP", " FOR CHANNEL ''", deadline).await?;
-        self.replica_statement(what, "RESET", " FOR CHANNEL ''", deadline).await
+        let until = until(deadline);
+        let link = self.link()?;
+        let words = link.dialect().words;
+        let status = link.ask(what, format!("SHOW {} STATUS FOR CHANNEL ''", words.replica), until).await?;
+        let delay_s = status.iter().flatten().find_map(|row| named(row, &["SQL_Delay"])?.parse::<u32>().ok());
+        let mut sql = format!("RESET {} FOR CHANNEL ''", words.replica);
+        if let Some(delay_s) = delay_s.filter(|delay_s| *delay_s > 0) {
+            // RESET clears the delay. The same round trip restores it, even if the agent dies meanwhile.
+            sql +=
+                &format!("; {} {}DELAY = {delay_s} FOR CHANNEL ''", words.change_source, words.source_option);
+        }
+        link.run(what, sql, until).await
     }
 
     /// Points replication at another source.

@@ -1,4 +1,4 @@
-//! W2: applying what was fetched from a dead server, by the server's own applier.
+//! W2: applying what was fetched from another node, by the server's own applier.
 //!
 //! The bytes are relay log files of a replication channel of their own, whose receiver never runs. Its applier
 //! executes them as they are: GTIDs, tags, compressed and distributed transactions, DDL, all of a kind with what a
@@ -13,6 +13,7 @@ use crate::SqlError;
 use crate::link::{named, text, until};
 use crate::literal::quoted;
 use crate::mariadb::replay_options;
+use crate::redact::without_credentials;
 
 /// The channel's name; small letters, as in the names of its files.
 const CHANNEL: &str = "xenon_rescue";
@@ -168,7 +169,7 @@ impl Control {
         if get(&["Replica_SQL_Running", "Slave_SQL_Running"]) == "Yes" {
             return Ok(None);
         }
-        let error = get(&["Last_SQL_Error"]);
+        let error = without_credentials(&get(&["Last_SQL_Error"]));
         let error =
             if error.is_empty() { "its applier was stopped by another client".to_owned() } else { error };
         Ok(Some(error))

@@ -24,6 +24,7 @@ mod places;
 mod position;
 mod ranges;
 mod relay_rest;
+mod replica_tail;
 mod rewind;
 mod tail;
 
@@ -39,6 +40,7 @@ pub(crate) use position::server_uuid_in;
 pub use position::{DiskPosition, FileSeen, position_on_disk};
 pub use ranges::{FileRange, relay_ranges};
 pub use relay_rest::{RelayRest, relay_rest};
+pub use replica_tail::{ReplicaTail, replica_tail};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, keep_server_id, rename_server, start_options};
 pub use tail::{BinlogTail, binlog_tail_outside};
 use xenon_plan::LogPaths;

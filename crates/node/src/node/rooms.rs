@@ -109,10 +109,10 @@ impl Node {
     }
 
     pub(super) fn mend_relay_log(&mut self) {
-        if self.rebuild.holds_role() {
+        let Some((reason, event)) = self.recovery.check_relay_log(&context!(self), &server_context!(self))
+        else {
             return;
-        }
-        let Some((reason, event)) = self.recovery.check_relay_log(&context!(self)) else { return };
+        };
         self.step_if(event);
         // Else the check runs again when the record is on disk.
         if !self.is_saving() && self.recovery.refetch_relay_logs(&context!(self), &mut self.out, &reason) {

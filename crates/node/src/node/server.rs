@@ -16,7 +16,7 @@ use xenon_plan::{Judged, SqlError};
 
 impl Node {
     pub(super) fn on_observed(&mut self, began: Instant, result: Result<ServerState, SqlError>) {
-        if !self.server.is_current(began) {
+        if !self.server.is_current(began) || self.recovery.discards_relay_logs() {
             return;
         }
         match result {
@@ -71,7 +71,7 @@ impl Node {
     }
 
     pub(super) fn replan(&mut self) {
-        if self.server.may_plan_now(&server_context!(self)) {
+        if self.server.may_plan_now(&server_context!(self)) && !self.recovery.discards_relay_logs() {
             let others = [
                 self.recovery.not_rewound(&context!(self)).map(|text| Code::RewindRefused.warning(text)),
                 self.outside.not_kept.as_ref().map(|text| Code::EventsNotSaved.warning(text)),

@@ -4,8 +4,8 @@
 pub(crate) mod compared;
 mod cut;
 pub(crate) mod numbers;
+mod relay_logs;
 pub(crate) mod rewind;
-mod torn_relay;
 
 use xenon_api::{PROTOCOL_VERSION, StreamRequest, Wanted};
 use xenon_election::NodeId;
@@ -13,8 +13,8 @@ use xenon_gtid::GtidSet;
 
 use crate::{Context, Out};
 use compared::{Comparison, Comparisons};
+use relay_logs::RelayLogs;
 use rewind::CrashRecovery;
-use torn_relay::TornRelayLog;
 use xenon_election::{Election, Event};
 use xenon_gtid::Uuid;
 
@@ -25,7 +25,7 @@ const RESCUE_BYTES_MAX: u64 = 256 << 20;
 #[derive(Default)]
 pub(crate) struct Recovery {
     crash: CrashRecovery,
-    torn_relay_log: TornRelayLog,
+    relay_logs: RelayLogs,
     comparisons: Comparisons,
 }
 
@@ -71,7 +71,7 @@ impl Recovery {
     }
 }
 
-/// W2: what only a dead server has is to be fetched, and executed here.
+/// W2: an order to fetch transactions from a voter that cannot lead, and to execute them here.
 #[derive(Debug, Clone)]
 pub struct Rescue {
     /// The node whose agent has them.

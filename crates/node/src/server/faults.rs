@@ -35,7 +35,7 @@ pub(crate) struct FaultWatch {
     disks: Vec<WatchedDisk>,
     commits: Commits,
     commit_groups: CommitGroupWatch,
-    applier: ApplierWatch,
+    pub(super) applier: ApplierWatch,
     data: PathBuf,
     /// The process that runs now has said where its files are.
     paths_known: bool,
@@ -289,6 +289,7 @@ impl Server {
             folder: watch.folder.clone(),
             standstill: watch.commits.stand_still(&disk),
             applier: watch.applier.error().map(str::to_owned),
+            applier_unproven: watch.applier.is_unproven(),
             unreleased: watch.commits.unreleased().cloned(),
             commits_stranded: watch.commit_groups.are_stranded(now_ms),
             released_commits: watch.commit_groups.recently_released(now_ms),

@@ -74,6 +74,8 @@ pub(crate) struct Local {
     pub(super) op: Option<Running>,
     pub(super) last_op: u64,
     pub(super) account: AccountWatch,
+    /// See [`xenon_plan::Seen::history_applied`].
+    pub(super) history_applied: bool,
     pub(super) variables: Option<Variables>,
     pub(super) sessions_killed: bool,
     /// T1: since when writes are closed for a handover.
@@ -228,6 +230,7 @@ impl Local {
             op: None,
             last_op: 0,
             account: AccountWatch::default(),
+            history_applied: false,
             variables: None,
             sessions_killed: true,
             handing_over: None,

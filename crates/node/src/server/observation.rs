@@ -10,7 +10,8 @@ use xenon_election::{Event, LocalView, Series, ServerView, Wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::{
-    DesiredRole, SqlError, Step, is_ahead_of_source, is_promoted, numbers_given_out_twice, plan, unfit,
+    DesiredRole, SqlError, Step, cannot_apply, is_ahead_of_source, is_promoted, numbers_given_out_twice,
+    plan, unfit,
 };
 
 /// Between two observations of a receiver that is connecting.
@@ -34,6 +35,9 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
             .as_ref()
             .and_then(|replication| replication.lag_us)
             .map_or(0, |us| us / 1000),
+        // `Server::view` sets these two, which one observation does not show.
+        cannot_apply: false,
+        history_pending: true,
         // Switched on is enough: a receiver that is between two connections acknowledges again in a moment.
         acknowledging: state.semi_sync_replica.is_some_and(|replica| replica.enabled || replica.operational),
         acknowledging_clients: state.semi_sync_source.map_or(0, |source| source.clients),
@@ -168,9 +172,15 @@ impl Server {
         let connecting = state.replication.as_ref().is_some_and(|replication| {
             replication.receiver == ReceiverState::Connecting && replication.receiver_error.is_empty()
         });
-        let soon = connecting && cx.now.duration_since(self.local.changed) < OBSERVE_OFTEN_WINDOW;
+        let is_on_trial = self.watch.applier.is_unproven()
+            && state.replication.as_ref().is_some_and(|it| it.applier_running);
+        let soon =
+            (connecting || is_on_trial) && cx.now.duration_since(self.local.changed) < OBSERVE_OFTEN_WINDOW;
         self.local.observe_again = soon.then(|| cx.now + OBSERVE_AGAIN_INTERVAL);
         self.await_lagging_leader(cx, &state);
+        self.local.history_applied = cx.core.followed().is_some_and(|(_, leader)| {
+            leader.observation > 0 && state.executed.contains_set(&leader.received)
+        });
         self.local.stale = false;
         self.local.server = Some(Arc::new(state));
         self.local.observed_at = Some(cx.now);
@@ -215,6 +225,11 @@ impl Server {
     /// What of the server matters to elections.
     pub(crate) fn view(&self, cx: &ServerContext) -> LocalView {
         let mut server = self.local.server.as_deref().map(server_view);
+        let seen = self.seen(cx);
+        if let Some(server) = &mut server {
+            server.cannot_apply = cannot_apply(&seen);
+            server.history_pending = !seen.history_applied;
+        }
         if let (Some(server), Some(mysqld)) = (&mut server, &self.local.mysqld) {
             server.start = Some(mysqld.start_id.clone());
             // Non-members do not count where members are counted.
@@ -229,7 +244,7 @@ impl Server {
             unfit: configured_unfit(cx.config)
                 .or_else(|| self.unknown_end())
                 .or_else(|| self.local.twin.unfit())
-                .or_else(|| unfit(&self.seen(cx)))
+                .or_else(|| unfit(&seen))
                 .or_else(|| self.lets_its_source_lead(cx)),
             source_host: cx.config.replication_host().to_owned(),
             source_port: cx.config.mysql.port,

@@ -49,6 +49,7 @@ impl Server {
             replication_ssl: cx.config.replication.ssl,
             account_checked: local.account.is_checked(cx.now_ms(), &members),
             members,
+            history_applied: local.history_applied,
             variables: local.variables,
             sessions_killed: local.sessions_killed,
             kept_closed: self.history.was_kept_closed(),
@@ -249,6 +250,18 @@ impl Server {
     pub(crate) fn start_steps(&mut self, cx: &ServerContext, out: &mut Out, steps: Vec<Planned>) {
         let around = self.surroundings(cx);
         self.start_op(cx, out, Op::Steps(steps, around));
+    }
+
+    /// S3: returns whether the server can follow its leader only by discarding relay logs that it cannot apply.
+    pub(crate) fn relay_logs_block_following(&self, cx: &ServerContext) -> bool {
+        let DesiredRole::Replica { source, .. } = &self.local.role else { return false };
+        let Some(replication) = self.local.server().and_then(|it| it.replication.as_ref()) else {
+            return false;
+        };
+        // The cause of an error may be gone if this agent has yet to start the applier.
+        let has_failed = !replication.applier_running && self.local.threads_retry.is_some();
+        (has_failed || replication.delay_s > 0)
+            && xenon_plan::relay_logs_block_following(source, &self.seen(cx))
     }
 
     /// Whether a plan may be made now.

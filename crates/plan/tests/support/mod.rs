@@ -154,6 +154,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         replication_ssl: true,
         members: Members::default(),
         account_checked: true,
+        history_applied: true,
         variables: None,
         sessions_killed: true,
         kept_closed: false,
