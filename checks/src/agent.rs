@@ -172,6 +172,10 @@ impl Cluster {
     fn view(&self, state: &State, at: usize) -> LocalView {
         let mut view = state.view(at);
         view.server.iter_mut().for_each(|server| server.waits_for_one = self.waits_for_one);
+        if self.broken_applier == Some(at) {
+            view.unfit = Some("its applier has stopped".to_owned());
+            view.server.iter_mut().for_each(|server| server.cannot_apply = true);
+        }
         if let (false, Some(server)) = (self.duties.keep(Duty::JudgeByTheLog), &view.server) {
             view.harmless = server.received.clone();
         }

@@ -43,6 +43,8 @@ pub struct Cluster {
     pub prepares_handovers: bool,
     /// L4: a commit waits for one acknowledgement, however many are wanted (MariaDB).
     pub waits_for_one: bool,
+    /// W2: this node receives and acknowledges, but cannot apply and so never campaigns.
+    pub broken_applier: Option<usize>,
     /// A heartbeat or an answer to one may come after a newer one. Else the newer one replaces it.
     pub overtaking: bool,
 }
@@ -185,6 +187,7 @@ impl Cluster {
             once: false,
             overtaking: false,
             waits_for_one: false,
+            broken_applier: None,
             prepares_handovers: false,
         }
     }
@@ -388,6 +391,7 @@ impl fmt::Display for Cluster {
             (self.overtaking, "overtaking"),
             (self.prepares_handovers, "handover prepared"),
             (self.waits_for_one, "one acknowledgement"),
+            (self.broken_applier.is_some(), "a broken applier"),
             (self.comes_late, "nobody waits for the primary"),
         ];
         for (_, what) in modes.into_iter().filter(|(is_so, _)| *is_so) {

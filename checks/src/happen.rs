@@ -59,10 +59,11 @@ impl Cluster {
             may(true, Action::NotCaughtUp(at));
         }
         if node.rescue.is_some() && !node.mysqld.down {
-            let dead = state.nodes.get(node.rescue_of).filter(|dead| dead.mysqld.down);
-            let next = dead.and_then(|dead| node.mysqld.next_from(&dead.mysqld));
+            let is_broken = self.broken_applier == Some(node.rescue_of);
+            let donor = state.nodes.get(node.rescue_of).filter(|donor| donor.mysqld.down || is_broken);
+            let next = donor.and_then(|donor| node.mysqld.next_from(&donor.mysqld));
             may(next.is_some(), Action::Fetch(at));
-            may(dead.is_some() && next.is_none(), Action::Rescued(at));
+            may(donor.is_some() && next.is_none(), Action::Rescued(at));
             may(true, Action::NotRescued(at));
         }
         if state.spent.rebuilds < self.bounds.rebuilds && !node.leads() {

@@ -46,6 +46,12 @@ pub(crate) fn alone_with_a_tail() -> Cluster {
     Cluster::of_voters(2).writes(1).crashes(2).after(degraded)
 }
 
+/// W2: only n3, whose applier is broken, has received a write.
+fn only_in_a_relay_log() -> Cluster {
+    let cluster = three().writes(2).terms(3).rescues(1).once().only_stands(&[1]);
+    Cluster { broken_applier: Some(2), ..cluster }.then(vec![Action::Write(0), Action::Receive(2)])
+}
+
 /// A primary of three died with a tail that nobody else has.
 fn lost_tail_of_three() -> Cluster {
     three().writes(1).crashes(1).after(vec![Action::Write(0), Action::Crash(0)])
@@ -181,6 +187,7 @@ fn test() -> Vec<Named> {
             "a handover, prepared",
             three().writes(1).handover_prepared().then(vec![Action::Write(0)]).once().only_stands(&[1]),
         ),
+        ("a rescue from a relay log", only_in_a_relay_log()),
         ("a rescue", alone_with_a_tail().terms(3).rescues(1).once()),
         ("a majority is gone for good", three().loses(&[1, 2], 1).returns(1).once().only_stands(&[0, 1])),
         ("two operators go on", two_left_of_five()),

@@ -112,6 +112,11 @@ fn a_handover() {
 }
 
 #[test]
+fn a_rescue_from_a_relay_log() {
+    holds("a rescue from a relay log");
+}
+
+#[test]
 fn a_rescue() {
     holds("a rescue");
 }

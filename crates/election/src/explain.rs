@@ -240,7 +240,7 @@ impl Election {
         let unfit = self.unfit();
         match &unfit {
             Some(unfit) => why.push(format!("it may not lead: {unfit}")),
-            None => why.push("it may lead, as far as its own agent can tell".to_owned()),
+            None => why.push("its own agent finds nothing that keeps it from campaigning".to_owned()),
         }
         if !self.record.errant.is_empty() && self.leader().is_none() {
             why.push(

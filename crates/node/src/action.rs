@@ -334,15 +334,8 @@ pub enum Action {
 /// A stream for another agent.
 #[derive(Debug, Clone)]
 pub enum ServedStream {
-    /// W2: the end of the dead server's binary log.
-    Tail {
-        /// Where the binary log is.
-        places: Box<LogPaths>,
-        /// The GTID set that the other node has received.
-        received: GtidSet,
-        /// The most that is sent, bytes.
-        bytes_max: u64,
-    },
+    /// W2: the transactions that a candidate lacks.
+    Tail(Box<crate::TailOrder>),
     /// W1: checksums of these tables.
     Checksums {
         /// Schema and name of each.

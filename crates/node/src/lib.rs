@@ -65,7 +65,7 @@ pub use server::harmless::Reading;
 pub use server::local::Mysqld;
 pub use server::observation::{configured_unfit, wish};
 pub use server::op::{Done, Op, OperationOutcome, StepOutcome, StepReport, Surroundings};
-pub use server::tail::SERVE_TIMEOUT as TAIL_SERVE_TIMEOUT;
+pub use server::tail::{SERVE_TIMEOUT as TAIL_SERVE_TIMEOUT, TailOrder, TailSource};
 pub use start::{Notes, Start};
 pub use switchover::Preflight;
 pub use switchover::activity::ClientActivity;

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_node::{
     Caller, Input, NotCut, NumbersOutcome, Reading, Rewind, RewindOutcome, ServedStream, TailFound,
+    TailSource,
 };
 use xenon_plan::rewind::{Named, Tail};
 use xenon_plan::{Judged, Search};
@@ -171,7 +172,10 @@ impl World {
     pub(super) fn stream(&mut self, at: usize, caller: Caller, stream: Result<ServedStream, String>) {
         let tail = match stream {
             Err(why) => Err(why),
-            Ok(ServedStream::Tail { received, .. }) => self.whole_tail(at, &received),
+            Ok(ServedStream::Tail(order)) => match &order.source {
+                TailSource::DeadServer => self.whole_tail(at, &order.skipped),
+                TailSource::Replica { required } => self.replica_tail(at, &order.skipped, required),
+            },
             Ok(_) => Err("nothing else is given here".to_owned()),
         };
         let delay = self.rng.skewed(2 * MS, 400 * MS);
@@ -179,6 +183,18 @@ impl World {
         self.tell_agent(at, delay, Input::Served(served));
         if let Some(Waits::Tail { at, op }) = self.callers.remove(&caller) {
             self.plan(delay, Happening::Tail { at, op, tail: Box::new(tail) });
+        }
+    }
+
+    fn replica_tail(&self, at: usize, skipped: &GtidSet, required: &GtidSet) -> Result<Vec<Tx>, String> {
+        let server = &self.nodes[at].mysqld;
+        let unapplied = server.relay.iter().filter(|tx| !server.in_binlog.contains(&tx.gtid));
+        let logs = server.binlog[server.purged_until..].iter().chain(unapplied);
+        let tail: Vec<Tx> = logs.filter(|tx| !skipped.contains(&tx.gtid)).copied().collect();
+        let found: GtidSet = tail.iter().map(|tx| tx.gtid).collect();
+        match skipped.contains_set(&server.purged) && self.shown(at, &found).contains_set(required) {
+            true => Ok(tail),
+            false => Err("its logs no longer hold all that the candidate lacks".to_owned()),
         }
     }
 

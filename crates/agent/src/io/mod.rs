@@ -229,8 +229,8 @@ impl Io {
         let context = Arc::clone(&self.context);
         let (writer, answer) = xenon_channel::stream();
         match stream {
-            ServedStream::Tail { places, received, bytes_max } => {
-                tokio::spawn(rescue_server::serve(context, places, received, bytes_max, writer));
+            ServedStream::Tail(order) => {
+                tokio::spawn(rescue_server::serve(context, order, writer));
             }
             ServedStream::Checksums { tables } => {
                 tokio::spawn(async move {

@@ -1,4 +1,4 @@
-//! W2, the side of the dead server: the end of its binary log that another node lacks.
+//! W2, the donor's side: sends a candidate the transactions that it lacks.
 
 use super::Context;
 use super::binlog::POSITION_LIMITS;
@@ -8,21 +8,15 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use xenon_api::BinlogTailHead;
 use xenon_channel::{Bytes, Outflow};
 use xenon_gtid::GtidSet;
-use xenon_mysql::{DiskLimits, FileRange, LogPaths, binlog_tail_outside, relay_ranges};
-use xenon_node::{Input, TAIL_SERVE_TIMEOUT};
+use xenon_mysql::{FileRange, binlog_tail_outside, relay_ranges, replica_tail};
+use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailOrder, TailSource};
 
 /// Read at once.
 const PIECE: usize = 64 << 10;
 
 /// Sends the tail, or the reason why there is none. Whole transactions only.
-pub(super) async fn serve(
-    context: Arc<Context>,
-    places: Box<LogPaths>,
-    received: GtidSet,
-    bytes_max: u64,
-    mut writer: Outflow,
-) {
-    let writing = write(&places, &received, bytes_max, POSITION_LIMITS, &mut writer);
+pub(super) async fn serve(context: Arc<Context>, order: Box<TailOrder>, mut writer: Outflow) {
+    let writing = write(&order, &mut writer);
     let written = match tokio::time::timeout(TAIL_SERVE_TIMEOUT, writing).await {
         Ok(written) => written,
         Err(_) => Err(format!("it took longer than {} s", TAIL_SERVE_TIMEOUT.as_secs())),
@@ -38,13 +32,17 @@ pub(super) async fn serve(
 }
 
 /// Gives how many transactions and bytes.
-async fn write(
-    places: &LogPaths,
-    received: &GtidSet,
-    bytes_max: u64,
-    limits: DiskLimits,
-    writer: &mut Outflow,
-) -> Result<(u64, u64), String> {
+async fn write(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), String> {
+    let TailSource::Replica { required } = &order.source else {
+        return write_of_dead_server(order, writer).await;
+    };
+    let tail = replica_tail(&order.places, &order.skipped, required, POSITION_LIMITS).await;
+    let tail = tail.map_err(|error| error.to_string())?;
+    send_files(order, tail.gtids, tail.count, &tail.files, writer).await
+}
+
+async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), String> {
+    let (places, received, limits) = (&order.places, &order.skipped, POSITION_LIMITS);
     let tail = binlog_tail_outside(places, received, limits).await.map_err(|error| error.to_string())?;
     let Some(tail) = tail else { return Err("the binary log here holds nothing that it lacks".to_owned()) };
     if let Some(inside) = tail.inside_after {
@@ -58,28 +56,42 @@ async fn write(
         return Err("some of what it lacks has no GTID; rebuild one of the two".to_owned());
     }
     let files = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
+    let sent = send_files(order, tail.gtids.clone(), tail.count, &files, writer).await?;
+    // One that was started meanwhile may have cut off what was read.
+    let again = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
+    if again != files {
+        return Err("the binary log here has changed while it was read".to_owned());
+    }
+    Ok(sent)
+}
+
+async fn send_files(
+    order: &TailOrder,
+    gtids: GtidSet,
+    transactions: u64,
+    files: &[Vec<FileRange>],
+    writer: &mut Outflow,
+) -> Result<(u64, u64), String> {
     let lengths: Vec<u64> = files.iter().map(|ranges| ranges.iter().map(FileRange::bytes).sum()).collect();
     let bytes: u64 = lengths.iter().sum();
-    if bytes > bytes_max {
+    if bytes > order.bytes_max {
+        let hint = match order.source {
+            TailSource::DeadServer => "start mysqld here, or rebuild this node from whoever leads",
+            TailSource::Replica { .. } => "repair the applier here, or remove its delay",
+        };
         return Err(format!(
-            "{} transactions of {bytes} bytes are lacking, and {bytes_max} are taken at most: start mysqld here, or \
-             rebuild this node from whoever leads",
-            tail.count
+            "{transactions} transactions of {bytes} bytes are lacking, and {} are taken at most: {hint}",
+            order.bytes_max
         ));
     }
-    let head = BinlogTailHead { gtids: tail.gtids.clone(), transactions: tail.count, files: lengths };
+    let head = BinlogTailHead { gtids, transactions, files: lengths };
     let mut line = serde_json::to_vec(&head).map_err(|error| error.to_string())?;
     line.push(b'\n');
     send(writer, line).await?;
     for range in files.iter().flatten() {
         send_range(writer, range).await?;
     }
-    // One that was started meanwhile may have cut off what was read.
-    let again = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
-    if again != files {
-        return Err("the binary log here has changed while it was read".to_owned());
-    }
-    Ok((tail.count, bytes))
+    Ok((transactions, bytes))
 }
 
 async fn send_range(writer: &mut Outflow, range: &FileRange) -> Result<(), String> {

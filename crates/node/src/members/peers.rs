@@ -1,13 +1,13 @@
 //! When members were heard, and the addresses from which they connect: a server sees its replicas there, and they are
 //! found there when names do not resolve.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use xenon_api::Envelope;
 use xenon_config::{Config, Endpoint};
-use xenon_election::{ConfigId, Election, NodeId};
+use xenon_election::{ConfigId, Election, Message, NodeId, Refusal};
 use xenon_gtid::Uuid;
 use xenon_plan::DesiredRole;
 use xenon_plan::account::{Members, is_refusal};
@@ -20,6 +20,8 @@ const ADDRESSES_MAX: usize = 4;
 pub(crate) struct Peers {
     /// When each member was heard last.
     heard: BTreeMap<NodeId, Instant>,
+    /// The voters that last refused this node because it lacks their transactions, since a leader was last known.
+    ahead: BTreeSet<NodeId>,
     /// The cluster of the last message, for answers of a node that has none yet.
     cluster: Option<Uuid>,
     /// The addresses of each member, in the order in which they were first seen.
@@ -47,12 +49,27 @@ impl Peers {
             return false;
         }
         self.heard.insert(id.clone(), now);
+        match &envelope.message {
+            _ if core.leader().is_some() => self.ahead.clear(),
+            Message::VoteReply { refusal: Some(Refusal::Behind { .. }), .. } => {
+                self.ahead.insert(id.clone());
+            }
+            Message::VoteReply { refusal: None | Some(Refusal::Doubtful { .. }), .. } => {
+                self.ahead.remove(id);
+            }
+            _ => {}
+        }
         let known = self.of(id);
         if !known.contains(&address) && known.len() < ADDRESSES_MAX {
             self.of.entry(id.clone()).or_default().push(address);
             self.changes += 1;
         }
         true
+    }
+
+    /// Returns the voters that refuse this node because it lacks transactions that they have.
+    pub(crate) fn voters_ahead(&self) -> impl Iterator<Item = &NodeId> {
+        self.ahead.iter()
     }
 
     /// Forgets nodes that are no members any more.

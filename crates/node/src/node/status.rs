@@ -101,7 +101,16 @@ impl Node {
                 .get(id)
                 .map(|at| u64::try_from(self.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX))
         };
-        let nodes = nodes.into_iter().map(|ExplainedNode { node, leads, may_lead, mut why }| {
+        let nodes = nodes.into_iter().map(|ExplainedNode { node, leads, mut may_lead, mut why }| {
+            if node == *self.core.id() && self.core.leader().is_none() {
+                for voter in self.peers.voters_ahead() {
+                    may_lead = false;
+                    why.insert(
+                        0,
+                        format!("{voter} refuses to vote for it, because it lacks transactions of that node"),
+                    );
+                }
+            }
             let down = self.members.agents_down().iter().find(|down| down.node == node);
             why.extend(down.map(|down| down.words().to_owned()));
             let repair = if node == *self.core.id() { self.rebuild.repair(&context!(self)) } else { None };

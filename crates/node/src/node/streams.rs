@@ -4,7 +4,6 @@ use super::Node;
 use crate::Caller;
 use crate::action::{Action, ServedStream};
 use crate::context::{context, server_context};
-use crate::server::tail;
 use std::path::PathBuf;
 use xenon_api::{EventKind, StreamRequest, Wanted};
 
@@ -23,11 +22,10 @@ impl Node {
         }
         match what {
             Wanted::BinlogTail { received, bytes_max } => {
-                let places = Box::new(self.server.may_serve_tail(&server_context!(self))?);
-                let what = Wanted::BinlogTail { received: received.clone(), bytes_max };
+                let order = self.server.serve_tail(&server_context!(self), received.clone(), bytes_max)?;
+                let what = Wanted::BinlogTail { received, bytes_max };
                 self.out.log(EventKind::Election, format!("{from} asks for {what}"));
-                self.server.hold_start(&server_context!(self), tail::SERVE_TIMEOUT);
-                Ok(ServedStream::Tail { places, received, bytes_max })
+                Ok(ServedStream::Tail(Box::new(order)))
             }
             Wanted::Checksums { tables } => {
                 self.recovery.serve_checksums(&self.core)?;

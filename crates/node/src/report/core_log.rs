@@ -74,7 +74,7 @@ impl Reports {
             Note::Rescuing { from, transactions } => (
                 Kind::Election,
                 format!(
-                    "fetching {transactions} transaction(s) from the binary log of {from}: its mysqld is dead, and \
+                    "fetching {transactions} transaction(s) from the logs of {from}: that node cannot lead, and \
                      nobody else has them"
                 ),
             ),

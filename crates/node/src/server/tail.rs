@@ -1,11 +1,12 @@
-//! W2, the side of the dead server: the end of its binary log that another node lacks.
+//! W2, the donor's side: decides which transactions a candidate gets from the logs of this server.
 
 use super::Server;
 use crate::{Out, ServerContext};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::{Message, Refusal};
-use xenon_plan::LogPaths;
+use xenon_gtid::GtidSet;
+use xenon_plan::{LogPaths, dangers};
 
 /// How long mysqld is not started because its log is being read, at most.
 pub const SERVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -17,9 +18,40 @@ const VOTE_GRACE: Duration = Duration::from_secs(10);
 const REQUEST_GRACE: Duration = Duration::from_secs(1);
 /// How long after its death a server is held back for that. Then it is started, whoever asks.
 pub(super) const HOLD_WINDOW: Duration = Duration::from_secs(15);
+
+/// An order to send a candidate the transactions that it lacks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TailOrder {
+    /// The paths of the logs.
+    pub places: LogPaths,
+    /// The transactions that are not sent.
+    pub skipped: GtidSet,
+    /// The most that is sent, bytes.
+    pub bytes_max: u64,
+    /// The logs to read.
+    pub source: TailSource,
+}
+
+/// The logs that a tail is read from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TailSource {
+    /// The binary log of a dead server.
+    DeadServer,
+    /// The binary log and relay log of a running replica that cannot apply.
+    Replica {
+        /// Nothing is sent unless the logs hold all of these transactions.
+        required: GtidSet,
+    },
+}
+
 impl Server {
-    /// Where the log of the dead server is; or why nobody may read it.
-    pub(crate) fn may_serve_tail(&self, cx: &ServerContext) -> Result<LogPaths, String> {
+    /// Returns the order for a candidate that has `received`, or the reason why the logs may not be read.
+    pub(crate) fn serve_tail(
+        &mut self,
+        cx: &ServerContext,
+        received: GtidSet,
+        bytes_max: u64,
+    ) -> Result<TailOrder, String> {
         if cx.rebuild_holds_mysqld {
             return Err("the data of its server is being replaced".to_owned());
         }
@@ -29,13 +61,24 @@ impl Server {
         if self.local.in_transit && !self.local.is_running() {
             return Err("its mysqld is being started, or has not ended yet; try again in a moment".to_owned());
         }
-        if self.local.is_running() {
-            return Err("its mysqld runs: ask the server itself".to_owned());
+        let places = self.logs.places().cloned().ok_or("it is not known where its mysqld keeps its logs")?;
+        if !self.local.is_running() {
+            self.hold_start(cx, SERVE_TIMEOUT);
+            return Ok(TailOrder { places, skipped: received, bytes_max, source: TailSource::DeadServer });
         }
-        self.logs
-            .places()
-            .cloned()
-            .ok_or_else(|| "it is not known where its mysqld keeps its logs".to_owned())
+        let server = self.local.server().filter(|_| cx.core.offers_logs());
+        let server = server.ok_or("its mysqld runs: ask the server itself")?;
+        if let Some(danger) = dangers(server).next() {
+            return Err(danger.what);
+        }
+        // A vote does not compare errant and harmless transactions, so they stay on this node.
+        let skipped = received.union(&cx.core.record().errant).union(&self.harmless.known());
+        let mut required = server.received().subtract(&skipped);
+        if let Some(config) = cx.core.record().config.as_ref().filter(|_| server.takes_in_order) {
+            // MariaDB's logs have no GTIDs of the cluster's UUID: the agent derives these from sequence numbers.
+            required = required.without_uuid(&config.cluster);
+        }
+        Ok(TailOrder { places, skipped, bytes_max, source: TailSource::Replica { required } })
     }
 
     /// W2: mysqld is not started by this agent for so long, unless a leader is there before.
@@ -64,14 +107,12 @@ impl Server {
         match result {
             Ok((transactions, bytes)) => {
                 self.hold_start(cx, VOTE_GRACE);
-                let text = format!(
-                    "{transactions} transaction(s) sent from the dead server's binary log, {bytes} bytes"
-                );
+                let text = format!("{transactions} transaction(s) sent from this node's logs, {bytes} bytes");
                 out.log(EventKind::Election, text);
             }
             Err(why) => {
                 (self.local.start_held, self.local.hold_until) = (None, None);
-                let text = format!("the end of the dead server's binary log was not sent: {why}");
+                let text = format!("the end of this node's logs was not sent: {why}");
                 out.log(EventKind::Warning, text);
             }
         }
