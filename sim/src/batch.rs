@@ -37,8 +37,8 @@ pub struct Summary {
     pub acknowledged: u64,
     /// Of them by orderly shutdowns past the agent.
     pub forced: u64,
-    /// Runs that ended with an INVALID node that an operator must judge.
-    pub judged: u64,
+    /// Primaries that an operator had to choose.
+    pub decisions: u64,
     /// Virtual seconds.
     pub virtual_s: u64,
     /// The longest healing, milliseconds.
@@ -113,7 +113,7 @@ impl Summary {
                 self.elections += outcome.elections;
                 self.acknowledged += outcome.acknowledged;
                 self.forced += outcome.forced;
-                self.judged += u64::from(outcome.judged);
+                self.decisions += outcome.decisions;
                 self.virtual_s += outcome.took_us / 1_000_000;
                 self.longest_healing_ms =
                     self.longest_healing_ms.max(outcome.healing_us.unwrap_or(0) / 1_000);
@@ -130,13 +130,13 @@ impl Summary {
         let a_minute = self.runs as f64 * 60.0 / took.as_secs_f64().max(0.001);
         format!(
             "{} seeds, {} failed; {a_minute:.0} seeds/min; {} elections, {} writes acknowledged ({} by forced shutdowns), \
-             {} wait for an operator, {} virtual hours, longest healing {:.1} s",
+             {} operator decisions, {} virtual hours, longest healing {:.1} s",
             self.runs,
             self.failures.len(),
             self.elections,
             self.acknowledged,
             self.forced,
-            self.judged,
+            self.decisions,
             self.virtual_s / 3600,
             self.longest_healing_ms as f64 / 1e3
         )

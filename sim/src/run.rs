@@ -40,8 +40,8 @@ pub struct Outcome {
     pub acknowledged: u64,
     /// Of them by an orderly shutdown past the agent (decision 6): not held against the protocol.
     pub forced: u64,
-    /// It ended with an INVALID node that alone has something that was acknowledged: an operator must judge.
-    pub judged: bool,
+    /// Number of commands with which the operator has chosen a primary.
+    pub decisions: u64,
     /// Messages between agents.
     pub messages: u64,
     /// The log, if it was wanted.
@@ -71,7 +71,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 23] = [
+const RULES: [(&str, Rule); 24] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -93,6 +93,7 @@ const RULES: [(&str, Rule); 23] = [
     ("carry-over-first", Rule::CarryOverFirst),
     ("newer-configs-only", Rule::NewerConfigsOnly),
     ("weigh-doubt", Rule::WeighPossibleLoss),
+    ("chosen-node-leads", Rule::ChosenNodeLeads),
     ("lower-only-alone", Rule::LowerOnlyAlone),
     ("harden-before-third", Rule::HardenBeforeThird),
 ];
@@ -124,8 +125,7 @@ pub(crate) fn run_covered(schedule: &Schedule, subject: Subject) -> (Outcome, Co
 fn outcome_of(mut world: World) -> (Outcome, Coverage) {
     world.run();
     let coverage = world.coverage.take().unwrap_or_default();
-    let healing_us =
-        world.settled.filter(|_| !world.judged).zip(world.healed).map(|(settled, healed)| settled - healed);
+    let healing_us = world.settled.zip(world.healed).map(|(settled, healed)| settled - healed);
     let outcome = Outcome {
         violation: world.history.violation.clone(),
         took_us: world.now,
@@ -133,7 +133,7 @@ fn outcome_of(mut world: World) -> (Outcome, Coverage) {
         elections: world.history.elections(),
         acknowledged: world.history.acknowledged_count(),
         forced: world.history.forced,
-        judged: world.judged,
+        decisions: world.decisions,
         messages: world.messages,
         lines: world.log.into_lines(),
     };

@@ -98,7 +98,10 @@ impl Scenario {
         self.world.heal();
         self.world.run();
         self.assert_sound();
-        assert!(self.world.settled.is_some() && !self.world.judged, "an operator must judge");
+        assert!(
+            self.world.settled.is_some() && self.world.decisions == 0,
+            "an operator had to choose the primary"
+        );
     }
 
     fn assert_sound(&self) {

@@ -4,6 +4,7 @@
 //! and the simulator show or act on its result.
 
 mod cluster;
+mod deadlock;
 mod failover;
 mod finding;
 mod health;

@@ -1,8 +1,8 @@
 //! The reason why no server takes writes, and the command that ends the outage.
 
-use crate::cluster::{received, voters};
+use crate::cluster::voters;
 use crate::{Cluster, Remedy};
-use xenon_api::{Code, Command, NodeStatus};
+use xenon_api::{Code, NodeStatus};
 use xenon_election::NodeId;
 
 /// The reason why no server takes writes.
@@ -15,7 +15,7 @@ pub struct NoPrimary {
 }
 
 impl NoPrimary {
-    fn because(text: impl Into<String>) -> Self {
+    pub(crate) fn because(text: impl Into<String>) -> Self {
         Self { text: text.into(), remedy: None }
     }
 }
@@ -53,9 +53,9 @@ impl Cluster<'_> {
                 leader.id
             )));
         }
-        let there: Vec<&NodeStatus> = self.statuses().collect();
+
         let undecided = "no primary: no leader is elected; if it stays so, xenoncli explain says why";
-        Some(nobody_may_lead(&there).unwrap_or_else(|| NoPrimary::because(undecided)))
+        Some(self.deadlock().unwrap_or_else(|| NoPrimary::because(undecided)))
     }
 
     /// Says how many servers must run before a commit can end (L4); `None` if enough do. One of two goes on alone (C5).
@@ -71,37 +71,4 @@ impl Cluster<'_> {
             format!(" before another one runs: {run} of {} do, {needed} are needed; see below", servers.len())
         })
     }
-}
-
-/// Returns the advice for when no node that answers may lead; `None` while one may.
-fn nobody_may_lead(there: &[&NodeStatus]) -> Option<NoPrimary> {
-    let have_data = || there.iter().filter(|status| status.mysql.alive);
-    if let Some(paused) = there.iter().find(|status| status.unfit_cause() == Some(Code::Paused))
-        && there.iter().all(|status| status.unfit.is_some())
-    {
-        let text = format!(
-            "no primary: the cluster is paused, so nobody is elected; end the pause: {}",
-            Command::Resume
-        );
-        return Some(NoPrimary { text, remedy: Some(Remedy::new(&paused.id, Command::Resume)) });
-    }
-    if have_data().next().is_none() || there.iter().any(|status| status.unfit.is_none()) {
-        return None;
-    }
-    let invalid: Vec<&NodeStatus> = have_data().copied().filter(|status| !status.errant.is_empty()).collect();
-    let has_all = |one: &&&NodeStatus| {
-        let has = received(one);
-        invalid.iter().all(|other| has.contains_set(&received(other).subtract(&other.errant)))
-    };
-    let Some(best) = invalid.iter().find(has_all).or(invalid.first()) else {
-        return Some(NoPrimary::because("no primary: no node may lead; see below why, and what to do"));
-    };
-    let text = format!(
-        "no primary: no node that answers may lead. Bring the missing nodes back. If they are lost for good, run on \
-         {}: xenoncli raft trytoleader --with-errant (its {} errant transaction(s) become the cluster's). Then \
-         remove the lost nodes (xenoncli cluster remove); the others are rebuilt from it",
-        best.id,
-        best.errant.count()
-    );
-    Some(NoPrimary { text, remedy: Some(Remedy::new(&best.id, Command::LeadWithErrant)) })
 }

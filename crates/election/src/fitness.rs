@@ -2,6 +2,7 @@
 
 use crate::core::Election;
 use crate::message::Report;
+use crate::rules::Rule;
 
 impl Election {
     /// Why this node may not campaign; `None` when it may.
@@ -28,7 +29,7 @@ impl Election {
         if self.is_paused() {
             return Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());
         }
-        if self.chosen_by_operator {
+        if self.chosen_by_operator && self.rules.keep(Rule::ChosenNodeLeads) {
             return self.unfit_server();
         }
         if !self.record.errant.is_empty() {

@@ -60,6 +60,8 @@ pub enum Rule {
     CarryOverFirst,
     /// C6: of those that are left when a majority is given up, the first leader has the vote of every one.
     AskAllWhenForced,
+    /// C6, I8: the node that an operator has chosen campaigns, even with errant transactions or lost rows.
+    ChosenNodeLeads,
     /// C2: a node takes newer configs only.
     NewerConfigsOnly,
     /// S3: the vote of a node that may have lost what it acknowledged counts only beside all the others'.

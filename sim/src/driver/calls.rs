@@ -4,7 +4,7 @@ use crate::schedule::text::node_of;
 use crate::world::World;
 use crate::world::queue::{Happening, MS, SECOND, Us};
 use std::sync::mpsc::Sender;
-use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request};
+use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_node::{Caller, Input};
 
@@ -16,6 +16,10 @@ pub(crate) enum Waits {
     Nobody,
     /// An operator, who reads it.
     Operator,
+    /// C6: an operator confirms the plan at this node.
+    MajorityPlan {
+        at: usize,
+    },
     /// A procedure of this node waits for a reply or a timer.
     Procedure {
         at: usize,
@@ -30,7 +34,7 @@ pub(crate) enum Waits {
 
 impl World {
     /// Asks another agent, or this host's own.
-    pub(super) fn call(&mut self, from: usize, to: &NodeId, request: Request, waits: Waits) {
+    pub(crate) fn call(&mut self, from: usize, to: &NodeId, request: Request, waits: Waits) {
         let caller = self.next_caller(waits);
         let call =
             Call { version: PROTOCOL_VERSION, who: format!("agent of {}", self.nodes[from].id), request };
@@ -76,7 +80,10 @@ impl World {
     /// `None`: there is none in time.
     pub(crate) fn on_answer(&mut self, caller: Caller, reply: Option<Reply>) {
         match (self.callers.remove(&caller), reply) {
-            (Some(Waits::Operator), Some(reply)) => {
+            (Some(Waits::MajorityPlan { at }), Some(Reply::Ok(Response::Majority(plan)))) => {
+                self.confirm_majority(at, &plan)
+            }
+            (Some(Waits::Operator | Waits::MajorityPlan { .. }), Some(reply)) => {
                 self.log.tell(self.now, "-", "answer", || match &reply {
                     Reply::Ok(response) => format!("{response:?}"),
                     Reply::Refused(refused) => format!("refused: {refused}"),
@@ -91,7 +98,7 @@ impl World {
             (Some(Waits::Tail { at, op }), _) => {
                 self.on_tail(at, op, Err("it does not answer".to_owned()));
             }
-            (Some(Waits::Nobody | Waits::Operator) | None, _) => {}
+            (Some(Waits::Nobody | Waits::Operator | Waits::MajorityPlan { .. }) | None, _) => {}
         }
     }
 }

@@ -1,30 +1,21 @@
-//! I6: after faults heal, one leader serves within a bounded time, and every node that is not INVALID follows it and
-//! has everything.
+//! I6: after faults heal, one leader serves within a bounded time, and every member follows it, has everything and is
+//! in no doubt.
 
-use crate::driver::Agent;
+use super::BOUND;
+use crate::world::World;
 use crate::world::queue::{Happening, MS, SECOND, Us};
-use crate::world::{Node, World};
-use xenon_election::{Directive, Standing, State};
+use xenon_election::{Directive, Standing};
 
-/// The bound.
-const BOUND: Us = 180 * SECOND;
-/// An operator sees to what is left over after so long.
-const CHECKED_AFTER: Us = 15 * SECOND;
 const AGAIN: Us = 250 * MS;
 
 impl World {
     pub(crate) fn inspect(&mut self) {
         let Some(healed) = self.healed else { return };
-        let lacking = self.lacking();
-        match lacking {
+        match self.lacking() {
+            _ if self.awaits_primary.is_some() => self.check_no_dead_end(healed),
             None if self.now > healed + 3 * SECOND => {
                 self.settled = Some(self.now);
                 return self.tell(0, "settled", || "all is well".to_owned());
-            }
-            Some(_) if self.now > healed + BOUND && self.waits_for_a_judge() => {
-                self.settled = Some(self.now);
-                self.judged = true;
-                return self.tell(0, "settled", || "an operator must judge an INVALID node".to_owned());
             }
             Some(what) if self.now > healed + BOUND => {
                 let sentence = format!("{} s after everything healed {what}", BOUND / SECOND);
@@ -32,39 +23,8 @@ impl World {
             }
             _ => {}
         }
-        if self.now > healed + CHECKED_AFTER {
-            if self.is_paused() {
-                self.ask_pause(false);
-            }
-            self.ask_the_stopped();
-        }
+        self.follow_status();
         self.plan(AGAIN, Happening::Inspect);
-    }
-
-    /// Only an INVALID node has something that was acknowledged: nobody may lead without it, and it may not lead. What
-    /// becomes of its stray transactions is for an operator to say (or for W1, once it is there).
-    fn waits_for_a_judge(&self) -> bool {
-        let acknowledged = self.history.all_acknowledged();
-        let invalid = |node: &&Node| node.agent.as_ref().is_some_and(is_invalid);
-        let has_all = |node: &Node| node.mysqld.on_disk().contains_set(&acknowledged);
-        self.leader().is_none()
-            && self.nodes.iter().filter(invalid).any(has_all)
-            && !self.nodes.iter().filter(|node| !invalid(node)).any(has_all)
-    }
-
-    /// Whoever could not be switched on again when everything healed, because it could not save.
-    fn ask_the_stopped(&mut self) {
-        for at in 0..self.nodes.len() {
-            let stopped = |agent: &Agent| *agent.core().directive() == Directive::Stopped;
-            if self.nodes[at].agent.as_ref().is_some_and(stopped) {
-                self.ask_disable(at, false);
-            }
-        }
-    }
-
-    fn is_paused(&self) -> bool {
-        let agents = self.nodes.iter().filter_map(|node| node.agent.as_ref());
-        agents.filter_map(|agent| agent.core().record().config.as_ref()).any(|config| config.paused)
     }
 
     /// What is not yet as it should be.
@@ -104,8 +64,8 @@ impl World {
     fn not_following(&self, at: usize, leader: usize) -> Option<String> {
         let (node, source) = (&self.nodes[at], &self.nodes[leader]);
         let Some(agent) = &node.agent else { return Some(format!("{}'s agent does not run", node.id)) };
-        if is_invalid(agent) {
-            return None;
+        if let Some(loss) = &agent.core().record().possible_loss {
+            return Some(format!("{} is still in doubt: {}", node.id, loss.reason));
         }
         if node.witness {
             let heard = agent.core().leader() == Some(&source.id);
@@ -136,9 +96,4 @@ impl World {
         }
         None
     }
-}
-
-/// A learner is shown as LEARNER, errant or not.
-fn is_invalid(agent: &Agent) -> bool {
-    agent.core().state() == State::Invalid || matches!(agent.core().directive(), Directive::Invalid { .. })
 }

@@ -7,20 +7,24 @@ mod i4_identity;
 mod i5_address;
 mod i6_convergence;
 mod i7_config;
+mod i8_no_dead_end;
 mod l2_open;
 mod s3_relay_logs;
 mod w_data;
 
 use crate::mysqld::Tx;
-use crate::world::queue::Us;
+use crate::world::queue::{SECOND, Us};
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_election::{ConfigId, Term};
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
+/// The time that a cluster has to recover (I6, I8).
+const BOUND: Us = 180 * SECOND;
+
 /// A broken invariant, with the sentence that says how.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Its name in the protocol: I1 … I7, L2, S3, T1, W1, W4; or `busy`.
+    /// Its name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy`.
     pub invariant: &'static str,
     /// What happened.
     pub sentence: String,

@@ -78,7 +78,9 @@ pub(crate) fn schedule(seed: u64, wanted: Wanted) -> Schedule {
     let mut rng = Rng::of(seed, STREAM);
     let nodes = wanted.nodes.unwrap_or_else(|| [3, 3, 3, 3, 5, 5, 5, 4, 2, 2, 1][rng.index(11)]);
     let mariadb = wanted.mariadb.unwrap_or_else(|| Rng::of(seed, SERVER_STREAM).percent(MARIADB_PERCENT));
-    Schedule { mariadb, ..of_size(seed, nodes, &mut rng) }
+    let mut schedule = Schedule { mariadb, ..of_size(seed, nodes, &mut rng) };
+    super::correlated::add(&mut schedule);
+    schedule
 }
 
 fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {

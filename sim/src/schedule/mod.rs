@@ -1,5 +1,6 @@
 //! What goes wrong in a run, as data: made from a seed, written and read as text, and shortened entry by entry.
 
+mod correlated;
 pub(crate) mod generate;
 pub(crate) mod shrink;
 pub(crate) mod text;

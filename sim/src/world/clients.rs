@@ -20,7 +20,9 @@ pub(crate) struct Client {
 
 impl World {
     pub(crate) fn on_client(&mut self, client: usize, turn: u64) {
-        if self.clients[client].turn != turn || self.healed.is_some_and(|at| self.now > at + 2 * SECOND) {
+        let is_over =
+            self.awaits_primary.is_none() && self.healed.is_some_and(|at| self.now > at + 2 * SECOND);
+        if self.clients[client].turn != turn || is_over {
             return;
         }
         let turn = turn + 1;

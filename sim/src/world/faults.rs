@@ -2,9 +2,7 @@
 
 use super::World;
 use super::queue::{Happening, MS, SECOND, Us};
-use crate::mysqld::Process;
 use crate::schedule::{Fault, Traffic};
-use xenon_api::Request;
 
 /// After a disturbance an agent needs so long to come to itself.
 const COMES_TO_ITSELF: Us = 3 * SECOND;
@@ -219,7 +217,7 @@ impl World {
         self.plan(boots, Happening::AgentStarts { at });
     }
 
-    /// Every fault ends; what hung goes on, what was off is switched on.
+    /// Ends every fault except the loss of hosts. A pause or a disabled node is left for the operator to find.
     pub(crate) fn heal(&mut self) {
         self.healed = Some(self.now);
         self.log.tell(self.now, "-", "heal", || "every fault ends".to_owned());
@@ -240,18 +238,8 @@ impl World {
             self.continue_server(at);
             self.hang_agent(at, false);
             self.restore_power(at);
-            self.ask_disable(at, false);
-            self.start_what_is_down(at);
         }
-        self.return_lost_hosts();
-        self.ask_pause(false);
+        self.awaits_primary = Some(self.history.acknowledged_count());
         self.plan(SECOND, Happening::Inspect);
-    }
-
-    /// An operator does it (xenoncli mysql start).
-    fn start_what_is_down(&mut self, at: usize) {
-        if self.nodes[at].mysqld.process == Process::Down && !self.nodes[at].witness {
-            self.command(at, Request::MysqlStart);
-        }
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod faults;
 pub(crate) mod network;
 pub(crate) mod operator;
 pub(crate) mod queue;
+mod remedies;
 pub(crate) mod situation;
 
 use crate::driver::{Agent, Dead, Folders, Operation, Waits};
@@ -150,8 +151,12 @@ pub(crate) struct World {
     pub(crate) opened: u64,
     /// Everything is healed since then.
     pub(crate) healed: Option<Us>,
-    /// It ended so that an operator must say what becomes of an INVALID node.
-    pub(crate) judged: bool,
+    /// I8 is being checked: the number of acknowledged transactions at the last check.
+    pub(crate) awaits_primary: Option<u64>,
+    /// When the operator last read the status.
+    status_read: Us,
+    /// Number of commands with which the operator has chosen a primary.
+    pub(crate) decisions: u64,
     /// Everything is as it should be.
     pub(crate) settled: Option<Us>,
 }
@@ -190,7 +195,9 @@ impl World {
             coverage: None,
             opened: 0,
             healed: None,
-            judged: false,
+            awaits_primary: None,
+            status_read: 0,
+            decisions: 0,
             settled: None,
         };
         for at in 0..count {

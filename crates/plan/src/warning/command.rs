@@ -38,7 +38,10 @@ pub enum Command {
     /// Campaigns with errant transactions, which become the cluster's.
     LeadWithErrant,
     /// Continues with the members that are left, and accepts a possible loss.
-    ForceMajority,
+    ForceMajority {
+        /// The endpoint of the node that becomes the primary.
+        node: String,
+    },
     /// Cancels a scheduled switchover, or dismisses its failure.
     CancelSwitchover,
     /// A command from a newer agent. The message contains its command line.
@@ -54,6 +57,7 @@ impl Command {
             Self::Resume
                 | Self::Rebuild { .. }
                 | Self::AddMember { .. }
+                | Self::ForceMajority { .. }
                 | Self::EndMaintenance { .. }
                 | Self::CancelSwitchover
         )
@@ -73,7 +77,7 @@ impl fmt::Display for Command {
             Self::AddMember { node } => write!(f, "xenoncli cluster add {node}"),
             Self::EndMaintenance { node } => write!(f, "xenoncli maintenance {node} --end"),
             Self::LeadWithErrant => f.write_str("xenoncli raft trytoleader --with-errant"),
-            Self::ForceMajority => f.write_str("xenoncli cluster force-majority"),
+            Self::ForceMajority { node } => write!(f, "xenoncli cluster force-majority --confirm {node}"),
             Self::CancelSwitchover => f.write_str("xenoncli cluster switchover --cancel"),
             Self::Unknown => f.write_str("xenoncli status"),
         }

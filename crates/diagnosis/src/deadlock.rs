@@ -1,0 +1,131 @@
+//! Elections that cannot succeed although a majority answers, and the command that resolves each (I8).
+
+use crate::cluster::{received, voters};
+use crate::{Cluster, NoPrimary, Remedy};
+use xenon_api::{Code, Command, NodeStatus, Outage, Survivors};
+
+/// No risky command is proposed for a shorter outage: positions still change, and an election may be under way.
+const DECISION_AFTER_MS: u64 = 5_000;
+
+impl Cluster<'_> {
+    /// Returns why no leader can be elected; `None` while an election may still succeed.
+    pub(crate) fn deadlock(&self) -> Option<NoPrimary> {
+        let survivors = self.survivors();
+        let decision = || match &survivors {
+            Some(survivors) => self.decision(survivors),
+            None => self.decision_for_older_agents(),
+        };
+        self.paused_election(survivors.as_ref()).or_else(decision).or_else(|| self.unfit_servers())
+    }
+
+    /// Returns `None` if an agent is too old to report its election state, or still hears a leader.
+    fn survivors(&self) -> Option<Survivors<'_>> {
+        let statuses = || self.statuses().filter(|status| !self.is_foreign(status));
+        let newest = statuses().max_by_key(|status| status.election.as_ref().map(|facts| facts.config))?;
+        let members = statuses().filter(|status| newest.members.iter().any(|member| member.id == status.id));
+        Some(Survivors {
+            voters: voters(newest).map(|voter| (&voter.id, voter.priority)).collect(),
+            facts: members
+                .map(|status| Some((&status.id, status.election.as_deref()?)))
+                .collect::<Option<_>>()?,
+        })
+    }
+
+    /// Without a leader, `resume` lets only one node campaign (T4), so it has to run on a node that can win.
+    fn paused_election(&self, survivors: Option<&Survivors>) -> Option<NoPrimary> {
+        let best = survivors.and_then(|survivors| survivors.best(None));
+        let paused = self.statuses().filter(|status| status.unfit_cause() == Some(Code::Paused));
+        let node = &paused.min_by_key(|status| Some(&status.id) != best)?.id;
+        let place = if node.as_str() == self.local { String::new() } else { format!(" on {node}") };
+        let text = format!(
+            "no primary: the cluster is paused, so nobody is elected; end the pause{place}: {}",
+            Command::Resume
+        );
+        Some(NoPrimary { text, remedy: Some(Remedy::new(node, Command::Resume)) })
+    }
+
+    fn decision(&self, survivors: &Survivors) -> Option<NoPrimary> {
+        // Starting a server or enabling a node risks nothing, and those nodes' findings ask for it.
+        let all_take_part = survivors.facts.values().all(|facts| {
+            !facts.is_disabled && (facts.position.is_some() || facts.is_witness || facts.cluster.is_none())
+        });
+        if !all_take_part || survivors.can_elect() || Outage::of(self.statuses())?.for_ms < DECISION_AFTER_MS
+        {
+            return None;
+        }
+        let Some(node) = survivors.best(None) else {
+            return Some(NoPrimary::because(
+                "no primary: the data of the nodes has diverged; for the choices: xenoncli cluster force-majority --dry-run",
+            ));
+        };
+        let (facts, status) = (survivors.facts.get(node)?, self.status(node.as_str())?);
+        if let Some(why) = &facts.unfit {
+            return self.unfit_servers().or_else(|| {
+                Some(NoPrimary::because(format!(
+                    "no primary: {node} has the most recent data, and may not lead: {why}"
+                )))
+            });
+        }
+        if !status.errant.is_empty() && facts.incomplete.is_none() && survivors.would_win(node) {
+            return Some(lead_with_errant(status));
+        }
+        let cause = if facts.incomplete.is_some() {
+            "every node with the most recent transactions may lack rows"
+        } else if survivors.facts.values().any(|facts| facts.is_in_doubt) {
+            "too many voters may have lost what they acknowledged"
+        } else {
+            "no node that may lead gets enough votes"
+        };
+        let silent: Vec<&str> =
+            self.nodes.iter().filter(|node| node.status.is_err()).map(|node| node.id).collect();
+        let advice = match silent.is_empty() {
+            true => "Continue with the best node".to_owned(),
+            false => format!(
+                "Bring back {}. Only if that is impossible, continue with the best remaining node",
+                silent.join(", ")
+            ),
+        };
+        let command = Command::ForceMajority { node: node.to_string() };
+        let text = format!(
+            "no primary: {cause}. {advice}: {command} (--dry-run in place of --confirm shows what may be lost)"
+        );
+        Some(NoPrimary { text, remedy: Some(Remedy::new(node, command)) })
+    }
+
+    fn decision_for_older_agents(&self) -> Option<NoPrimary> {
+        let invalid = || self.statuses().filter(|status| status.mysql.alive && !status.errant.is_empty());
+        let has_all = |one: &&NodeStatus| {
+            invalid().all(|other| received(one).contains_set(&received(other).subtract(&other.errant)))
+        };
+        invalid().find(has_all).filter(|_| self.all_are_unfit()).map(lead_with_errant)
+    }
+
+    fn unfit_servers(&self) -> Option<NoPrimary> {
+        let alive = || self.statuses().filter(|status| status.mysql.alive);
+        if !self.all_are_unfit() || alive().next().is_none() {
+            return None;
+        }
+        Some(NoPrimary::because(match alive().all(|status| status.warns_of(&[Code::ApplierStopped])) {
+            true => {
+                "no primary: no node may lead, because every applier has stopped on an error (see below). Correct its \
+                     cause on one node, with sql_log_bin=0, and do not skip the transaction"
+            }
+            false => "no primary: no node may lead; see below why, and what to do",
+        }))
+    }
+
+    fn all_are_unfit(&self) -> bool {
+        self.statuses().all(|status| status.unfit.is_some())
+    }
+}
+
+fn lead_with_errant(best: &NodeStatus) -> NoPrimary {
+    let text = format!(
+        "no primary: no node that answers may lead. Bring the missing nodes back. If they are lost for good, run on \
+         {}: xenoncli raft trytoleader --with-errant (its {} errant transaction(s) become the cluster's). Then \
+         remove the lost nodes (xenoncli cluster remove); the others are rebuilt from it",
+        best.id,
+        best.errant.count()
+    );
+    NoPrimary { text, remedy: Some(Remedy::new(&best.id, Command::LeadWithErrant)) }
+}

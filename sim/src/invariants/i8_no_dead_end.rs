@@ -1,0 +1,52 @@
+//! I8: if a majority of the voters is up and the members that are up hold every acknowledged transaction, a primary
+//! opens. It does so by itself or after one decision that the status proposes. Lost hosts stay down until then.
+
+use super::BOUND;
+use crate::world::queue::{SECOND, Us};
+use crate::world::{Node, World};
+use xenon_election::GroupConfig;
+
+impl World {
+    /// Checks the invariant, and brings the lost hosts back once it is met or does not apply.
+    pub(super) fn check_no_dead_end(&mut self, healed: Us) {
+        let acknowledged = self.history.acknowledged_count();
+        let has_progress =
+            self.awaits_primary.replace(acknowledged).is_some_and(|before| acknowledged > before);
+        let is_open = self.leader().is_some_and(|at| self.nodes[at].mysqld.takes_writes());
+        if has_progress && is_open || !self.survivors_suffice() {
+            self.awaits_primary = None;
+            self.return_lost_hosts();
+        } else if self.now > healed + BOUND {
+            let status = self.read_status().map(|health| health.text).unwrap_or_default();
+            let sentence = format!("no write succeeds for {} s; the status says: {status}", BOUND / SECOND);
+            self.history.broken("I8", sentence);
+        }
+    }
+
+    /// Counts a command with which the operator accepts a risk to the data.
+    pub(crate) fn note_decision(&mut self) {
+        self.decisions += 1;
+        if self.decisions > 1 {
+            self.history.broken("I8", "the status asks for a second decision".to_owned());
+        }
+    }
+
+    /// Returns whether the premise holds. A lost leader may have changed the members without telling the survivors, so
+    /// it must hold for the newest config and for the newest one that a survivor has.
+    fn survivors_suffice(&self) -> bool {
+        let survivors = || self.nodes.iter().filter(|node| !node.is_lost);
+        let suffice = |config: &GroupConfig| {
+            let members = survivors().filter(|node| config.members.contains_key(&node.id));
+            let missing = members
+                .fold(self.history.all_acknowledged(), |rest, node| rest.subtract(&node.mysqld.on_disk()));
+            missing.is_empty()
+                && survivors().filter(|node| config.is_voter(&node.id)).count() >= config.majority()
+        };
+        newest_config(self.nodes.iter()).is_some_and(suffice)
+            && newest_config(survivors()).is_some_and(suffice)
+    }
+}
+
+fn newest_config<'a>(nodes: impl Iterator<Item = &'a Node>) -> Option<&'a GroupConfig> {
+    nodes.filter_map(|node| node.record.as_ref()?.config.as_ref()).max_by_key(|config| config.id)
+}
