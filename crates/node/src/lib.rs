@@ -61,6 +61,7 @@ pub use report::follow_up::FollowUp;
 pub use report::metric_counters::{By, MetricCounters};
 pub use report::trace::timing_of;
 pub use server::disk::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskAttempt, Target};
+pub use server::freeze::{Freeze, FreezeError, FreezeStep};
 pub use server::harmless::Reading;
 pub use server::local::Mysqld;
 pub use server::observation::{configured_unfit, wish};

@@ -12,8 +12,10 @@ use crate::world::queue::{Happening, MS, SECOND, Us};
 use std::collections::VecDeque;
 use std::time::Duration;
 use xenon_election::Ticket;
-use xenon_gtid::{Gtid, GtidSet, Uuid};
-use xenon_node::{Done, Input, Op, OperationOutcome, Rescue, StepOutcome, StepReport};
+use xenon_gtid::{Gtid, GtidSet};
+use xenon_node::{
+    Done, Freeze, FreezeError, FreezeStep, Input, Op, OperationOutcome, Rescue, StepOutcome, StepReport,
+};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Planned, Step};
 
@@ -59,11 +61,7 @@ pub(crate) struct Operation {
 
 enum Purpose {
     Plan,
-    /// Whether the server looked like a primary, whose clients are sent away first; and whose receivers are left alone.
-    Freeze {
-        is_primary: bool,
-        spare: Option<Uuid>,
-    },
+    Freeze(Freeze),
     ReadDead,
     Quiesce(Ticket),
     CatchUp(Ticket),
@@ -110,11 +108,14 @@ impl World {
                 drain_left = us(around.drain);
                 (Purpose::Plan, steps)
             }
-            Op::Freeze(_, drain, is_primary, spare) => {
-                drain_left = us(drain);
-                let away = is_primary.then(|| planned(Step::GoOffline));
-                let rest = [planned(Step::CloseWrites), planned(Step::StopReceiver)];
-                (Purpose::Freeze { is_primary, spare }, away.into_iter().chain(rest).collect())
+            Op::Freeze(_, freeze) => {
+                drain_left = us(freeze.drain);
+                let steps = freeze.steps().iter().map(|step| match step {
+                    FreezeStep::GoOffline => Step::GoOffline,
+                    FreezeStep::CloseWrites => Step::CloseWrites,
+                    FreezeStep::StopReceiver => Step::StopReceiver,
+                });
+                (Purpose::Freeze(freeze), steps.map(planned).collect())
             }
             Op::Quiesce(ticket) => (Purpose::Quiesce(ticket), vec![planned(Step::CloseWrites)]),
             Op::FreezeDead(..) => (Purpose::ReadDead, Vec::new()),
@@ -234,8 +235,7 @@ impl World {
             };
         };
         operation.began_us = now;
-        let spared =
-            matches!(operation.purpose, Purpose::Freeze { spare: Some(spare), .. } if Some(spare) == source);
+        let spared = matches!(operation.purpose, Purpose::Freeze(freeze) if source.is_some() && freeze.spare == source);
         if planned.step == Step::StopReceiver && spared {
             operation.steps.pop_front();
             return true;
@@ -359,11 +359,8 @@ impl World {
                 self.report(at, Err(why));
                 return self.stop_here(at);
             }
-            Purpose::Freeze { is_primary, .. } => {
-                // D3: what keeps the agent's own statements waiting drains no better than a client's commit.
-                let drain_timed_out = *is_primary && why == NO_ANSWER;
-                OperationOutcome::Frozen { result: Err(why), drain_timed_out }
-            }
+            Purpose::Freeze(freeze) if why == NO_ANSWER => freeze.failed(FreezeError::Timeout(why)),
+            Purpose::Freeze(freeze) => freeze.failed(FreezeError::Failed(why)),
             Purpose::ReadDead => OperationOutcome::Frozen { result: Err(why), drain_timed_out: false },
             Purpose::Quiesce(ticket) => OperationOutcome::Quiesced { ticket: *ticket, result: Err(why) },
             Purpose::CatchUp(ticket) => OperationOutcome::CaughtUp { ticket: *ticket, result: Err(why) },
@@ -385,9 +382,8 @@ impl World {
                 self.report(at, Ok(outcome));
                 if stops { self.stop_here(at) } else { self.begin_next(at) }
             }
-            Purpose::Freeze { .. } if timed_out => {
-                let result = Err("its commits do not drain".to_owned());
-                operation.outcome = Some(OperationOutcome::Frozen { result, drain_timed_out: true });
+            Purpose::Freeze(freeze) if timed_out => {
+                operation.outcome = Some(freeze.failed(FreezeError::NotDrained));
                 self.done(at, None)
             }
             Purpose::Quiesce(ticket) if timed_out => {
@@ -409,7 +405,7 @@ impl World {
                 operation.outcome = Some(OperationOutcome::CaughtUp { ticket: *ticket, result });
                 self.done(at, None)
             }
-            Purpose::Freeze { .. } | Purpose::ReadDead | Purpose::Rescue(..) => {
+            Purpose::Freeze(_) | Purpose::ReadDead | Purpose::Rescue(..) => {
                 operation.steps.pop_front();
                 self.begin_next(at)
             }
@@ -439,7 +435,7 @@ impl World {
         };
         let position = state.as_ref().map(|state| self.position(at, state));
         let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
-        if let Purpose::Freeze { .. } = operation.purpose
+        if let Purpose::Freeze(_) = operation.purpose
             && operation.outcome.is_none()
         {
             let result = position.map_or(unread, Ok);

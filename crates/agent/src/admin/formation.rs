@@ -16,8 +16,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_millis(1300);
 /// The server is observed for this: the last observation may be older than what somebody has just written.
 pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
     let (wish, never_led) = (wish(&context.config), known.never_led);
-    let error = &known.observe_error;
-    let denied = error.contains("access denied").then(|| not_let_in(error));
+    let denied = known.access_denied.map(|error| not_let_in(&error));
     let mut facts = FormationFacts { wish, never_led, ..FormationFacts::default() };
     if !facts.wish.witness {
         // Of a server that does not answer in time, only the last observation's error counts.

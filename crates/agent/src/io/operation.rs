@@ -8,9 +8,11 @@ use futures_util::FutureExt;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use xenon_gtid::{GtidSet, Uuid};
+use xenon_gtid::GtidSet;
 use xenon_mysql::{Applied, Control, Ended, Ensured, ReadOnlyOutcome, SqlError, Stopped};
-use xenon_node::{Done, Input, Op, OperationOutcome, StepOutcome, StepReport, Surroundings};
+use xenon_node::{
+    Done, Freeze, FreezeError, FreezeStep, Input, Op, OperationOutcome, StepOutcome, StepReport, Surroundings,
+};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Planned, Step, Variables};
 
@@ -29,7 +31,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// applier runs on, which must not run when a position is read or a leader followed.
 pub(super) async fn run(id: u64, op: Op, clear: bool, context: Arc<Context>) {
     let all = async {
-        let cleared = if clear && must_be_clear(&op) { clear_rescue(&context).await } else { Ok(false) };
+        let cleared = if clear { clear_rescue(&context).await } else { Ok(false) };
         match cleared {
             Err(why) if matches!(op, Op::Steps(..)) => (OperationOutcome::NotCleared(why), None, false),
             Err(why) => (OperationOutcome::Frozen { result: Err(why), drain_timed_out: false }, None, false),
@@ -45,25 +47,6 @@ pub(super) async fn run(id: u64, op: Op, clear: bool, context: Arc<Context>) {
     context.report(Input::Done(Box::new(done))).await;
 }
 
-/// V3: a position must not grow behind what is read; F2, L2: nor mix with what a leader has. A primary was clear when
-/// it wrote its marker, and its deposition waits for nothing.
-fn must_be_clear(op: &Op) -> bool {
-    match op {
-        Op::Freeze(_, _, is_primary, _) => !is_primary,
-        Op::Steps(steps, _) => steps.iter().any(|planned| {
-            matches!(
-                planned.step,
-                Step::ResetSource { .. }
-                    | Step::Repoint { .. }
-                    | Step::StartReceiver
-                    | Step::StartApplier
-                    | Step::WriteMarker { .. }
-            )
-        }),
-        _ => false,
-    }
-}
-
 async fn clear_rescue(context: &Context) -> Result<bool, String> {
     let cleared = async {
         context.mysql_client.control(STATEMENT_TIMEOUT).await?.forget_rescue(STATEMENT_TIMEOUT).await
@@ -75,10 +58,13 @@ async fn carry_out(id: u64, op: Op, context: &Context) -> (OperationOutcome, Opt
     match op {
         Op::Steps(steps, around) => (OperationOutcome::Steps, run_steps(id, steps, &around, context).await),
         // The node knows which freeze was asked for last.
-        Op::Freeze(_, drain, is_primary, spare) => {
-            let (result, drain_timed_out, state) = freeze(context, drain, is_primary, spare).await;
-            (OperationOutcome::Frozen { result, drain_timed_out }, state)
-        }
+        Op::Freeze(_, request) => match freeze(context, request).await {
+            Ok(state) => (
+                OperationOutcome::Frozen { result: Ok(state.received()), drain_timed_out: false },
+                Some(state),
+            ),
+            Err(error) => (request.failed(error), None),
+        },
         Op::FreezeDead(_, places) => {
             let result = binlog::position(&places, context).await;
             (OperationOutcome::Frozen { result, drain_timed_out: false }, None)
@@ -292,35 +278,31 @@ async fn close_writes(control: &mut Control, drain: Duration) -> Result<ReadOnly
     control.set_read_only(drain).await
 }
 
-/// V3 and V5: the server can acknowledge nothing more to a client, accepts nothing more from an older leader,
-/// and only then is its position read.
-async fn freeze(
-    context: &Context,
-    drain: Duration,
-    is_primary: bool,
-    spare: Option<Uuid>,
-) -> (Result<GtidSet, String>, bool, Option<ServerState>) {
-    let frozen = async {
-        let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await?;
-        if is_primary {
-            control.set_offline(true, STATEMENT_TIMEOUT).await?;
-        }
-        if close_writes(&mut control, drain).await? == ReadOnlyOutcome::TimedOut {
-            return Ok(None);
-        }
-        control.freeze_replica(spare, STATEMENT_TIMEOUT).await.map(Some)
+/// Runs the steps of a freeze, and returns the observation that has the position.
+async fn freeze(context: &Context, request: Freeze) -> Result<ServerState, FreezeError> {
+    let failed = |error: SqlError| match error {
+        SqlError::Timeout { .. } => FreezeError::Timeout(error.to_string()),
+        _ => FreezeError::Failed(error.to_string()),
     };
-    match frozen.await {
-        Ok(Some(frozen)) => (Ok(frozen.state.received()), false, Some(frozen.state)),
-        Ok(None) => (Err("its commits do not drain".to_owned()), true, None),
-        Err(error) => {
-            let error: SqlError = error;
-            // D3: a commit that was given up and cannot be ended, such as a marker that nobody acknowledges, keeps
-            // every other statement of the agent waiting. It drains no better than a client's.
-            let undrained = is_primary && matches!(error, SqlError::Timeout { .. });
-            (Err(error.to_string()), undrained, None)
+    let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(failed)?;
+    let mut state = None;
+    for step in request.steps() {
+        match step {
+            FreezeStep::GoOffline => control.set_offline(true, STATEMENT_TIMEOUT).await.map_err(failed)?,
+            FreezeStep::CloseWrites => {
+                match close_writes(&mut control, request.drain).await.map_err(failed)? {
+                    ReadOnlyOutcome::Done => {}
+                    ReadOnlyOutcome::TimedOut => return Err(FreezeError::NotDrained),
+                }
+            }
+            FreezeStep::StopReceiver => {
+                state = Some(
+                    control.freeze_replica(request.spare, STATEMENT_TIMEOUT).await.map_err(failed)?.state,
+                );
+            }
         }
     }
+    state.ok_or_else(|| FreezeError::Failed("no position was read".to_owned()))
 }
 
 /// T1: closed and drained within the bound, or open as before.

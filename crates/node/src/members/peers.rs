@@ -133,11 +133,17 @@ impl Peers {
         if self.account_hosts.0 == now {
             return;
         }
-        let hosts = config.into_iter().flat_map(|config| config.members.keys()).map(|id| {
+        let hosts = config.into_iter().flat_map(|config| config.members.keys()).flat_map(|id| {
             let name = id.as_str().parse::<Endpoint>().ok().map(|endpoint| endpoint.host().to_owned());
             let here = (id == core.id()).then(|| settings.replication_host().to_owned());
-            let heard = self.of(id).iter().map(IpAddr::to_string);
-            name.into_iter().chain(here).chain(heard).collect()
+            let heard: Vec<String> = self.of(id).iter().map(IpAddr::to_string).collect();
+            // A host may connect from another address than its endpoint's, so the account must admit that one too.
+            // For a host name this is unknown: the server may resolve the address to that name.
+            let endpoint = name.as_ref().and_then(|name| name.parse::<IpAddr>().ok());
+            let differs =
+                !heard.is_empty() && endpoint.is_some_and(|address| !self.of(id).contains(&address));
+            let outgoing = differs.then(|| heard.clone());
+            std::iter::once(name.into_iter().chain(here).chain(heard).collect()).chain(outgoing)
         });
         self.account_hosts = (now, hosts.collect());
     }

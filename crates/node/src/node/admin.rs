@@ -28,8 +28,8 @@ pub struct Snapshot {
     pub dangers: Vec<xenon_plan::Danger>,
     /// Its cluster has never had a leader.
     pub never_led: bool,
-    /// Why the last observation failed.
-    pub observe_error: String,
+    /// The error of the last observation, if the server rejected the agent's account.
+    pub access_denied: Option<String>,
     /// The data folder, as the server has said it.
     pub data_dir: Option<PathBuf>,
 }
@@ -92,7 +92,7 @@ impl Node {
             data_voters: config.map_or(0, |config| config.data_voters().count()),
             seen: self.server.seen(&server_context!(self)),
             never_led: self.core.has_never_had_a_leader(),
-            observe_error: self.server.observe_error().to_owned(),
+            access_denied: self.server.access_denied().map(str::to_owned),
             data_dir: self.server.observed().map(|server| PathBuf::from(&server.data_dir)),
         }
     }

@@ -102,6 +102,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     Node::keep_maintenance,
     // Before anything is made of a mysqld that has ended: whoever was told of the pause may have ended it.
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
+    |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
     Node::go_on_stopping,
     |node| {

@@ -372,11 +372,11 @@ impl Rebuild {
                     // container without the program only the other one can.
                     return Some(ForRebuild::StartMysqld);
                 }
-                let denied = cx.server.observe_error().contains("access denied");
-                if denied && cx.now.duration_since(at) > DENIED_TIMEOUT {
+                if let Some(error) = cx.server.access_denied()
+                    && cx.now.duration_since(at) > DENIED_TIMEOUT
+                {
                     let why = format!(
-                        "the copy has the donor's accounts, and this agent's account is not among them: {}",
-                        cx.server.observe_error()
+                        "the copy has the donor's accounts, and this agent's account is not among them: {error}"
                     );
                     self.enter_put_back(cx, out, &why);
                     return None;

@@ -6,7 +6,7 @@ use crate::action::Action;
 use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{GivenCopy, Reply, Request, Response};
-use xenon_election::NodeId;
+use xenon_election::{Election, NodeId};
 use xenon_plan::rebuild::Phase;
 
 /// How often progress is reported.
@@ -19,6 +19,12 @@ impl Rebuild {
     pub(crate) fn gives(&self, now: Instant) -> Option<GivenCopy> {
         let (copy, until) = self.given.as_ref()?;
         (*until > now).then(|| copy.clone())
+    }
+
+    /// Returns the progress of that copy, if its recipient is a voter.
+    pub(crate) fn bytes_copied_by_voter(&self, now: Instant, core: &Election) -> Option<u64> {
+        let copy = self.gives(now)?;
+        core.record().config.as_ref()?.is_voter(&copy.to).then_some(copy.bytes_done)
     }
 }
 
@@ -48,7 +54,7 @@ impl Rebuild {
             bytes_total: job.progress.total,
             bytes_per_s: job.progress.bytes_per_s(),
         };
-        // For operators only: a donor that does not hear it serves its data all the same.
+        // A donor that does not hear it serves its data all the same.
         let (node, request) = (NodeId::new(donor.id.clone()), Request::Copies { copy, over });
         out.act(Action::Tell { node, request });
     }

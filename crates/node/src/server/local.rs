@@ -31,6 +31,8 @@ pub(crate) struct Local {
     pub(super) role: DesiredRole,
     pub(super) server: Option<Arc<ServerState>>,
     pub(super) observe_error: String,
+    /// The last observation failed because the server rejected the agent's account.
+    pub(super) access_denied: bool,
     /// The view that the core got last.
     pub(super) shown: Option<LocalView>,
     /// When the server was observed last.
@@ -204,6 +206,7 @@ impl Local {
             role: DesiredRole::Hold,
             server: server.map(Arc::new),
             observe_error: String::new(),
+            access_denied: false,
             shown: None,
             observed_at: None,
             untold: false,

@@ -3,6 +3,7 @@
 
 use crate::action::{Action, Question};
 
+use crate::server::donor::depends_on_copy;
 use crate::server::local::Local;
 use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
@@ -36,7 +37,8 @@ impl LockWatch {
     /// Ends the sessions that hold up a promotion. At any other time, clients of a replica may lock what they like.
     pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, out: &mut Out) {
         let now = cx.now;
-        self.delays_promotion = local.is_promoting() || must_apply_before_acknowledging(cx, local);
+        self.delays_promotion =
+            local.is_promoting() && !depends_on_copy(cx, local) || must_apply_before_acknowledging(cx, local);
         if !self.delays_promotion {
             self.held_up = HeldUp::default();
         } else if self.wake_at(local).is_some_and(|at| at <= now) {

@@ -3,7 +3,9 @@
 mod binlog_reset;
 mod connections;
 pub(crate) mod disk;
+mod donor;
 mod faults;
+pub(crate) mod freeze;
 pub(crate) mod harmless;
 pub(crate) mod history;
 pub(crate) mod local;
@@ -52,6 +54,7 @@ pub(crate) struct Server {
     non_members: NonMemberWatch,
     connections: ConnectionWatch,
     locks: LockWatch,
+    donor: donor::DonorState,
 }
 
 impl Server {
@@ -76,6 +79,7 @@ impl Server {
             non_members: NonMemberWatch::default(),
             connections: ConnectionWatch::default(),
             locks: LockWatch::default(),
+            donor: donor::DonorState::default(),
         }
     }
 
@@ -169,6 +173,11 @@ impl Server {
     /// Why the last observation failed.
     pub(crate) fn observe_error(&self) -> &str {
         &self.local.observe_error
+    }
+
+    /// Returns the error of the last observation, if the server rejected the agent's account.
+    pub(crate) fn access_denied(&self) -> Option<&str> {
+        self.local.access_denied.then_some(&self.local.observe_error)
     }
 
     /// How mysqld ended last.

@@ -92,6 +92,7 @@ impl Server {
     /// An observation has succeeded.
     pub(crate) fn on_answering(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.observe_error.clear();
+        self.local.access_denied = false;
         let due = self.local.find_again.is_none_or(|at| at <= cx.now);
         if self.local.mysqld.is_none() && !self.local.in_transit && due {
             self.find_mysqld(out);
@@ -101,6 +102,7 @@ impl Server {
     /// An observation has failed.
     pub(crate) fn on_not_observed(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
         self.local.observe_error = error.to_string();
+        self.local.access_denied = matches!(error, SqlError::AccessDenied { .. });
         self.watch_error(cx, out, error);
         if !self.is_still_as_seen(error) {
             self.local.server = None;

@@ -1,12 +1,13 @@
 //! Operations at the local server: one at a time, carried out by the agent or the simulator.
 
+use super::freeze::Freeze;
 use crate::recovery::Rescue;
 use std::time::Duration;
 use xenon_election::Ticket;
-use xenon_gtid::{GtidSet, Uuid};
+use xenon_gtid::GtidSet;
 use xenon_plan::account::Members;
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Ensured, LogPaths, Planned};
+use xenon_plan::{Ensured, LogPaths, Planned, Step};
 
 /// D1: how long writes may take to drain at a deposition, before D3.
 pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -27,9 +28,8 @@ pub struct Surroundings {
 pub enum Op {
     /// The steps of a plan, until one fails.
     Steps(Vec<Planned>, Surroundings),
-    /// V2, V3: it accepts nothing more, and its position is read. With what is left of D1's bound; whether the server
-    /// looks like a primary, whose clients are sent away first; and the server whose receivers are left alone.
-    Freeze(Ticket, Duration, bool, Option<Uuid>),
+    /// V2, V3: it accepts nothing more, and its position is read.
+    Freeze(Ticket, Freeze),
     /// V4: the server is dead, and its position is read from its files.
     FreezeDead(Ticket, Box<LogPaths>),
     /// T1: writes are closed for a handover, or open as before.
@@ -40,6 +40,27 @@ pub enum Op {
     RefetchRelayLogs,
     /// W2: transactions of a dead server are fetched and executed here.
     Rescue(Ticket, Box<Rescue>),
+}
+
+impl Op {
+    /// Returns whether a channel left by a rescue must be removed first. Its applier would change a position after it
+    /// was read (V3), or mix with a leader's transactions (F2, L2). A primary removed it before it wrote its marker.
+    pub(super) fn conflicts_with_rescue(&self) -> bool {
+        match self {
+            Op::Freeze(_, freeze) => !freeze.is_primary,
+            Op::Steps(steps, _) => steps.iter().any(|planned| {
+                matches!(
+                    planned.step,
+                    Step::ResetSource { .. }
+                        | Step::Repoint { .. }
+                        | Step::StartReceiver
+                        | Step::StartApplier
+                        | Step::WriteMarker { .. }
+                )
+            }),
+            _ => false,
+        }
+    }
 }
 
 /// One step has ended.

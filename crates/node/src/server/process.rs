@@ -145,6 +145,7 @@ impl Server {
         local.in_transit = true;
         local.server = None;
         local.changed = cx.now;
+        local.access_denied = false;
         local.observe_error = "mysqld does not run".to_owned();
         self.reset_watch(cx, out);
         self.local.observe_soon = true;

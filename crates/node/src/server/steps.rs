@@ -1,6 +1,7 @@
 //! Results of operations at the server: step by step, and at the end.
 
 use super::Server;
+use super::donor::depends_on_copy;
 use super::local::{CLIENTS_FIRST_WINDOW, MarkerPatience};
 use super::op::{Done, OperationOutcome, StepOutcome, StepReport};
 use crate::{Out, ServerContext};
@@ -215,6 +216,10 @@ impl Server {
         if promoting && matches!(step, Step::WriteMarker { .. }) && !cx.core.has_successor() {
             // Nobody else can do better. It goes on waiting, and whoever acknowledges first completes it; a leader
             // that stepped down could not even vote, since its commit can be neither ended nor drained.
+            return None;
+        }
+        if depends_on_copy(cx, &self.local) {
+            // The locks of the copy can make any step time out.
             return None;
         }
         if promoting && matches!(step, Step::WriteMarker { .. }) && self.local.marker.waits_on() {

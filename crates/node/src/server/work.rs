@@ -1,6 +1,8 @@
 //! What is to be done to the local server: its role, the next plan, and the one operation that may be under way.
 
 use super::Server;
+use super::donor::depends_on_copy;
+use super::freeze::Freeze;
 use super::local::{Kind, Running, SESSIONS_GRACE};
 use super::op::Op;
 use crate::action::Action;
@@ -182,7 +184,7 @@ impl Server {
                 self.local.offline_is_ours |= steps.iter().any(|planned| planned.step == Step::GoOffline);
                 Kind::Plan
             }
-            Op::Freeze(ticket, _, is_primary, _) => {
+            Op::Freeze(ticket, Freeze { is_primary, .. }) => {
                 self.local.offline_is_ours |= is_primary;
                 self.local.freeze_ticket = *ticket;
                 Kind::Freeze
@@ -200,7 +202,7 @@ impl Server {
             Op::RefetchRelayLogs => Kind::Plan,
             Op::Rescue(..) => Kind::Rescue,
         };
-        let spare = if let Op::Freeze(_, _, _, spare) = &op { *spare } else { None };
+        let spare = if let Op::Freeze(_, Freeze { spare, .. }) = &op { *spare } else { None };
         let holds =
             |running: &Running| running.kind == kind && (running.spare.is_none() || running.spare == spare);
         if kind == Kind::Freeze && self.local.op.as_ref().is_some_and(holds) {
@@ -213,9 +215,8 @@ impl Server {
         self.local.observe_soon &= self.local.stale && matches!(kind, Kind::Quiesce | Kind::CatchUp);
         self.local.last_op += 1;
         let id = self.local.last_op;
-        let clear = std::mem::take(&mut self.local.rescue_left) || kind == Kind::Rescue;
-        // Until it is known that nothing is left.
-        self.local.rescue_left = clear;
+        self.local.rescue_left |= kind == Kind::Rescue;
+        let clear = self.local.rescue_left && op.conflicts_with_rescue();
         out.act(Action::Operate { id, op: Box::new(op), clear });
         self.local.op = Some(Running { id, kind, spare });
     }
@@ -234,7 +235,7 @@ impl Server {
         let op = match freezable(&self.seen(cx)) {
             Ok(()) => {
                 let is_primary = self.local.server().is_some_and(looks_like_primary);
-                Op::Freeze(ticket, self.local.drain_left(cx.now), is_primary, spare)
+                Op::Freeze(ticket, Freeze { drain: self.local.drain_left(cx.now), spare, is_primary })
             }
             // V4: no process runs, and where its files are is known.
             Err(reason) => match self.logs.places().filter(|_| !self.local.is_running()) {
@@ -290,7 +291,9 @@ impl Server {
         if self.local.stale {
             plan = plan.without_observation();
         }
-        let Plan { steps, mut warnings } = plan;
+        let Plan { mut steps, mut warnings } = plan;
+        self.postpone_opening(&mut steps);
+        warnings.extend(self.donor_warning(cx));
         let is_starting =
             self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();
         if is_starting && cx.now.duration_since(self.local.started) > LONG_START_TIMEOUT {
@@ -352,7 +355,7 @@ impl Server {
     /// L6: a leader whose server is dead or hangs gives leadership away instead of sitting on the lease.
     #[must_use]
     pub(crate) fn hand_over_for_health(&self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        let reason = self.local.health.cannot_serve()?;
+        let reason = self.local.health.cannot_serve().filter(|_| !self.is_restarting_for_copy())?;
         out.trace_begins(reason);
         Some(Event::CannotServe { term: cx.core.record().term, reason: reason.to_owned() })
     }
@@ -362,7 +365,7 @@ impl Server {
     pub(crate) fn hand_over_if_stuck(&mut self, cx: &ServerContext) -> Option<Event> {
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
         let is_stuck = promoting && cx.now.duration_since(self.local.stuck_since) > PROMOTION_STUCK_TIMEOUT;
-        if !is_stuck || !cx.core.has_successor() {
+        if !is_stuck || !cx.core.has_successor() || depends_on_copy(cx, &self.local) {
             return None;
         }
         self.local.stuck_since = cx.now;

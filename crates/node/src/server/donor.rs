@@ -1,0 +1,140 @@
+//! W4: a leader that serves the copy for the replica whose acknowledgements it needs.
+//!
+//! CLONE and backup tools wait for commits in progress, and those wait for the rebuilt replica. Releasing the commits
+//! would acknowledge them to their clients (D2). So the leader kills mysqld, whose crash recovery completes them without
+//! an answer, and keeps it read-only until enough replicas are connected. It keeps its leadership meanwhile, because no
+//! other node may have all the data.
+
+use super::Server;
+use super::local::Local;
+use crate::{Out, ServerContext};
+use std::time::{Duration, Instant};
+use xenon_api::{Code, Warning};
+use xenon_plan::health::Verdict;
+use xenon_plan::{DesiredRole, Planned, Step, lost_rows};
+
+/// How long waiting commits must block a copy before mysqld is restarted.
+const BLOCKED_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the restart may take before it counts as an ordinary failure (L6).
+const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
+
+#[derive(Default, Clone, Copy)]
+pub(super) enum DonorState {
+    #[default]
+    Idle,
+    /// A copy is being served. `had_replicas` is set if commits could be acknowledged at some time during it.
+    Copying { bytes: u64, had_replicas: bool, unblocked_at: Instant },
+    /// The agent has killed process `pid`, after `starts` starts of mysqld.
+    Restarting { pid: i32, starts: u64, since: Instant },
+    /// The restarted server stays read-only.
+    ReadOnly,
+}
+
+/// Returns whether fewer replicas are connected than a commit needs.
+fn lacks_replicas(local: &Local) -> bool {
+    let DesiredRole::Primary { acknowledgements, only_while_connected: false, .. } = local.role else {
+        return false;
+    };
+    let source = local.server().and_then(|server| server.semi_sync_source);
+    source.map_or(0, |source| source.clients) < acknowledgements
+}
+
+/// Returns whether this leader cannot commit before the voter that copies from it is rebuilt. Ending that copy, by
+/// killing its session or by stepping down, would only delay the promotion.
+pub(super) fn depends_on_copy(cx: &ServerContext, local: &Local) -> bool {
+    let source = local.server().and_then(|server| server.semi_sync_source);
+    cx.bytes_copied_by_voter.is_some() && source.is_some_and(|source| source.enabled) && lacks_replicas(local)
+}
+
+impl Server {
+    /// Restarts a primary whose waiting commits block the copy that they depend on. Called in every turn.
+    pub(crate) fn unblock_copy(&mut self, cx: &ServerContext, out: &mut Out) {
+        let local = &self.local;
+        let current_pid = local.mysqld.as_ref().map(|mysqld| mysqld.pid);
+        self.donor = match self.donor {
+            _ if !matches!(local.role, DesiredRole::Primary { .. } | DesiredRole::Suspended { .. }) => {
+                DonorState::Idle
+            }
+            DonorState::Restarting { pid, starts, since } => {
+                let serves = local.server.is_some() && local.health.verdict() == Verdict::Serving;
+                let has_failed = local.starts > starts + 1 || cx.now - since > RESTART_TIMEOUT;
+                if serves && current_pid != Some(pid) || has_failed {
+                    DonorState::ReadOnly
+                } else {
+                    self.donor
+                }
+            }
+            DonorState::ReadOnly if lacks_replicas(local) => DonorState::ReadOnly,
+            _ => self.watch_copy(cx),
+        };
+        if let Some(pid) =
+            current_pid.filter(|_| self.is_copy_blocked(cx) && self.restart_obstacle(cx).is_none())
+        {
+            self.donor = DonorState::Restarting { pid, starts: self.local.starts, since: cx.now };
+            self.kill_mysqld(
+                cx,
+                out,
+                "its commits wait for a replica, and they block the copy that rebuilds it",
+            );
+        }
+    }
+
+    fn watch_copy(&self, cx: &ServerContext) -> DonorState {
+        let Some(bytes) = cx.bytes_copied_by_voter else { return DonorState::Idle };
+        let (before, had_replicas, unblocked_at) = match self.donor {
+            DonorState::Copying { bytes, had_replicas, unblocked_at } => (bytes, had_replicas, unblocked_at),
+            _ => (bytes, false, cx.now),
+        };
+        let lacks_replicas = lacks_replicas(&self.local);
+        let clients_wait = self.local.server().is_some_and(|server| {
+            server.is_writable() && server.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0)
+        });
+        // A replica that left during the copy may return before the copy stalls.
+        let is_blocked = lacks_replicas && clients_wait && (!had_replicas || bytes == before);
+        let unblocked_at = if is_blocked { unblocked_at } else { cx.now };
+        DonorState::Copying { bytes, had_replicas: had_replicas || !lacks_replicas, unblocked_at }
+    }
+
+    fn is_copy_blocked(&self, cx: &ServerContext) -> bool {
+        matches!(self.donor, DonorState::Copying { unblocked_at, .. } if cx.now - unblocked_at > BLOCKED_TIMEOUT)
+    }
+
+    fn restart_obstacle(&self, cx: &ServerContext) -> Option<&'static str> {
+        let is_restarted = self.local.monitor || cx.config.mysql.monitor_disabled;
+        if cx.core.is_paused() || cx.in_maintenance {
+            Some("the cluster is paused, or this node is in maintenance")
+        } else if self.local.mysqld.is_none() || !is_restarted {
+            Some("the agent does not monitor the process")
+        } else if self.history.known().is_none_or(|run| lost_rows(run, cx.agent.boot.as_deref()).is_some()) {
+            Some("a crash could lose commits; set innodb_flush_log_at_trx_commit=1")
+        } else {
+            self.watch.faults.folder.is_lost().then_some("its data directory is missing")
+        }
+    }
+
+    pub(super) fn is_restarting_for_copy(&self) -> bool {
+        matches!(self.donor, DonorState::Restarting { .. })
+    }
+
+    /// Removes the opening from a plan while new commits would block the copy again.
+    pub(super) fn postpone_opening(&self, steps: &mut Vec<Planned>) {
+        if matches!(self.donor, DonorState::Restarting { .. } | DonorState::ReadOnly)
+            && let Some(open) = steps.iter().position(|planned| planned.step == Step::Open)
+        {
+            steps.truncate(open);
+        }
+    }
+
+    pub(super) fn donor_warning(&self, cx: &ServerContext) -> Option<Warning> {
+        let text = match self.donor {
+            DonorState::Restarting { .. } | DonorState::ReadOnly => {
+                "this server stays read-only until a rebuilt replica can acknowledge commits".to_owned()
+            }
+            _ => format!(
+                "waiting commits block the copy for a replica, and mysqld is not restarted to end them: {}",
+                self.restart_obstacle(cx).filter(|_| self.is_copy_blocked(cx))?
+            ),
+        };
+        Some(Code::PromotionWaiting.warning(text).about("copy"))
+    }
+}
