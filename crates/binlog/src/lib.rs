@@ -50,6 +50,7 @@ mod scan;
 mod tail;
 mod touched;
 mod transaction;
+pub mod xa;
 
 pub use end::{End, Tear, TearKind};
 pub use error::{Damage, ScanError};

@@ -43,7 +43,7 @@ impl MysqlClient {
     }
 }
 
-fn xid_of(row: &Row) -> Option<String> {
+pub(crate) fn xid_of(row: &Row) -> Option<String> {
     let Value::Bytes(data) = row.as_ref(3)? else { return None };
     let (gtrid, bqual) = data.split_at_checked(text(row, 1)?.parse().ok()?)?;
     Some(xid_literal(gtrid, bqual, text(row, 0)?.parse().ok()?))

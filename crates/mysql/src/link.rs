@@ -81,6 +81,8 @@ pub(crate) struct Link {
     pub(crate) semi_sync_variables: Vec<String>,
     /// It has been checked how long this server's receiver waits; see `control/replication.rs`.
     pub(crate) silence_is_bounded: bool,
+    /// The prepared XA branches of this server match its binary log; see `control/xa_recovery.rs`.
+    pub(crate) is_xa_recovered: bool,
     /// What is known of a MariaDB server, shared with the client's other links.
     pub(crate) notes: Arc<Notes>,
     /// The client that opened this link, for work that needs another connection.
@@ -126,6 +128,7 @@ impl Link {
             answered: Instant::now(),
             semi_sync_variables: Vec::new(),
             silence_is_bounded: false,
+            is_xa_recovered: false,
             notes: Arc::default(),
             client: WeakClient::default(),
             unlogged: None,

@@ -13,6 +13,7 @@ mod rescue;
 mod semi_sync;
 mod sessions;
 mod variables;
+mod xa_recovery;
 
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use crate::link::{Link, until};
 use crate::{Dialect, MysqlClient, SqlError};
 
 pub(crate) use variables::OURS;
+pub(crate) use xa_recovery::XaScan;
 
 pub(crate) use account::{Found, Kept, KnownPasswords, require_certificate};
 pub(crate) use channels::Resting;

@@ -122,6 +122,7 @@ impl Control {
         let what = "applying rescued transactions";
         let until = until(deadline);
         if self.dialect()?.is_mariadb() {
+            self.recover_xa(until).await?;
             self.mariadb_settled_threads(what, until).await?;
         }
         // The usual applier may hold the part of a transaction that the source had sent when it died, and with it its GTID

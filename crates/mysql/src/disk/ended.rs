@@ -51,7 +51,7 @@ pub fn ended_in_order(places: &LogPaths) -> Result<bool, DiskError> {
     Ok(matches!(end, ClosedBy::Shutdown))
 }
 
-fn end_of(path: &Path) -> std::io::Result<ClosedBy> {
+pub(super) fn end_of(path: &Path) -> std::io::Result<ClosedBy> {
     let file = std::fs::File::open(path)?;
     let length = file.metadata()?.len();
     let from = length.saturating_sub(LAST_BYTES as u64);

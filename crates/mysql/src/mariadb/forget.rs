@@ -39,7 +39,7 @@ impl Control {
     pub async fn forget_own(&mut self, gtids: &GtidSet, deadline: Duration) -> Result<(), SqlError> {
         let what = "forgetting transactions that this replica has written itself";
         let until = until(deadline);
-        self.finish_forgetting(what, until).await?;
+        self.finish_crash_recovery(what, until).await?;
         let link = self.link()?;
         if !link.dialect().is_mariadb() {
             return Err(SqlError::unsupported(what, "only MariaDB needs it"));
@@ -74,13 +74,9 @@ impl Control {
         disconnected
     }
 
-    /// Does what is left of [`Control::forget_own`] when the server ended in the middle of it. To be called before
-    /// anything is written to its binary log.
+    /// Does what is left of [`Control::forget_own`] when the server ended in the middle of it.
     pub(super) async fn finish_forgetting(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
         let link = self.link()?;
-        if !link.dialect().is_mariadb() {
-            return Ok(());
-        }
         let position = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?;
         let kept = noted(&position.data_dir, &position.logged).await;
         if kept.is_empty() {

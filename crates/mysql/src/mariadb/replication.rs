@@ -124,6 +124,15 @@ async fn remove_torn_event(path: &Path, offset: u64, until: Instant) {
 }
 
 impl Control {
+    /// Repairs what a crash of a MariaDB server has left half done. Call this before anything changes its binary log.
+    pub(super) async fn finish_crash_recovery(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
+        if !self.dialect()?.is_mariadb() {
+            return Ok(());
+        }
+        self.recover_xa(until).await?;
+        self.finish_forgetting(what, until).await
+    }
+
     /// Whether receiver and applier run; `None` without a source. A receiver that is leaving is waited for: it would
     /// stand in the way of what comes next, or end in the middle of it.
     pub(crate) async fn mariadb_settled_threads(
@@ -153,7 +162,7 @@ impl Control {
     pub(crate) async fn mariadb_start_applier(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "starting the applier";
         let until = until(deadline);
-        self.finish_forgetting(what, until).await?;
+        self.finish_crash_recovery(what, until).await?;
         let mut start = "START SLAVE SQL_THREAD".to_owned();
         if self.mariadb_settled_threads(what, until).await? == Some((false, false)) {
             let link = self.link()?;
@@ -181,7 +190,7 @@ impl Control {
     pub(crate) async fn mariadb_start_receiver(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "starting the receiver";
         let until = until(deadline);
-        self.finish_forgetting(what, until).await?;
+        self.finish_crash_recovery(what, until).await?;
         if self.mariadb_settled_threads(what, until).await? == Some((false, false)) {
             level_with_binlog(self.link()?, what, until).await?;
         }
@@ -204,7 +213,7 @@ impl Control {
     ) -> Result<(), SqlError> {
         let what = format!("following {source}");
         let until = until(deadline);
-        self.finish_forgetting(&what, until).await?;
+        self.finish_crash_recovery(&what, until).await?;
         self.mariadb_settled_threads(&what, until).await?;
         let link = self.link()?;
         let state = observe::observe(link, true, until).await?;

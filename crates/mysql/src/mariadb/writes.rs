@@ -25,7 +25,7 @@ impl Control {
         deadline: Duration,
     ) -> Result<MarkerWritten, SqlError> {
         let until = until(deadline);
-        self.finish_forgetting(what, until).await?;
+        self.finish_crash_recovery(what, until).await?;
         let link = self.link()?;
         let position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
         let last = last_of_domains(&position.set).iter().map(|last| last.number).max().unwrap_or(0);

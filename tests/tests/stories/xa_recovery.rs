@@ -1,0 +1,82 @@
+//! A MariaDB server that crashes between logging an XA statement and executing it in InnoDB keeps the same data as the others.
+
+use anyhow::{Result, ensure};
+use xenon_testkit::{Family, Fault, LocalCluster, Sql, Whom};
+use xenon_tests::{COMES_UP, HEALS, options_of};
+
+const WAITING: &str = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
+
+/// Kills the primary while `statement` waits for its acknowledgement, and returns the next primary.
+async fn crash_during(
+    cluster: &LocalCluster,
+    primary: usize,
+    mut client: Sql,
+    statement: String,
+) -> Result<usize> {
+    let replicas = [(primary + 1) % 3, (primary + 2) % 3];
+    let mut stopped = Vec::new();
+    for replica in replicas {
+        stopped.push(cluster.strike(Fault::Stop(replica, Whom::Mysqld)).await?);
+    }
+    let call = tokio::spawn(async move { client.run(&statement, HEALS).await });
+    let mut admin = cluster.admin(primary).await?;
+    let waits =
+        async || admin.row::<(String, u32)>(WAITING, HEALS).await.ok().filter(|(_, count)| *count > 0);
+    cluster.wait_until(HEALS, "the statement waits for a replica", waits).await?;
+    // With one replica gone, no election succeeds without the statement in the crashed primary's log.
+    cluster.switch_off(replicas[0])?;
+    cluster.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
+    ensure!(call.await?.is_err(), "the statement was acknowledged");
+    for struck in stopped {
+        cluster.heal(struck).await?;
+    }
+    let commits = async || {
+        let leader = cluster.node(cluster.leader().await?).ok()?;
+        Sql::connect(&leader, &cluster.accounts().app)
+            .await
+            .ok()?
+            .run("DROP TABLE IF EXISTS app.none", HEALS)
+            .await
+            .ok()
+    };
+    cluster.wait_until(HEALS, "a primary commits again", commits).await?;
+    cluster.start_agent(replicas[0])?;
+    Ok(cluster.wait_all_following(2, HEALS).await?.value)
+}
+
+async fn expect_everywhere(cluster: &LocalCluster, ids: &[u32], prepared: usize) -> Result<()> {
+    for node in 0..3 {
+        let matches = async || {
+            let mut sql = cluster.admin(node).await.ok()?;
+            let branches = sql.rows::<mysql_async::Row>("XA RECOVER", HEALS).await.ok()?;
+            let rows: Vec<u32> = sql.rows("SELECT id FROM app.t ORDER BY id", HEALS).await.ok()?;
+            (rows == ids && branches.len() == prepared).then_some(())
+        };
+        let what = format!("node{} has the rows {ids:?} and {prepared} prepared branches", node + 1);
+        cluster.wait_until(HEALS, &what, matches).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn interrupted_xa_statements_are_completed_on_mariadb() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
+    let mut primary = cluster.serve(COMES_UP).await?;
+    cluster.admin(primary).await?.run("CREATE TABLE app.t (id INT PRIMARY KEY)", HEALS).await?;
+    let connect = async |node| Sql::connect(&cluster.node(node)?, &cluster.accounts().app).await;
+    for (xid, verb, ids) in [("'plain'", "ROLLBACK", &[][..]), ("X'00ff','branch',7", "COMMIT", &[1, 3])] {
+        let mut client = connect(primary).await?;
+        let (start, end) = (format!("XA START {xid}"), format!("XA END {xid}"));
+        for statement in
+            [&start, "INSERT INTO app.t VALUES (1), (2)", "UPDATE app.t SET id = 3 WHERE id = 2", &end]
+        {
+            client.run(statement, HEALS).await?;
+        }
+        primary = crash_during(&cluster, primary, client, format!("XA PREPARE {xid}")).await?;
+        expect_everywhere(&cluster, &[], 1).await?;
+        primary =
+            crash_during(&cluster, primary, connect(primary).await?, format!("XA {verb} {xid}")).await?;
+        expect_everywhere(&cluster, ids, 0).await?;
+    }
+    cluster.end()
+}
