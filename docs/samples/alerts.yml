@@ -37,6 +37,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} hears no leader"
 
+      - alert: XenonNoFailover
+        expr: xenon_cluster_failover_blocked == 1 and xenon_is_leader == 1 unless (xenon_cluster_ok == 1 or xenon_paused == 1)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No replica could take over from {{ $labels.instance }}"
+          description: "Writes stop if the primary fails now. xenoncli status says why, and what to run."
+
+      - alert: XenonRepairBlocked
+        expr: xenon_cluster_findings{code="rebuild-blocked"} > 0 and on (instance) xenon_is_leader == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The rebuild of {{ $labels.member }} is blocked; xenoncli status shows the cause"
+
       - alert: XenonDegraded
         expr: xenon_degraded == 1
         for: 1m

@@ -551,7 +551,7 @@ story('nodes are called by their names, and found by them', async (t) => {
   await card(page, third).getByRole('button', { name: 'db3', exact: true }).waitFor();
   // The endpoint stands below the name, and in no sentence.
   await card(page, third).getByText(third, { exact: true }).waitFor();
-  await page.locator('#states').getByText('DEGRADED db5 does not answer').waitFor();
+  await page.locator('#states').getByText('NODE DOWN db5: no answer').waitFor();
   assert.ok(!(await page.locator('#states').textContent()).includes(':8801'));
   await page.locator('#events').getByText('mysqld has died: db1 is told to campaign').waitFor();
   await page.getByLabel('Text', { exact: true }).fill('db1 is told');

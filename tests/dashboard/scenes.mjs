@@ -422,6 +422,8 @@ export function hostile(text) {
     votes: [{ node: text, term: 1, granted: false, why: text, received: text }],
     phases: [{ name: text, at_ms: 1, took_ms: 1 }],
   });
+  const finding = { state: text, level: 'warn', severity: 'warning', code: text, nodes: [ids()[0], text], text };
+  scene.health = { ok: false, state: text, level: 'warn', text, findings: [finding] };
   scene.explain.nodes[0].why = [text];
   scene.plan = { target: text, steps: [text], hindrances: [text] };
   return scene;

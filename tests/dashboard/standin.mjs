@@ -1,6 +1,7 @@
 // A server that answers as an agent does, from a scene that a test makes: for states that real servers take minutes to get
 // into, for slow and broken answers, and for names that no server has.
 
+import { execFileSync } from 'node:child_process';
 import { createServer } from 'node:http';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
@@ -23,6 +24,16 @@ const LOGINS = {
   [`Basic ${Buffer.from('root:pass wörd').toString('base64')}`]: 'operate',
   'Bearer reading-token-0123': 'read',
 };
+
+const DIAGNOSE = process.env.XENON_DIAGNOSE ?? fileURLToPath(new URL('../../target/debug/diagnose', import.meta.url));
+const diagnosed = new Map();
+
+/** Returns the result of the agent's own health function for a scene. */
+export function healthOf(scene) {
+  const input = JSON.stringify(scene.cluster.nodes);
+  if (!diagnosed.has(input)) diagnosed.set(input, JSON.parse(execFileSync(DIAGNOSE, { input, timeout: 30_000 })));
+  return diagnosed.get(input);
+}
 
 /**
  * Listens on a free port of the loopback. The scene, which a test may change at any time:
@@ -86,7 +97,7 @@ export async function standIn(scene) {
       case '/api/v1/status':
         return send(200, scene.cluster.nodes[0].status);
       case '/api/v1/cluster':
-        return send(200, scene.cluster);
+        return send(200, { ...scene.cluster, health: scene.health ?? healthOf(scene) });
       case '/api/v1/history':
         return send(200, scene.history);
       case '/api/v1/explain':

@@ -7,6 +7,7 @@ import path from 'node:path';
 import test from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { healthy, ids, outage, troubled, witness } from './scenes.mjs';
+import { healthOf } from './standin.mjs';
 
 // A copy, beside a file that says what they are: a page needs none, and older versions of Node do.
 const copy = mkdtempSync(path.join(tmpdir(), 'xenon-ui-'));
@@ -30,6 +31,8 @@ const text = (set) =>
 function known(scene, at = 1_000) {
   return new Map(scene.cluster.nodes.map(({ id, error, status }) => [id, { status, at, error: error ?? '' }]));
 }
+
+const shown = (scene, current = null) => derive(known(scene), 2_000, true, current, healthOf(scene));
 
 test('slow answers and a page in the background are current, an agent that is silent is not', () => {
   const way = (failed, hidden) => ({ failed, hidden });
@@ -125,7 +128,7 @@ test('subtraction agrees with counting one by one', () => {
 });
 
 test('a healthy cluster is a tree with its primary on top', () => {
-  const cluster = derive(known(healthy()), 2_000);
+  const cluster = shown(healthy());
   assert.equal(cluster.primary.id, ids()[0]);
   assert.deepEqual(
     cluster.states.map((one) => one.word),
@@ -161,14 +164,14 @@ test('what the primary wrote since its replicas were observed is not what they l
 });
 
 test('everything that is wrong is said', () => {
-  const cluster = derive(known(troubled()), 2_000);
+  const cluster = shown(troubled());
   const words = cluster.states.map((one) => one.word);
   for (const word of ['DEGRADED', 'NODE DOWN', 'INVALID', 'ATTENTION'])
     assert.ok(words.includes(word), `${word} in ${words}`);
   const [first, second, third, fourth, fifth] = cluster.nodes;
   assert.deepEqual(
     [first.level, second.level, third.level, fourth.level, fifth.level],
-    ['bad', 'warn', 'bad', 'bad', 'off'],
+    ['warn', 'warn', 'bad', 'bad', 'off'],
   );
   assert.equal(second.behind.total, 3_203n);
   assert.equal(second.behind.apply, 3_203n);
@@ -183,25 +186,21 @@ test('a node that rebuilds itself is no work for a person', () => {
   const { status } = scene.cluster.nodes[1];
   const repair = `rebuilding itself from ${scene.cluster.nodes[2].id}: copy, 30 of 120 MiB, about 9 s left`;
   Object.assign(status, { state: 'INVALID', errant: `${A}:7`, unfit: 'it has errant transactions', repair });
-  const cluster = derive(known(scene), 0);
+  const cluster = shown(scene);
   assert.deepEqual(
-    cluster.states.map(({ level, word, text }) => [level, word, text]),
-    [['warn', 'REPAIRING', `${status.id}: ${repair}`]],
+    cluster.states.map(({ word }) => word),
+    ['REPAIRING', 'NO FAILOVER'],
   );
-  assert.deepEqual(cluster.nodes[1].findings, [{ level: 'warn', text: repair }]);
-  status.troubles = ['the disk of /data has only 90 MiB left'];
-  assert.match(derive(known(scene), 0).states.at(-1).text, /has only 90 MiB left/);
+  assert.deepEqual(cluster.nodes[1].findings, [{ level: 'warn', text: repair, code: 'repairing', note: false }]);
 });
 
 test('a node that somebody has taken out is no trouble, whatever is wrong there', () => {
   const scene = healthy();
   const [leader, out] = scene.cluster.nodes;
   leader.status.maintenance = [{ node: out.id, until_unix_ms: 1, until: '2026-11-29 15:00:00 +01:00', by: 'ann@db1' }];
-  const words = () => derive(known(scene), 0).states.map(({ word, node }) => [word, node]);
-  const told = [
-    ['HEALTHY', null],
-    ['MAINTENANCE', out.id],
-  ];
+  const words = () => shown(scene).states.map(({ word, node }) => [word, node]);
+  const told = [['MAINTENANCE', out.id]];
+  out.status.maintenance = leader.status.maintenance;
   out.status.mysqld.running = false;
   out.status.mysql.alive = false;
   assert.deepEqual(words(), told);
@@ -214,17 +213,17 @@ test('a node without its agent is not down while its server replicates', () => {
   const [leader, away, gone] = scene.cluster.nodes;
   for (const node of [away, gone]) Object.assign(node, { status: null, error: 'no answer within 1 s' });
   leader.status.agents_down = [{ node: away.id, replicating: true }];
-  const cluster = derive(known(scene), 0);
+  const cluster = shown(scene);
   const states = Object.fromEntries(cluster.states.map(({ word, text }) => [word, text]));
-  assert.match(states['AGENT DOWN'], new RegExp(`^${away.id}: agent down, server still replicating;`));
-  assert.equal(states['NODE DOWN'], `${gone.id}: no answer`);
+  assert.match(states['AGENT DOWN'], new RegExp(`^${away.id}: cannot take over until its agent is back;`));
+  assert.match(states['NODE DOWN'], new RegExp(`^${gone.id}: no answer`));
   leader.status.agents_down[0].replicating = false;
-  assert.match(derive(known(scene), 0).nodes[1].findings[0].text, /still running, and not replicating/);
+  assert.match(shown(scene).nodes[1].findings[0].text, /clients may wait there/);
 });
 
 test('a primary that has died is where to look, and its replicas are not to blame', () => {
   const scene = outage();
-  const cluster = derive(known(scene), 0, true, { told: scene.cluster.outage, at: 0 });
+  const cluster = shown(scene, { told: scene.cluster.outage, at: 0 });
   const [dead, second] = cluster.nodes;
   assert.deepEqual(
     cluster.states.map(({ word, node }) => [word, node]),
@@ -239,32 +238,27 @@ test('a primary that has died is where to look, and its replicas are not to blam
 test('two writable servers, no primary, a pause, and a witness', () => {
   const two = healthy();
   two.cluster.nodes[1].status.mysql.writable = true;
-  assert.ok(derive(known(two), 0).states.some((one) => one.word === 'TWO WRITABLE'));
+  assert.ok(shown(two).states.some((one) => one.word === 'TWO WRITABLE'));
   const none = healthy();
   Object.assign(none.cluster.nodes[0], { status: null, error: 'no answer' });
   for (const { status } of none.cluster.nodes.slice(1)) Object.assign(status, { leader: null });
-  const cluster = derive(known(none), 0);
+  const cluster = shown(none);
   assert.equal(cluster.primary, null);
   assert.equal(cluster.states[0].word, 'NO PRIMARY');
   const lost = healthy();
   for (const node of lost.cluster.nodes.slice(1)) Object.assign(node, { status: null, error: 'no answer' });
   lost.cluster.nodes[0].status.state = 'FOLLOWER';
-  assert.match(derive(known(lost), 0).states[0].text, /1 of 3 voters answer, 2 are needed/);
-  const [, second, third] = lost.cluster.nodes;
-  second.error = `${second.id} cannot be reached: connection refused by ${second.id}; check that xenon runs there`;
-  third.error = `${third.id} did not answer /peer/v1/call within 800 ms (while waiting for its answer); it may be hung`;
-  const texts = derive(known(lost), 0).nodes.map((node) => node.findings[0]?.text);
-  assert.equal(texts[1], 'no answer (connection refused); run there: systemctl start xenon');
-  assert.match(texts[2], /^no answer within 800 ms: its agent hangs/);
+  lost.cluster.nodes[0].status.mysql.writable = false;
+  assert.match(shown(lost).states[0].text, /1 of 3 voters answer, 2 are needed/);
   const paused = healthy();
   paused.cluster.nodes[0].status.troubles = [
     'the cluster is paused: nobody is elected, whatever happens (end it: xenoncli cluster resume)',
   ];
   assert.deepEqual(
-    derive(known(paused), 0).states.map((one) => one.word),
+    shown(paused).states.map((one) => one.word),
     ['PAUSED'],
   );
-  const voting = derive(known(witness()), 0);
+  const voting = shown(witness());
   assert.equal(voting.nodes[2].role, 'witness');
   assert.deepEqual(
     voting.states.map((one) => one.word),
@@ -280,18 +274,18 @@ test('the service address is where clients may write, and nowhere else', () => {
   first.service_address = address('here');
   second.service_address = address('away');
   assert.deepEqual(
-    derive(known(scene), 0).states.map((one) => one.word),
+    shown(scene).states.map((one) => one.word),
     ['HEALTHY'],
   );
   first.service_address = address('away');
   second.service_address = address('here');
-  const cluster = derive(known(scene), 0);
+  const cluster = shown(scene);
   assert.match(cluster.nodes[0].findings[0].text, /does not hold the service address/);
   assert.match(cluster.nodes[1].findings[0].text, /is not the primary/);
 });
 
 test('what is not current is not shown as if it were', () => {
-  const cluster = derive(known(healthy()), 20_000, false);
+  const cluster = derive(known(healthy()), 20_000, false, null, healthOf(healthy()));
   assert.deepEqual(
     cluster.states.map((one) => one.word),
     ['NOT CURRENT'],
@@ -318,7 +312,7 @@ test('sources that form a ring do not hang the page', () => {
     seen += 1;
     below.forEach(walk);
   };
-  trees(derive(known(scene), 0)).forEach(walk);
+  trees(shown(scene)).forEach(walk);
   assert.equal(seen, 3);
 });
 

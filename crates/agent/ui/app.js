@@ -62,6 +62,7 @@ const status = new Poller('/api/v1/cluster', {
     state.link = { at, tookMs, problem: null };
     take(answer.nodes, at);
     state.outage = answer.outage ? { told: answer.outage, at } : null;
+    state.health = answer.health ?? null;
     const before = state.rolling;
     state.rolling = answer.rolling ?? null;
     if (state.rolling?.ended && before?.began_unix_ms === state.rolling.began_unix_ms && !before.ended)
@@ -257,7 +258,7 @@ function render() {
   renderControls();
   if (!loggedIn) return;
   const current = isCurrent();
-  state.cluster = derive(state.known, performance.now(), current || state.link.at === null, state.outage);
+  state.cluster = derive(state.known, performance.now(), current || state.link.at === null, state.outage, state.health);
   const { cluster } = state;
   document.body.classList.toggle('stale', !current);
   const freshness = { ageMs: ageMs(), current };

@@ -1,11 +1,11 @@
-// Derives the cluster's state from the answers: roles, topology, lag, findings. No page and no clock in here: it is tested
-// without a browser.
+// Derives roles, topology and lag from the answers, and arranges the agent's verdict and findings for display. It uses no page
+// and no clock, so it is tested without a browser.
 
 import { isNumber } from './format.js';
 import { count, parse, subtract } from './gtid.js';
 
 /** @import { AgentDown, JobStatus, Maintenance, MemberStatus, NodeStatus } from 'xenon-api' */
-/** @import { Outage, ReplicationStatus, ServiceAddressStatus } from 'xenon-api' */
+/** @import { ClusterHealth, Outage, ReplicationStatus } from 'xenon-api' */
 /** @import { GtidSet } from './gtid.js' */
 
 /**
@@ -26,10 +26,9 @@ import { count, parse, subtract } from './gtid.js';
 /** @typedef {'ok' | 'warn' | 'bad' | 'off'} Level */
 /** @typedef {keyof typeof ROLES} Role */
 /**
- * What is wrong with a node, or, with `mode`, what is set for the whole cluster.
- * @typedef {{ level: 'warn' | 'bad', text: string, mode?: boolean }} Finding
+ * A problem of a node, or a note on it.
+ * @typedef {{ level: Level, text: string, code: string, note: boolean }} Finding
  */
-/** @typedef {(level: Finding['level'], text: string) => void} Say */
 /**
  * A state of the cluster, and the node to look at.
  * @typedef {{ level: Level, word: string, text: string, node?: string | null }} ClusterState
@@ -116,9 +115,10 @@ export function earlier(before, status, at) {
  * @param {Map<string, Known>} known
  * @param {number} now
  * @param {CurrentOutage | null} outage
+ * @param {ClusterHealth | null} health
  * @returns {Cluster}
  */
-export function derive(known, now, fresh = true, outage = null) {
+export function derive(known, now, fresh = true, outage = null, health = null) {
   const members = newestMembers(known);
   const ids = [...new Set([...members.keys(), ...known.keys()])];
   const nodes = ids.map((id) => describe(id, known.get(id), members.get(id), now)).sort(byName);
@@ -142,8 +142,8 @@ export function derive(known, now, fresh = true, outage = null) {
     node.source = node.replication ? (byAddress.get(node.replication.source) ?? null) : null;
     node.behind = behind(node, primary, sets);
     node.wasPrimary = outage !== null && outage.told.old_primary === node.id;
-    node.findings = findings(node, primary);
-    node.level = worst(node.findings.filter((finding) => !finding.mode).map((finding) => finding.level));
+    node.findings = findings(node, health);
+    node.level = worst(node.findings.map((finding) => finding.level));
     node.current = fresh && node.answers;
     if (!node.current) node.level = 'off';
   }
@@ -158,7 +158,7 @@ export function derive(known, now, fresh = true, outage = null) {
     voters: voters.length,
     votersUp: voters.filter((node) => node.answers).length,
   };
-  return { ...cluster, states: fresh ? states(cluster) : [NOT_CURRENT] };
+  return { ...cluster, states: fresh && health ? states(health, cluster) : [NOT_CURRENT] };
 }
 
 /**
@@ -283,122 +283,19 @@ function behind(node, primary, sets) {
   };
 }
 
+/** @type {Record<ClusterHealth['level'], Level>} */
+const LEVELS = { ok: 'ok', unknown: 'off', warn: 'warn', error: 'bad' };
+
 /**
- * What is wrong with a node, worst first.
+ * The agent's findings about a node, worst first.
  * @param {ClusterNode} node
- * @param {ClusterNode | null} primary
+ * @param {ClusterHealth | null} health
  * @returns {Finding[]}
  */
-function findings(node, primary) {
-  // Whatever is wrong with it is somebody's doing.
-  if (node.maintenance) return [{ level: 'warn', text: `in maintenance until ${node.maintenance.until}`, mode: true }];
-  if (node.agentDown) return [{ level: 'warn', text: agentDownText(node.agentDown) }];
-  if (!node.answers) return [{ level: 'bad', text: noAnswerText(node) }];
-  const { status } = node;
-  /** @type {Finding[]} */
-  const out = [];
-  /** @type {Say} */
-  const say = (level, text) => {
-    out.push({ level, text });
-  };
-  // While its agent repairs it, advice how to do it by hand would only do harm.
-  if (status.repair) say('warn', status.repair);
-  // The agent's own warnings first: they say what to do.
-  for (const warning of status.troubles) {
-    if (isMode(warning)) out.push({ level: 'warn', text: warning, mode: true });
-    else say('bad', warning);
-  }
-  if (status.repair) return out;
-  if (node.role !== 'witness') serverFindings(node, say);
-  for (const address of status.service_address ?? []) addressFindings(node, address, say);
-  if (status.state === 'INVALID')
-    say('bad', 'INVALID: it votes, and cannot lead until its errant transactions are resolved');
-  if (node.errant > 0n)
-    say(
-      'bad',
-      `${node.errant === 1n ? '1 errant transaction' : `${node.errant} errant transactions`}: the leader does not have ${node.errant === 1n ? 'it' : 'them'}`,
-    );
-  if (node.role === 'replica' && primary && node.replication && !node.source) {
-    say('warn', `it replicates from ${node.replication.source}, which is no member`);
-  }
-  if (status.job && isActive(status.job)) say('warn', `${status.job.kind} under way: ${status.job.phase}`);
-  const { doubt } = status;
-  if (doubt && !out.some((finding) => finding.text.includes(doubt))) say('warn', doubt);
-  if (node.lagS !== null && node.lagS >= LAG_NOTED_S) say('warn', `replication lags by ${Math.round(node.lagS)} s`);
-  const order = { bad: 0, warn: 1 };
-  return out.sort((a, b) => order[a.level] - order[b.level]);
-}
-
-/**
- * The errors of the agent that has asked it name the node and what was asked, and begin with that.
- * @param {{ id: string, error: string }} node
- */
-function noAnswerText({ id, error }) {
-  const text = error.replace(`${id} `, '').replace(` by ${id}`, '');
-  const refused = /^cannot be reached: ([^;]*)/.exec(text);
-  if (refused) return `no answer (${refused[1]}); run there: systemctl start xenon`;
-  const late = /^did not answer .*within (\d+ ms)/.exec(text);
-  if (late) return `no answer within ${late[1]}: its agent hangs, or its host is overloaded or cut off`;
-  return /^no answer/.test(text) ? text : `no answer: ${text}`;
-}
-
-/** @param {AgentDown} down */
-function agentDownText({ replicating }) {
-  const server = replicating ? 'still replicating' : 'still running, and not replicating from the primary';
-  return `agent down, server ${server}; restart that agent: systemctl restart xenon`;
-}
-
-/**
- * I5: the service address is on the primary, and nowhere else.
- * @param {ClusterNode} node
- * @param {ServiceAddressStatus} service
- * @param {Say} say
- */
-function addressFindings(node, { address, state, last_error: failed }, say) {
-  if (failed) say('bad', `the service address ${address} could not be moved: ${failed}`);
-  else if (state === 'here' && node.role !== 'primary')
-    say('bad', `it holds the service address ${address}, and is not the primary`);
-  else if (state === 'away' && node.role === 'primary')
-    say('bad', `the primary does not hold the service address ${address}`);
-}
-
-/**
- * @param {AnsweringNode} node
- * @param {Say} say
- */
-function serverFindings(node, say) {
-  const { mysql, mysqld } = node.status;
-  const replication = node.replication;
-  const why = (/** @type {string} */ text) => (text ? `: ${text}` : '');
-  if (!mysqld.running) {
-    say('bad', `mysqld does not run${why(mysqld.last_error)}`);
-    return;
-  }
-  if (!mysql.alive) {
-    say('bad', `mysqld runs, and does not answer${why(mysql.last_error)}`);
-    return;
-  }
-  if (!mysqld.monitor)
-    say('warn', 'its monitor is off: the agent does not restart mysqld when it dies (xenoncli mysql startmonitor)');
-  if (node.role === 'primary' || node.role === 'leader') return;
-  if (mysql.writable) say('bad', 'clients can write to it, and it is not the primary');
-  if (replication) {
-    // It is not its fault that its source is down or closed.
-    const receives = replication.io_running || node.source?.serverDown || node.source?.wasPrimary;
-    const stopped = [receives ? '' : 'receiver', replication.sql_running ? '' : 'applier'].filter(Boolean);
-    const verb = stopped.length > 1 ? 'do' : 'does';
-    if (stopped.length > 0) say('bad', `its ${stopped.join(' and ')} ${verb} not run${why(replication.last_error)}`);
-  }
-  if (!replication && node.wasPrimary) say('bad', 'clients cannot write to it');
-  else if (!replication && node.role === 'replica') say('warn', 'it has no replication source');
-}
-
-/**
- * Whether a warning is about a mode of the whole cluster (paused, DEGRADED) and not about a fault of one node.
- * @param {string} warning
- */
-function isMode(warning) {
-  return /^(DEGRADED:|the cluster is paused)/.test(warning);
+function findings(node, health) {
+  return (health?.findings ?? [])
+    .filter(({ nodes }) => nodes.includes(node.id))
+    .map(({ level, text, code, severity }) => ({ level: LEVELS[level], text, code, note: severity === 'note' }));
 }
 
 /** @param {JobStatus} job */
@@ -422,104 +319,22 @@ function worst(levels) {
 const NOT_CURRENT = { level: 'off', word: 'NOT CURRENT', text: 'the agent that this page asks does not answer' };
 
 /**
- * The states of the cluster, worst first; HEALTHY when there is nothing else to say.
+ * One line for the agent's verdict, and one for each other state among its findings.
+ * @param {ClusterHealth} health
  * @param {Omit<Cluster, 'states'>} cluster
  * @returns {ClusterState[]}
  */
-function states(cluster) {
-  const { nodes, primary, leader } = cluster;
-  const answering = nodes.filter((node) => node.answers);
-  if (answering.length === 0) return [{ level: 'off', word: 'NO ANSWER', text: 'no node answers' }];
-  if (cluster.id === null)
-    return [{ level: 'off', word: 'NO CLUSTER', text: 'this node belongs to no cluster yet (xenoncli cluster add)' }];
-  /** @type {ClusterState[]} */
-  const out = [];
-  /**
-   * `node`: the one to look at.
-   * @type {(level: Level, word: string, text: string, node?: ClusterNode | null) => void}
-   */
-  const say = (level, word, text, node = null) => out.push({ level, word, text, node: node?.id ?? null });
-  const writable = answering.filter((node) => node.status.mysql.writable && node.status.mysql.alive);
-  if (writable.length > 1)
-    say(
-      'bad',
-      'TWO WRITABLE',
-      `clients can write to ${writable.map((node) => node.id).join(' and ')}`,
-      writable.find((node) => node !== leader),
-    );
-  if (!primary && leader) say('warn', 'OPENING', `${leader.id} leads and does not take writes yet`, leader);
-  const lost = nodes.find((node) => node.wasPrimary) ?? nodes.find((node) => !node.answers || node.level === 'bad');
-  if (!primary && !leader) say('bad', 'NO PRIMARY', noPrimaryText(cluster), lost);
-  /** @type {(begin: string) => { node: ClusterNode, text: string } | undefined} */
-  const mode = (begin) =>
-    answering
-      .flatMap((node) => node.status.troubles.map((text) => ({ node, text })))
-      .find(({ text }) => text.startsWith(begin));
-  const degraded = mode('DEGRADED:');
-  if (degraded) say('warn', 'DEGRADED', degraded.text.slice('DEGRADED:'.length).trim(), degraded.node);
-  const paused = mode('the cluster is paused');
-  if (paused) say('warn', 'PAUSED', paused.text.slice('the cluster is paused'.length).replace(/^[: ]+/, ''));
-  const agents = nodes.filter((node) => node.agentDown && !node.maintenance);
-  if (agents.length > 0)
-    say('warn', 'AGENT DOWN', agents.map((node) => `${node.id}: ${node.findings[0].text}`).join(' · '), agents[0]);
-  const silent = nodes.filter((node) => !node.answers && !node.agentDown && !node.maintenance);
-  if (silent.length > 0)
-    say('bad', 'NODE DOWN', `${silent.map((node) => node.id).join(', ')}: no answer`, silent[0]);
-  const down = answering.filter((node) => node.serverDown && !node.maintenance);
-  if (down.length > 0)
-    say('bad', 'SERVER DOWN', down.map((node) => `${node.id}: ${serverDownText(node)}`).join(' · '), down[0]);
-  // Its agent repairs it, whatever is wrong there.
-  const repaired = answering.filter((node) => node.status.repair);
-  if (repaired.length > 0)
-    say('warn', 'REPAIRING', repaired.map((node) => `${node.id}: ${node.status.repair}`).join(' · '), repaired[0]);
-  const invalid = answering.filter((node) => node.status.state === 'INVALID' && !node.status.repair);
-  if (invalid.length > 0)
-    say('bad', 'INVALID', `${invalid.map((node) => node.id).join(', ')} cannot replicate as it is`, invalid[0]);
-  // Without a primary, the one of before is where to look anyway.
-  const said = [...invalid, ...down, ...answering.filter((node) => node.wasPrimary)];
-  const others = answering.filter((node) => node.level !== 'ok' && !said.includes(node)).flatMap(unsaid);
-  if (others.length > 0) {
-    say(
-      worst(others.map(({ node }) => node.level)),
-      'ATTENTION',
-      others.map(({ node, finding }) => `${node.id}: ${finding.text}`).join(' · '),
-      (others.find(({ node }) => node.level === 'bad') ?? others[0]).node,
-    );
-  }
-  const maintained = nodes.filter((node) => node.maintenance);
-  const follows = maintained.length > 0 ? 'every other node' : 'every node';
-  if (primary && out.length === 0) say('ok', 'HEALTHY', `${primary.id} serves, and ${follows} follows it`);
-  if (maintained.length > 0)
-    say(
-      'off',
-      'MAINTENANCE',
-      maintained.map((node) => `${node.id}: until ${node.maintenance?.until}`).join(' · '),
-      maintained[0],
-    );
-  return out;
-}
-
-/**
- * The worst finding of a node that no other state of the cluster covers, if there is one.
- * @param {AnsweringNode} node
- */
-function unsaid(node) {
-  const finding = node.findings.find(({ text, mode }) => !mode && text !== node.status.repair);
-  return finding ? [{ node, finding }] : [];
-}
-
-/** @param {AnsweringNode} node */
-function serverDownText({ status: { mysqld } }) {
-  if (mysqld.running) return 'mysqld does not answer';
-  return mysqld.last_error ? `mysqld does not run: ${mysqld.last_error}` : 'mysqld does not run';
-}
-
-/** @param {Omit<Cluster, 'states'>} cluster */
-function noPrimaryText(cluster) {
-  const need = Math.floor(cluster.voters / 2) + 1;
-  if (cluster.votersUp < need)
-    return `${cluster.votersUp} of ${cluster.voters} voters answer, ${need} are needed to elect one`;
-  return 'no leader: an election is under way, or something prevents it (xenoncli explain)';
+function states(health, { nodes, primary }) {
+  const shown = health.findings.filter(({ severity }) => health.ok || severity !== 'note');
+  const levels = new Map([health, ...(health.ok ? [] : shown)].map(({ state, level }) => [state, LEVELS[level]]));
+  return [...levels].map(([word, level]) => {
+    const found = shown.filter(({ state }) => health.ok || state === word);
+    const texts = found.map(({ nodes: ids, text }) => (ids.length > 0 ? `${ids.join(', ')}: ${text}` : text));
+    // A narrow screen cuts the line, so a problem comes before the name of a working primary.
+    if (word === health.state) texts.splice(primary && !health.ok ? texts.length : 0, 0, health.text);
+    const node = found.flatMap((finding) => finding.nodes)[0] ?? nodes.find((one) => one.wasPrimary)?.id ?? null;
+    return { level, word, text: texts.join(' · '), node };
+  });
 }
 
 /** @param {Cluster} cluster */

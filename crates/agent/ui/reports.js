@@ -145,7 +145,8 @@ function began({ began_unix_ms: unixMs }) {
 
 /** @param {ReportHead} report */
 function outcome(report) {
-  const what = KINDS[report.kind] ?? report.kind;
+  const isOutage = report.kind === 'start' && report.old_primary === report.node;
+  const what = isOutage ? 'Outage' : (KINDS[report.kind] ?? report.kind);
   return report.outcome === 'promoted' ? what : `${what}, ${OUTCOMES[report.outcome] ?? report.outcome}`;
 }
 

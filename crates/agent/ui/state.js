@@ -18,6 +18,7 @@ import { derive } from './model.js';
 /**
  * @typedef {object} State
  * @property {Map<string, Known>} known           the nodes' own answers, by node
+ * @property {import('xenon-api').ClusterHealth | null} health   the asked agent's verdict
  * @property {CurrentOutage | null} outage        null: there is none, or none is known
  * @property {RollingWork | null} rolling         work on all servers in turn, of the asked node
  * @property {Map<string, KeptHistory>} histories  the last hours of each node's server
@@ -40,6 +41,7 @@ import { derive } from './model.js';
 export function emptyState() {
   return {
     known: new Map(),
+    health: null,
     outage: null,
     rolling: null,
     histories: new Map(),

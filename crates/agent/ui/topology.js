@@ -165,7 +165,7 @@ function card(node, source, { onOpen, histories }) {
   const { status } = node;
   const job = status?.job && isActive(status.job) ? status.job : null;
   // The bar of a job says the same as its sentence.
-  const said = node.findings.filter((finding) => !finding.mode && !(job && finding.text === status?.repair));
+  const said = node.findings.filter((finding) => !finding.note && !(job && finding.code === 'repairing'));
   return h(
     'article',
     { class: `card ${node.level} ${node.role}`, 'data-node': node.id, 'aria-label': `${node.id}, ${roleWord(node)}` },

@@ -57,6 +57,17 @@ impl Outage {
 }
 
 impl ReportHead {
+    /// Returns the kind as shown to people. A start that ends an outage of the same primary is an "outage"; JSON keeps
+    /// `start` for it, because released programs reject unknown kinds.
+    pub fn kind_word(&self) -> &'static str {
+        match self.kind {
+            crate::ReportKind::Failover => "failover",
+            crate::ReportKind::Switchover => "switchover",
+            crate::ReportKind::Start if self.old_primary.as_ref() == Some(&self.node) => "outage",
+            crate::ReportKind::Start => "start",
+        }
+    }
+
     /// Marks those of all nodes that are about the same outage ([`ReportHead::part_of`]): campaigns that were given up
     /// before another one ended it, or, while nobody has, before the newest one; and a primary that was replaced before
     /// anybody had noticed it.

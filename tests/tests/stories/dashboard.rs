@@ -39,6 +39,7 @@ async fn run(browser: &Path, script: &str, long: bool, input: &Value) -> Result<
     let mut child = Command::new(browser.join("node"))
         .arg(&script)
         .env("XENON_BROWSER", browser)
+        .env("XENON_DIAGNOSE", env!("CARGO_BIN_EXE_diagnose"))
         .env("XENON_TEST_LONG", if long { "1" } else { "0" })
         .stdin(Stdio::piped())
         .kill_on_drop(true)

@@ -4,6 +4,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use xenon_api::Refusal;
+use xenon_diagnosis::Silence;
 use xenon_election::NodeId;
 
 /// An error; `application/problem+json`.
@@ -26,11 +27,22 @@ pub(crate) struct Problem {
     /// Seconds to wait before it is tried again; becomes `Retry-After`.
     #[serde(skip)]
     pub(crate) retry_after_s: Option<u64>,
+    /// The way in which a call to another agent failed.
+    #[serde(skip)]
+    pub(crate) silence: Option<Box<Silence>>,
 }
 
 impl Problem {
     fn new(status: u16, title: &'static str, detail: impl Into<String>, hint: impl Into<String>) -> Problem {
-        Problem { title, status, detail: detail.into(), hint: hint.into(), ask: None, retry_after_s: None }
+        Problem {
+            title,
+            status,
+            detail: detail.into(),
+            hint: hint.into(),
+            ask: None,
+            retry_after_s: None,
+            silence: None,
+        }
     }
 
     /// The request cannot be understood.

@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use xenon_api::{Call, NodeStatus, PATH_CALL, PROTOCOL_VERSION, Refusal, Reply, Request, Response};
-use xenon_channel::Client;
+use xenon_channel::{ChannelError, Client};
+use xenon_diagnosis::{Health, Silence};
 use xenon_election::NodeId;
 
 /// How long this node may take to answer with its status.
@@ -68,7 +69,14 @@ impl Asker {
     ) -> Result<Reply, Problem> {
         let call = Call { version: PROTOCOL_VERSION, who: who.to_owned(), request };
         let answer = self.client.call(node.as_str(), PATH_CALL, &call, deadline).await;
-        answer.map_err(|error| Problem::bad_gateway(error.to_string()))
+        answer.map_err(|error| {
+            let silence = match &error {
+                ChannelError::Unreachable { reason, .. } => Some(Silence::Unreachable(reason.clone())),
+                ChannelError::Timeout { after, .. } => Some(Silence::Timeout(*after)),
+                _ => None,
+            };
+            Problem { silence: silence.map(Box::new), ..Problem::bad_gateway(error.to_string()) }
+        })
     }
 
     /// Asks one node that this one's own list or an operator names, and gives its refusal, too.
@@ -163,8 +171,12 @@ impl Asker {
     }
 
     /// A page of metrics and its `Content-Type`, for this `Accept` header.
-    pub(crate) async fn metrics(&self, accept: &str) -> Result<(&'static str, String), Problem> {
-        let page = crate::metrics::page(&self.inputs, accept, STATUS_TIMEOUT).await;
+    pub(crate) async fn metrics(
+        &self,
+        accept: &str,
+        health: Option<Health>,
+    ) -> Result<(&'static str, String), Problem> {
+        let page = crate::metrics::page(&self.inputs, accept, health, STATUS_TIMEOUT).await;
         page.ok_or_else(|| {
             let ms = STATUS_TIMEOUT.as_millis();
             Problem::no_answer(format!("the agent of {} did not answer within {ms} ms", self.me))

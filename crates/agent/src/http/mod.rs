@@ -9,6 +9,7 @@ mod auth;
 mod bodies;
 mod change;
 mod compat;
+mod diagnosis;
 mod doctor;
 mod events;
 mod find;
@@ -77,6 +78,7 @@ struct Inner {
     streams: Arc<Semaphore>,
     searches: Semaphore,
     check_ups: Semaphore,
+    health: diagnosis::HealthCache,
     rolling: rolling::Keeper,
     /// An operator's work, for the event log.
     log: Box<dyn Fn(String) + Send + Sync>,
@@ -138,6 +140,7 @@ impl App {
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             searches: Semaphore::new(SEARCHES_MAX),
             check_ups: Semaphore::new(CHECK_UPS_MAX),
+            health: diagnosis::HealthCache::default(),
             rolling: rolling::Keeper::default(),
             log: Box::new(log),
         };

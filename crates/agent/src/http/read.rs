@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use xenon_api::{History, MemberStatus, NodeStatus, Outage, ReportHead, Request, Response as Said};
 use xenon_config::ApiRole;
+use xenon_diagnosis::Health;
 use xenon_election::NodeId;
 
 /// The caller's name in calls that are not logged.
@@ -22,6 +23,8 @@ const WHO: &str = "http";
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Cluster {
+    /// The verdict and the findings that `xenoncli status` shows.
+    pub(crate) health: Health,
     /// One a member, this node first when it is none.
     pub(crate) nodes: Vec<ClusterNode>,
     /// For how long clients cannot write, by what all of them know; `null` while they can.
@@ -130,12 +133,13 @@ pub(super) async fn node_status(State(app): State<App>, Node(id): Node) -> Answe
 
 pub(super) async fn cluster(State(app): State<App>) -> Answer {
     let answers = app.all_statuses(WHO).await?;
+    let health = app.health_of(&answers);
     let outage = Outage::of(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())).cloned();
     let nodes = answers.into_iter().map(|(id, answer)| match answer {
         Ok(status) => ClusterNode { id, error: None, status: Some(status) },
-        Err(why) => ClusterNode { id, error: Some(why), status: None },
+        Err(why) => ClusterNode { id, error: Some(why.detail), status: None },
     });
-    Ok(json(&Cluster { nodes: nodes.collect(), outage, rolling: app.inner.rolling.work() }))
+    Ok(json(&Cluster { health, nodes: nodes.collect(), outage, rolling: app.inner.rolling.work() }))
 }
 
 pub(super) async fn history(State(app): State<App>) -> Answer {

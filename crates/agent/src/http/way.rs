@@ -25,7 +25,7 @@ impl Agents for Way<'_> {
     async fn cluster(&self) -> Vec<Answer> {
         let answers = self.app.all_statuses(&self.who.0).await.unwrap_or_default();
         let answers = answers.into_iter().map(|(id, status)| Answer {
-            status: status.map(Box::new).map_err(|why| {
+            status: status.map(Box::new).map_err(|Problem { detail: why, .. }| {
                 why.strip_prefix(id.as_str()).map_or(why.clone(), |rest| rest.trim_start().to_owned())
             }),
             id: id.to_string(),
@@ -44,16 +44,16 @@ impl App {
     pub(super) async fn all_statuses(
         &self,
         who: &str,
-    ) -> Result<Vec<(NodeId, Result<NodeStatus, String>)>, Problem> {
+    ) -> Result<Vec<(NodeId, Result<NodeStatus, Problem>)>, Problem> {
         let asker = &self.inner.asker;
         let own = asker.status().await?;
         let mut answers = asker.others(&own, &Request::Status, who).await;
-        let mut nodes: Vec<(NodeId, Result<NodeStatus, String>)> = Vec::new();
+        let mut nodes: Vec<(NodeId, Result<NodeStatus, Problem>)> = Vec::new();
         for id in own.members.iter().map(|member| &member.id).filter(|id| **id != own.id) {
             let answer = match answers.remove(id) {
                 Some(Ok(Said::Status(status))) => Ok(*status),
-                Some(Err(problem)) => Err(problem.detail),
-                Some(Ok(_)) | None => Err(strange(id).detail),
+                Some(Err(problem)) => Err(problem),
+                Some(Ok(_)) | None => Err(strange(id)),
             };
             nodes.push((id.clone(), answer));
         }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use xenon_api::{EventKind, JobKind, JobState, JobStatus, NodeStatus, ReplicationStatus, TimingStatus};
+use xenon_diagnosis::{Failover, Health};
 use xenon_election::{Refusal, Standing, State};
 use xenon_gtid::GtidSet;
 use xenon_node::{By, Measures, MetricCounters};
@@ -37,6 +38,7 @@ pub(crate) struct Measured {
 pub(crate) async fn page(
     inputs: &mpsc::Sender<Input>,
     accept: &str,
+    health: Option<Health>,
     deadline: Duration,
 ) -> Option<(&'static str, String)> {
     let asked = async {
@@ -46,14 +48,17 @@ pub(crate) async fn page(
     };
     let measured = tokio::time::timeout(deadline, asked).await.ok()??;
     let format = Format::of(accept);
-    Some((format.content_type(), render(&measured, format)))
+    Some((format.content_type(), render(&measured, health.as_ref(), format)))
 }
 
 /// The page.
-fn render(measured: &Measured, format: Format) -> String {
+fn render(measured: &Measured, health: Option<&Health>, format: Format) -> String {
     let mut page = Page::new(format);
     let status = &measured.node.status;
     put_node(&mut page, status);
+    if let Some(health) = health {
+        put_health(&mut page, health);
+    }
     put_state(&mut page, measured);
     if !measured.witness {
         put_mysqld(&mut page, measured);
@@ -97,6 +102,28 @@ fn put_node(page: &mut Page, status: &NodeStatus) {
         page.put(&names::NAME, &[&text(&status.name), &text(&status.cluster_name)], 1);
     }
     page.put(&names::UPTIME, &[], status.uptime_s);
+}
+
+fn put_health(page: &mut Page, health: &Health) {
+    page.put(&names::CLUSTER_OK, &[], flag(health.ok));
+    for word in xenon_diagnosis::State::ALL.map(xenon_diagnosis::State::word) {
+        page.put(
+            &names::CLUSTER_STATE,
+            &[&word.to_ascii_lowercase().replace(' ', "_")],
+            flag(word == health.state.word()),
+        );
+    }
+    page.put(&names::FAILOVER_BLOCKED, &[], flag(health.failover == Failover::Blocked));
+    let mut counts = BTreeMap::<[&str; 2], u64>::new();
+    for finding in &health.findings {
+        let of_cluster = finding.nodes.is_empty().then_some("");
+        for member in finding.nodes.iter().map(String::as_str).chain(of_cluster) {
+            *counts.entry([finding.code.name(), member]).or_default() += 1;
+        }
+    }
+    for (labels, count) in counts {
+        page.put(&names::FINDINGS, &labels, count);
+    }
 }
 
 fn put_state(page: &mut Page, measured: &Measured) {

@@ -21,6 +21,11 @@ families! {
     NAME: Gauge "xenon_name_info" ["name", "cluster_name"] "Always 1; the short names of the node and of its cluster (server.name, server.cluster-name), to join with other metrics on instance. Absent without both.";
     UPTIME: Gauge "xenon_uptime_seconds" [] "Since the agent started.";
 
+    CLUSTER_OK: Gauge "xenon_cluster_ok" [] "1 if xenoncli status --check on this node would exit with 0.";
+    CLUSTER_STATE: Gauge "xenon_cluster_state" ["state"] "1 for the headline state of xenoncli status on this node, 0 for the others: healthy, no_failover, node_down and so on.";
+    FAILOVER_BLOCKED: Gauge "xenon_cluster_failover_blocked" [] "1 if no replica would take over from the primary now, or if there is no primary. 0 for a deliberate single node.";
+    FINDINGS: Gauge "xenon_cluster_findings" ["code", "member"] "Findings and notes of xenoncli status, by code and member (empty for the whole cluster). Absent without any.";
+
     STATE: Gauge "xenon_state" ["state"] "1 for the node's state, 0 for the others: leader, candidate, follower, learner, idle, invalid, stopped.";
     STATE_AGE: Gauge "xenon_state_age_seconds" [] "Since the node took on its state.";
     IS_LEADER: Gauge "xenon_is_leader" [] "1 while this node leads.";

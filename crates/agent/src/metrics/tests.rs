@@ -150,6 +150,15 @@ pub(crate) fn full() -> Measured {
     }
 }
 
+/// Renders the page of a node whose peer does not answer.
+fn render(measured: &Measured, format: Format) -> String {
+    use xenon_diagnosis::{Cluster, Node, Silence};
+    let status = &measured.node.status;
+    let peer = Node { id: "10.0.0.2:8801", status: Err(Silence::Timeout(Duration::ZERO)) };
+    let nodes = vec![Node { id: status.id.as_str(), status: Ok(status) }, peer];
+    super::render(measured, Some(&Cluster::new(status.id.as_str(), nodes).health()), format)
+}
+
 /// Of a sample: its name and the names of its labels.
 fn shape(sample: &str) -> (String, Vec<String>) {
     let (name, labels) = sample

@@ -3,7 +3,7 @@
 use super::event_files::REPORTS;
 use super::events::{Events, IS_PRIMARY, unix_ms};
 use std::collections::VecDeque;
-use xenon_api::{EventKind, Reply, Report, ReportHead, ReportKind, ReportOutcome, Response, TimingStatus};
+use xenon_api::{EventKind, Reply, Report, ReportHead, ReportOutcome, Response, TimingStatus};
 use xenon_election::NodeId;
 use xenon_node::{FollowUp, printable, timing_of};
 
@@ -113,11 +113,7 @@ fn in_one_line(head: &ReportHead) -> String {
         Some(old) => format!(" instead of {old}"),
         None => String::new(),
     };
-    let kind = match head.kind {
-        ReportKind::Failover => "failover",
-        ReportKind::Switchover => "switchover",
-        ReportKind::Start => "start",
-    };
+    let kind = head.kind_word();
     format!("{IS_PRIMARY}{before} ({kind}, {:.0} ms): {}", head.took_ms, head.cause)
 }
 
@@ -156,7 +152,7 @@ pub(super) mod tests {
         let head = ReportHead {
             id: id.to_owned(),
             node: NodeId::new(ME),
-            kind: ReportKind::Failover,
+            kind: xenon_api::ReportKind::Failover,
             outcome,
             term: 5,
             began_unix_ms: 1000,

@@ -10,7 +10,7 @@ use crate::table::{Table, in_lines};
 use crate::when;
 use clap::Subcommand;
 use serde_json::json;
-use xenon_api::{EventQuery, Report, ReportHead, ReportKind, ReportOutcome, Request, Response};
+use xenon_api::{EventQuery, Report, ReportHead, ReportOutcome, Request, Response};
 
 mod mha;
 mod story;
@@ -124,14 +124,6 @@ fn chosen(heads: &[(String, ReportHead)], id: &str) -> Outcome<(String, String)>
     }
 }
 
-fn kind(kind: ReportKind) -> &'static str {
-    match kind {
-        ReportKind::Failover => "failover",
-        ReportKind::Switchover => "switchover",
-        ReportKind::Start => "start",
-    }
-}
-
 fn outcome(outcome: ReportOutcome) -> &'static str {
     match outcome {
         ReportOutcome::Promoted => "promoted",
@@ -156,7 +148,7 @@ fn table(heads: &[ReportHead], limit: usize) -> Table {
         vec![
             head.id.clone(),
             when::second(head.began_unix_ms),
-            kind(head.kind).to_owned(),
+            head.kind_word().to_owned(),
             format!("{from} → {}", head.node),
             took(head.took_ms),
             outcome(head.outcome).to_owned(),
@@ -199,7 +191,7 @@ mod tests {
         let head = ReportHead {
             id: id.to_owned(),
             node: NodeId::from("10.0.0.2:8801"),
-            kind: ReportKind::Failover,
+            kind: xenon_api::ReportKind::Failover,
             outcome,
             term: 5,
             began_unix_ms: began,

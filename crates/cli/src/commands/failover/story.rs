@@ -1,6 +1,6 @@
 //! The text of a report.
 
-use super::{kind, mha, outcome, took};
+use super::{mha, outcome, took};
 use crate::names::Names;
 use crate::output::printable;
 use crate::table::in_lines;
@@ -73,7 +73,7 @@ fn list<'a>(word: &str, all: impl Iterator<Item = &'a str>, text: &mut String) {
 
 fn title(report: &Report, text: &mut String) {
     let head = &report.head;
-    let mut word = kind(head.kind).to_owned();
+    let mut word = head.kind_word().to_owned();
     word.get_mut(..1).map(str::make_ascii_uppercase);
     let _ = writeln!(text, "{word} {}", head.id);
     heading("What", text);
