@@ -1,5 +1,6 @@
-//! When a server may be found open for writes though another one is, too: while nobody can close it. No client may be told OK
-//! by it all the same; that is checked without any excuse.
+//! The periods in which a deposed server may still show `read_only=0`, because its agent or its disk is out of action.
+//!
+//! An excuse covers only that setting. A commit that such a server acknowledges still fails the run.
 
 use std::time::{Duration, Instant};
 use xenon_testkit::{Damage, Fault, LocalCluster, Sighting, Whom};
@@ -25,7 +26,7 @@ impl Excuses {
         let open = matches!(
             fault,
             Fault::Stop(_, Whom::Agent | Whom::Both)
-                | Fault::Kill(_, Whom::Agent | Whom::Both)
+                | Fault::Kill(_, Whom::Agent)
                 | Fault::Disk(_, _, Damage::Stalled)
         );
         if let Some(node) = cluster.node(fault.node()).ok().filter(|_| open) {

@@ -42,7 +42,7 @@ struct Arguments {
     /// No faults with one of these words in their names.
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
-    /// Where a run that fails leaves its logs: a folder of its own in this one.
+    /// Where a run leaves its logs: a folder of its own in this one.
     #[arg(long, default_value = "target/chaos")]
     logs: PathBuf,
 }
@@ -77,10 +77,14 @@ fn begin(arguments: &Arguments) -> Result<()> {
         let report = Report::begin();
         let time = Duration::from_secs(arguments.minutes * 60);
         match run::run(&cluster, seed, rounds, time, &report).await {
-            Ok(()) => cluster.end(),
+            Ok(()) => {
+                report.leave(&folder, &cluster, None)?;
+                println!("PASSED; logs: {}", folder.display());
+                cluster.end()
+            }
             Err(error) => {
                 let picture = cluster.picture().await;
-                report.leave(&folder, &cluster, &format!("{error:#}\n\n{picture}"))?;
+                report.leave(&folder, &cluster, Some(&format!("{error:#}\n\n{picture}")))?;
                 // The first lines say what is wrong; the rest is in the file.
                 let text = format!("{error:#}");
                 let brief: Vec<&str> = text.lines().take(12).collect();

@@ -33,15 +33,17 @@ impl Report {
         self.lines.lock().unwrap_or_else(PoisonError::into_inner).push(line);
     }
 
-    /// Writes down the events, what is wrong, and all logs, including the binary logs.
-    pub(crate) fn leave(&self, folder: &Path, cluster: &LocalCluster, wrong: &str) -> Result<()> {
+    /// Saves the events and the logs. After a failure it also saves its description and the binary logs.
+    pub(crate) fn leave(&self, folder: &Path, cluster: &LocalCluster, wrong: Option<&str>) -> Result<()> {
         let write = || -> Result<()> {
             fs::create_dir_all(folder)?;
             let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner).join("\n");
             fs::write(folder.join("events.txt"), lines + "\n")?;
-            fs::write(folder.join("wrong.txt"), wrong)?;
+            if let Some(wrong) = wrong {
+                fs::write(folder.join("wrong.txt"), wrong)?;
+            }
             for node in cluster.nodes() {
-                let binlogs = node.binlog().into_iter().flat_map(fs::read_dir).flatten().flatten();
+                let binlogs = wrong.and(node.binlog()).into_iter().flat_map(fs::read_dir).flatten().flatten();
                 for log in binlogs.map(|entry| entry.path()).chain([node.agent_log(), node.server_log()]) {
                     let name = log.file_name().unwrap_or_default().to_string_lossy().into_owned();
                     // A node that never started has none.

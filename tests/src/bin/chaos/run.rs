@@ -190,10 +190,16 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// Starts agents that have ended by themselves, as systemd does.
+    /// Starts agents that have ended by themselves, as systemd does. A panic fails the run.
     fn revive(&self) -> Result<()> {
         for index in 0..self.cluster.nodes().len() {
             if let Some(how) = self.cluster.agent_exit(index) {
+                let log = std::fs::read(self.cluster.node(index)?.agent_log())?;
+                ensure!(
+                    !String::from_utf8_lossy(&log).contains("panicked at"),
+                    "the agent of node{} panicked",
+                    index + 1
+                );
                 self.say("revive", &format!("node{}: its agent has ended by itself: {how}", index + 1));
                 self.cluster.start_agent(index)?;
             }
