@@ -9,6 +9,7 @@ mod positions;
 mod program;
 mod rebuilding;
 mod reports;
+mod rows;
 pub mod secrets;
 mod tails;
 mod told;

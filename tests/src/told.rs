@@ -16,7 +16,14 @@ impl Story {
     /// # Errors
     /// The cluster does not come up; with the logs.
     pub async fn quiet(nodes: usize) -> Result<(Self, usize)> {
-        let cluster = LocalCluster::create(options(nodes)?)?;
+        Self::quiet_on(LocalCluster::create(options(nodes)?)?).await
+    }
+
+    /// As [`Story::quiet`], with a cluster that is created and not started.
+    ///
+    /// # Errors
+    /// The cluster does not come up; with the logs.
+    pub async fn quiet_on(cluster: LocalCluster) -> Result<(Self, usize)> {
         let leader = cluster.serve(COMES_UP).await?;
         let watch = WriterWatch::start(&cluster)?;
         Ok((Self { clients: Vec::new(), watch, cluster, delays: Vec::new(), without_agent: false }, leader))
@@ -61,6 +68,20 @@ impl Story {
         };
         let what = format!("doctor has '{text}' as an error of node{}", node + 1);
         self.cluster.wait_until(bound, &what, found).await.map(drop)
+    }
+
+    /// Waits until `xenoncli doctor` has a warning of this check, and returns its text.
+    ///
+    /// # Errors
+    /// It does not within the bound; with the logs.
+    pub async fn doctor_warning(&self, node: usize, check: &str, bound: Duration) -> Result<String> {
+        let found = async || {
+            let output = self.xenoncli(node, &["doctor", "-o", "json"]).await.ok()?;
+            let mut json: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
+            let findings: Vec<Finding> = serde_json::from_value(json["findings"].take()).ok()?;
+            findings.into_iter().find(|it| it.check == check && it.level == Level::Warn)
+        };
+        Ok(self.cluster.wait_until(bound, &format!("doctor warns of {check}"), found).await?.value.text)
     }
 
     /// Waits until a node says that it may not lead, and why.

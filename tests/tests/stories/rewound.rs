@@ -1,10 +1,8 @@
 //! W1, W3: a primary that dies with transactions that nobody acknowledged follows again by itself, and they are kept.
 
 use anyhow::{Context, Result, ensure};
-use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
-use xenon_testkit::{Base, LocalCluster};
 use xenon_tests::{COMES_UP, Story, last_report, never_rewinds, options};
 
 const BOUND: Duration = Duration::from_secs(30);
@@ -198,40 +196,6 @@ async fn nightly_not_when_commits_once_waited_for_nobody() -> Result<()> {
     Ok(())
 }
 
-/// The same server with a keyring, as it is installed: a manifest beside `mysqld`, its configuration among the plugins.
-fn with_keyring(base: &Base, folder: &Path) -> Result<Base> {
-    let (bin, lib) = (folder.join("bin"), folder.join("lib"));
-    // Some look for plugins in the one, some in the other.
-    let plugins = ["lib/plugin", "lib/mysql/plugin"].map(|below| (base.dir.join(below), folder.join(below)));
-    std::fs::create_dir_all(&bin)?;
-    let links = |from: &Path, to: &Path| -> Result<()> {
-        for entry in std::fs::read_dir(from)? {
-            let entry = entry?;
-            let there = to.join(entry.file_name());
-            if !there.exists() {
-                symlink(entry.path(), there)?;
-            }
-        }
-        Ok(())
-    };
-    // Not a link: it looks for its manifest where it really is.
-    std::fs::copy(base.dir.join("bin/mysqld"), bin.join("mysqld"))?;
-    std::fs::write(bin.join("mysqld.my"), r#"{"components":"file://component_keyring_file"}"#)?;
-    // Each server's own is named in its data folder.
-    let keyring = r#"{"read_local_config":true}"#;
-    for (from, to) in plugins {
-        std::fs::create_dir_all(&to)?;
-        std::fs::write(to.join("component_keyring_file.cnf"), keyring)?;
-        if from.is_dir() {
-            links(&from, &to)?;
-        }
-    }
-    links(&base.dir.join("bin"), &bin)?;
-    links(&base.dir.join("lib"), &lib)?;
-    links(&base.dir, folder)?;
-    Base::at(folder)
-}
-
 /// Only its own server reads an encrypted binlog. What is in it cannot be told, so it is not cut off, and it is said why.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_an_encrypted_log_is_left_as_it_is() -> Result<()> {
@@ -254,21 +218,9 @@ async fn nightly_and_a_copy_keeps_the_keyring() -> Result<()> {
 
 /// A crashed primary whose binlog is encrypted, and the folder of the servers' programs; `None` when the server has no keyring.
 async fn encrypted() -> Result<Option<(Story, usize, tempfile::TempDir)>> {
-    let mut options = options(3)?;
-    let component = options.base.dir.join("lib/plugin/component_keyring_file.so");
-    if !component.is_file() {
-        println!("SKIPPED: this server has no keyring: {}", component.display());
+    let Some((cluster, folder)) = crate::encrypted_logs::encrypted_mysql(options(3)?)? else {
         return Ok(None);
-    }
-    let folder = tempfile::tempdir()?;
-    options.base = with_keyring(&options.base, folder.path())?;
-    options.server_lines.push("binlog_encryption=ON".to_owned());
-    let cluster = LocalCluster::create(options)?;
-    for node in cluster.nodes() {
-        let keyring =
-            serde_json::json!({ "path": node.data().with_extension("keyring"), "read_only": false });
-        std::fs::write(node.data().join("component_keyring_file.cnf"), keyring.to_string())?;
-    }
+    };
     let leader = cluster.serve(COMES_UP).await?;
     let story = Story::of(cluster).await?;
     let mut sql = story.cluster.admin(leader).await?;

@@ -1,0 +1,65 @@
+//! A `FLUSH` on a MariaDB replica is removed by a reset of its binary log. The reset must not take transactions away
+//! from a member that is behind, nor hide a row.
+
+use anyhow::Result;
+use std::time::Instant;
+use xenon_election::Rejoin;
+use xenon_testkit::{Family, LocalCluster};
+use xenon_tests::{HEALS, Story, options_of};
+
+/// Starts a cluster with one row. Automatic rebuilds are off, so they cannot hide a failure.
+async fn start() -> Result<(Story, usize)> {
+    let (story, leader) = Story::quiet_on(LocalCluster::create(options_of(Family::MariaDb, 3)?)?).await?;
+    story.rejoin(Rejoin::Ask).await?;
+    story.insert_ids(leader, 0..1).await?;
+    for node in 0..3 {
+        story.wait_for_count(node, "app.t", 1).await?;
+    }
+    Ok((story, leader))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lagging_member_catches_up_from_a_flushed_replica_after_the_primary_is_lost() -> Result<()> {
+    let (story, leader) = start().await?;
+    let (flushed, behind) = ((leader + 1) % 3, (leader + 2) % 3);
+    story.cluster.switch_off(behind)?;
+    story.insert_ids(leader, 1..20).await?;
+    story.wait_for_count(flushed, "app.t", 20).await?;
+    story.run_on(flushed, "FLUSH PRIVILEGES").await?;
+    // These rows stay in the relay log, so the replica cannot be promoted without the reset.
+    story.insert_ids(leader, 20..40).await?;
+    story.warning(flushed, "another member lacks transactions", Instant::now(), HEALS).await?;
+
+    story.cluster.switch_off(leader)?;
+    story.cluster.start_agent(behind)?;
+    story.wait_for_count(behind, "app.t", 40).await?;
+    let primary = story.cluster.wait_all_following(1, HEALS).await?.value;
+    story.insert_ids(primary, 40..41).await?;
+    story.cluster.start_agent(leader)?;
+    for node in 0..3 {
+        story.wait_for_count(node, "app.t", 41).await?;
+    }
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn row_written_during_the_reset_makes_the_replica_invalid() -> Result<()> {
+    let (story, leader) = start().await?;
+    let replica = (leader + 1) % 3;
+    let (mut gate, mut writer) = (story.cluster.admin(replica).await?, story.cluster.admin(replica).await?);
+    gate.run("DO GET_LOCK('gate', 0)", HEALS).await?;
+    let insert = writer.run("INSERT INTO app.t VALUES (100 + GET_LOCK('gate', 600))", 3 * HEALS);
+    let flush = async {
+        let sessions = "information_schema.PROCESSLIST WHERE STATE =";
+        story.wait_for_count(replica, &format!("{sessions} 'User lock'"), 1).await?;
+        story.run_on(replica, "FLUSH HOSTS").await?;
+        // The agent has decided on the reset, and waits for the running INSERT.
+        story.wait_for_count(replica, &format!("{sessions} 'Waiting for backup lock'"), 1).await?;
+        gate.run("DO RELEASE_LOCK('gate')", HEALS).await
+    };
+    tokio::try_join!(insert, flush)?;
+    let is_invalid =
+        async || story.cluster.status(replica).await.ok().filter(|status| !status.errant.is_empty());
+    story.cluster.wait_until(HEALS, "the row is errant", is_invalid).await?;
+    story.cluster.end()
+}
