@@ -97,6 +97,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         None => first_record(&config, &id, &mut store, &events).await?,
     };
     is_known(&config, &id, &record)?;
+    let former_endpoint = crate::storage::endpoint::former(folder, &id, &record);
     let (inputs, inbox) = mpsc::channel(INBOX);
     webhook::start(&config, inputs.clone(), &events);
     let times = config.timers();
@@ -182,6 +183,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         http,
         clients,
         not_reached: port.warning(),
+        former_endpoint,
         inputs: inputs.clone(),
     };
     signals.report(inputs);

@@ -41,6 +41,8 @@ pub(crate) struct Driver {
     pub(crate) clients: Option<ClientPorts>,
     /// Why no other agent reaches this one, as long as that is so.
     pub(crate) not_reached: watch::Receiver<Option<String>>,
+    /// This node's endpoint in the record, if the configured one differs.
+    pub(crate) former_endpoint: Option<xenon_election::NodeId>,
     pub(crate) inputs: mpsc::Sender<Input>,
 }
 
@@ -154,6 +156,7 @@ impl Driver {
             not_kept: self.events.event_store().not_kept(),
             http: self.http.as_ref().and_then(Outlet::warning),
             not_reached: self.not_reached.borrow().clone(),
+            former_endpoint: self.former_endpoint.clone(),
         });
         // A call may begin one, which then waits at its first phase.
         let may_rebuild = self.node.is_rebuilding() || matches!(input, xenon_node::Input::Call(..));

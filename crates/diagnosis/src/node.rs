@@ -94,6 +94,12 @@ impl Cluster<'_> {
             Symptom::Maintenance(text) => (State::Healthy, Code::Maintenance.warning(text)),
             Symptom::Repair(_) if status.warns_of(&[Code::RebuildBlocked]) => return None,
             Symptom::Repair(text) => (State::Repairing, repair(status, text, outage)),
+            // Only a leader can add a member.
+            Symptom::Removed if self.leader().is_none() => {
+                let text = "is not in the member list: it was removed, or server.endpoint has changed (see \"New \
+                            addresses\" in the troubleshooting guide)";
+                (State::Attention, Code::Removed.warning(text))
+            }
             Symptom::Removed => {
                 let add = Command::AddMember { node };
                 (

@@ -224,6 +224,22 @@ impl LocalCluster {
         files::write(&node, &self.accounts(), &self.base, &self.settings)
     }
 
+    /// Gives a stopped node the address that a node with the index `place` would have.
+    ///
+    /// # Errors
+    /// The ports are taken, or the node's files cannot be written.
+    pub fn change_address(&self, index: usize, place: usize) -> Result<()> {
+        if !self.block.is_free(place) {
+            bail!("the ports of {} are taken", self.block.address(place));
+        }
+        let Node { endpoint, address, mysql_port, .. } = node(&self.folder, &self.block, place, &self.disks)?;
+        let moved = Node { endpoint, address, mysql_port, ..self.node(index)? };
+        files::write(&moved, &self.accounts(), &self.base, &self.settings)?;
+        let mut state = lock(&self.state);
+        state.nodes[index] = moved;
+        state.write(&self.folder)
+    }
+
     /// The cluster's folder.
     pub fn folder(&self) -> &Path {
         &self.folder

@@ -22,6 +22,7 @@ mod encrypted_logs;
 mod fencing;
 mod follower_killed;
 mod form;
+mod health;
 mod host_lost;
 mod http;
 mod imported_dump;

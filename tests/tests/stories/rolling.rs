@@ -161,7 +161,7 @@ async fn a_server_that_is_shut_down_in_maintenance_stays_down_until_its_end() ->
     let status = story.cluster.status(node).await?;
     ensure!(!status.mysqld.running && status.own_maintenance().is_some(), "{status:?}");
     let said = xenoncli(&story, other, &["status"]).await?;
-    ensure!(said.starts_with("HEALTHY: ") && said.contains("  maintenance until "), "{said}");
+    ensure!(said.starts_with("MAINTENANCE: ") && said.contains("  maintenance until "), "{said}");
 
     // It ends by itself.
     xenoncli(&story, other, &["maintenance", &id, "--for", "2s"]).await?;

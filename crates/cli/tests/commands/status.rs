@@ -222,7 +222,7 @@ fn a_server_that_is_down_for_a_moment_and_one_that_was_stopped() {
             status.mysqld.monitor = monitor;
         });
         let out = stage.run(0, "status").out;
-        assert_eq!(out.lines().last(), Some(format!("{}: {told}", stage.ids()[1]).as_str()));
+        assert!(out.contains(&format!("\n{}: {told}\n", stage.ids()[1])), "{out}");
     }
 }
 
@@ -434,7 +434,7 @@ fn nothing_is_left_without_a_word() {
             status.warnings = vec!["the receiver cannot connect: access denied".to_owned()];
         });
     }
-    let both = format!("\n\n{second}, {third}: the receiver cannot connect: access denied\n");
+    let both = format!("\n{second}, {third}: the receiver cannot connect: access denied\n");
     assert!(stage.run(0, "status").out.ends_with(&both), "one line for the same of two nodes");
     stage.agents[2].set(|status| status.cluster = Some(SERVER.parse().unwrap()));
     assert!(stage.run(0, "status").out.contains(&format!("{third}: belongs to another cluster\n")));

@@ -52,6 +52,8 @@ pub struct Outside {
     pub http: Option<String>,
     /// Why no other agent reaches this one.
     pub not_reached: Option<String>,
+    /// This node's endpoint in the record at startup, if the configured one differs.
+    pub former_endpoint: Option<xenon_election::NodeId>,
 }
 
 /// One node of a cluster. Only this folder sees all of its rooms: a room sees its context, and no more.

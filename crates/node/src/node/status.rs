@@ -142,6 +142,7 @@ impl Node {
         });
         let cx = context!(self);
         let mut all = Vec::new();
+        all.extend(self.endpoint_changed());
         all.extend(coded(Code::PeerPortClosed, self.outside.not_reached.clone()));
         all.extend(coded(Code::FormationRefused, self.formation.warning().cloned()));
         all.extend(coded(Code::Degraded, degraded));
@@ -166,11 +167,27 @@ impl Node {
         all
     }
 
+    fn endpoint_changed(&self) -> Option<Warning> {
+        let (former, id) = (self.outside.former_endpoint.as_ref()?, self.core.id());
+        let members = &self.core.record().config.as_ref()?.members;
+        let message = format!(
+            "server.endpoint is {id}, but the record lists this node as {former}. If that is a mistake, correct it and \
+             restart the agent. If the cluster still has a primary, run there: xenoncli cluster remove {former}, then: \
+             xenoncli cluster add {id}. If most hosts have new addresses: stop all agents, move xenon.record and any \
+             peers.json out of raft.meta-datadir on every node, start the agents, and run with the new endpoints: \
+             xenoncli cluster add NODE,NODE"
+        );
+        (members.contains_key(former) && !members.contains_key(id))
+            .then(|| Code::EndpointChanged.warning(message))
+    }
+
     /// Classifies the reason why this node may not lead.
     fn unfit_code(&self) -> Option<Code> {
         self.core.unfit()?;
         let (record, id) = (self.core.record(), self.core.id());
-        let Some(config) = &record.config else { return Some(Code::NeverLeads) };
+        let Some(config) = record.config.as_ref().filter(|it| it.members.contains_key(id)) else {
+            return Some(Code::NeverLeads);
+        };
         Some(match () {
             () if self.core.state() == State::Stopped => Code::Disabled,
             () if !config.is_voter(id) || config.is_witness(id) || self.config.raft.witness => {

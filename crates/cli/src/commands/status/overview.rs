@@ -183,6 +183,7 @@ fn role(status: &NodeStatus, member: Option<&MemberStatus>) -> String {
         (Some((JobKind::Rebuild, percent)), _) => return format!("REBUILDING {percent} %"),
         (Some((JobKind::Restore, percent)), _) => return format!("RESTORING {percent} %"),
         _ if status.cluster.is_none() => "no member",
+        _ if status.warns_of(&[xenon_api::Code::EndpointChanged]) => "NEW ENDPOINT",
         _ if member.is_none() => "REMOVED",
         _ if member.is_some_and(|member| member.witness) => "witness",
         (_, "LEADER") if status.mysql.alive && status.mysql.writable => "primary",

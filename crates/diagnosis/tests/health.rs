@@ -1,0 +1,142 @@
+//! The failover prediction, remedies, statuses of other versions, and the manual's lists.
+#![allow(clippy::unwrap_used)]
+
+use serde_json::json;
+use xenon_api::{
+    BackupStatus, Code, Command, Counters, JobStatus, MysqlStatus, MysqldStatus, NodeStatus,
+    ReplicationStatus,
+};
+use xenon_diagnosis::{Cluster, Failover, Health, Node, State};
+
+const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
+
+/// Returns healthy statuses; the first node is the primary.
+fn cluster(count: usize) -> Vec<NodeStatus> {
+    let members: Vec<_> =
+        (0..count).map(|at| json!({"id": format!("n{at}:1"), "standing": "voter", "priority": 1})).collect();
+    let status = |at| {
+        let replication =
+            (at > 0).then(|| ReplicationStatus { io_running: true, sql_running: true, ..Default::default() });
+        json!({
+            "id": format!("n{at}:1"), "state": if at == 0 { "LEADER" } else { "FOLLOWER" },
+            "view_id": 1, "epoch_id": 1, "cluster": UUID, "leader": "n0:1", "members": members,
+            "mysqld": MysqldStatus { running: true, monitor: true, ..Default::default() },
+            "mysql": MysqlStatus { alive: true, writable: at == 0, replication, ..Default::default() },
+            "backup": BackupStatus::default(), "counters": Counters::default(), "errant": "", "doing": [],
+            "troubles": [], "config_path": "", "version": "", "pid": 1, "uptime_s": 1, "state_uptime_s": 1,
+        })
+    };
+    serde_json::from_value((0..count).map(status).collect()).unwrap()
+}
+
+fn health(statuses: &[NodeStatus]) -> Health {
+    Cluster::new("n0:1", statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect())
+        .health()
+}
+
+fn codes(health: &Health) -> Vec<Code> {
+    health.findings.iter().map(|finding| finding.code).collect()
+}
+
+#[test]
+fn counts_candidates_votes_and_acknowledgements() {
+    type Fault = fn(&mut NodeStatus);
+    // Each fault with the number of affected replicas that blocks a failover among three and among five nodes.
+    let table: [(Fault, [usize; 2]); 6] = [
+        (|it| it.mysql.replication.as_mut().unwrap().sql_running = false, [2, 4]),
+        (|it| it.unfit = Some("it is a delayed replica".to_owned()), [2, 4]),
+        (|it| it.unfit = Some("it is disabled".to_owned()), [1, 2]),
+        (|it| it.possible_loss = Some("the host rebooted".to_owned()), [1, 2]),
+        (|it| it.mysql.alive = false, [1, 2]),
+        (|it| it.repair = Some("rebuilding".to_owned()), [1, 2]),
+    ];
+    for (fault, limits) in table {
+        for (count, limit) in [3, 5].into_iter().zip(limits) {
+            let mut statuses = cluster(count);
+            statuses[1..limit].iter_mut().for_each(fault);
+            assert_eq!(health(&statuses).failover, Failover::Ready, "{statuses:?}");
+            fault(&mut statuses[limit]);
+            let health = health(&statuses);
+            assert!(!health.ok && codes(&health).contains(&Code::NoFailover), "{health:?}");
+        }
+    }
+}
+
+#[test]
+fn replicas_with_priority_zero_do_not_take_over() {
+    let mut statuses = cluster(3);
+    statuses[0].members[1].priority = 0;
+    assert_eq!(health(&statuses).state, State::Healthy);
+    statuses[0].members[2].priority = 0;
+    assert_eq!(health(&statuses).state, State::NoFailover);
+}
+
+#[test]
+fn small_clusters_are_healthy_and_state_their_limit() {
+    for (count, failover, note) in
+        [(1, Failover::NotConfigured, Code::SingleNode), (2, Failover::ServerOnly, Code::ManualFailover)]
+    {
+        let health = health(&cluster(count));
+        assert_eq!((health.state, health.failover, codes(&health)), (State::Healthy, failover, vec![note]));
+    }
+}
+
+#[test]
+fn an_imported_dump_leaves_one_copy() {
+    let mut statuses = cluster(3);
+    statuses[0].mysql.executed = format!("{UUID}:1-50000").parse().unwrap();
+    statuses[0].mysql.purged = statuses[0].mysql.executed.clone();
+    assert_eq!(codes(&health(&statuses)), [Code::NoFailover, Code::SingleCopy, Code::UnloggedData]);
+}
+
+#[test]
+fn a_blocked_rebuild_shows_its_cause_during_a_retry() {
+    let mut statuses = cluster(5);
+    statuses[1].repair = Some("rebuilding".to_owned());
+    statuses[1].job = Some(JobStatus::default());
+    assert_eq!(health(&statuses).findings[0].text, "rebuilding");
+    statuses[1].findings = vec![Code::RebuildBlocked.warning("the donor refuses the login")];
+    let health = health(&statuses);
+    assert_eq!((health.state, codes(&health)), (State::RepairBlocked, vec![Code::RebuildBlocked]));
+}
+
+#[test]
+fn a_joined_finding_keeps_one_remedy_for_each_node() {
+    let mut statuses = cluster(3);
+    for status in &mut statuses[1..] {
+        (status.unfit, status.unfit_code) = (Some("any wording".to_owned()), Some(Code::Disabled));
+    }
+    let health = health(&statuses);
+    let remedies: Vec<_> = health.remedies().map(|it| (it.node.as_str(), &it.command)).collect();
+    assert_eq!(remedies, [("n1:1", &Command::Enable), ("n2:1", &Command::Enable)]);
+}
+
+#[test]
+fn a_warning_from_a_newer_agent_counts_by_its_severity() {
+    for (severity, state) in
+        [("critical", State::Weakened), ("new", State::Attention), ("note", State::Healthy)]
+    {
+        let mut statuses = cluster(3);
+        let command = json!({"action": "new", "argument": 1});
+        let warning = json!({"code": "new", "severity": severity, "message": "text", "command": command});
+        statuses[1].findings = vec![serde_json::from_str(&warning.to_string()).unwrap()];
+        let health = health(&statuses);
+        assert_eq!((health.state, codes(&health), health.remedies().count()), (state, vec![Code::Other], 0));
+    }
+}
+
+#[test]
+fn the_manual_explains_every_code_and_state() {
+    let page =
+        |name| std::fs::read_to_string(format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let (troubleshooting, operate) = (page("troubleshooting.md"), page("operate.md"));
+    for code in Code::ALL.iter().map(|code| code.name()) {
+        assert!(
+            troubleshooting.contains(&format!("\n| `{code}` |")),
+            "troubleshooting.md has no row for {code}"
+        );
+    }
+    for word in State::ALL.map(State::word) {
+        assert!(operate.contains(&format!("\n| {word} |")), "operate.md has no row for {word}");
+    }
+}
