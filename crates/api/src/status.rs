@@ -146,11 +146,6 @@ impl NodeStatus {
     pub fn own_maintenance(&self) -> Option<&Maintenance> {
         self.maintenance.iter().find(|it| it.node == self.id)
     }
-
-    /// Whether this warning is about a mode of the whole cluster, and not about a fault of one node.
-    pub fn is_mode(warning: &str) -> bool {
-        warning.starts_with(Self::DEGRADED) || warning.starts_with(Self::PAUSED)
-    }
 }
 
 /// A member whose agent is not heard, while its server answers.

@@ -119,6 +119,9 @@ impl Cluster<'_> {
             _ if lacks_rows(status) => (Acknowledge, "may lack rows"),
             _ if applier_stopped => (Acknowledge, "has a stopped applier"),
             _ if !replication.is_some_and(|it| it.io_running) => (Acknowledge, "does not replicate"),
+            _ if status.warns_of(&[Code::RebuildNeeded, Code::RebuildBlocked]) => {
+                (Acknowledge, "needs a rebuild")
+            }
             _ if member.priority == 0 => (Acknowledge, "has priority 0"),
             None | Some(Code::Paused) => (Lead, ""),
             Some(_) => (Acknowledge, "may not lead"),

@@ -147,6 +147,9 @@ fn commits_blocked(primary: &NodeStatus) -> Option<String> {
     if primary.warns_of(&[Code::WritesLocked]) {
         return Some("a session has locked all tables; see below".to_owned());
     }
+    if primary.warns_of(&[Code::ClientsRefused]) {
+        return Some("it refuses clients; see below".to_owned());
+    }
     let (_, needed, connected) = primary.mysql.semi_sync_source.filter(|(is_on, ..)| *is_on)?;
     (voters(primary).count() > 2 && connected < needed).then(|| {
         format!("each waits for {needed} replica(s) to acknowledge it, and {connected} can; see below")
