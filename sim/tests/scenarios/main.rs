@@ -2,6 +2,7 @@
 
 #![allow(clippy::panic, reason = "a panic here is a failed test")]
 
+mod broken_applier;
 mod denied;
 mod disabling;
 mod duties;

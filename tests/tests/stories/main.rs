@@ -5,6 +5,7 @@ mod api_fuzz;
 mod asked_again;
 mod backup;
 mod behind;
+mod broken_applier;
 mod cli;
 mod client_port;
 mod closed_start;

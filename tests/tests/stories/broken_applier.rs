@@ -1,0 +1,242 @@
+//! S3, W2, C3: replicas that receive and acknowledge transactions but cannot apply them.
+
+use anyhow::{Context, Result, ensure};
+use std::time::{Duration, Instant};
+use xenon_api::{Request, Response};
+use xenon_election::Standing;
+use xenon_testkit::{Family, Fault, LocalCluster, Whom};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of};
+
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
+const STRAY_ROW: &str = "INSERT INTO app.orders VALUES (2, 'stray')";
+
+/// Runs statements in a session of their own.
+async fn run(cluster: &LocalCluster, node: usize, statements: &str) -> Result<()> {
+    cluster.admin(node).await?.run(statements, STATEMENT_TIMEOUT).await
+}
+
+/// Changes one replica with the manual's recipe. The agent may close the server in between, so it is repeated.
+async fn run_unlogged(cluster: &LocalCluster, family: Family, node: usize, statement: &str) -> Result<()> {
+    let statements = match family {
+        Family::MariaDb => format!("SET sql_log_bin = 0; {statement}"),
+        _ => format!(
+            "SET sql_log_bin = 0; SET GLOBAL super_read_only = 0; {statement}; SET GLOBAL super_read_only = 1"
+        ),
+    };
+    cluster.wait_until(HEALS, statement, async || run(cluster, node, &statements).await.ok()).await.map(drop)
+}
+
+async fn wait_for_orders(cluster: &LocalCluster, node: usize, count: u64) -> Result<()> {
+    let has_them = async || {
+        let query = "SELECT COUNT(*) FROM app.orders WHERE note <> 'stray'";
+        let found: u64 = cluster.admin(node).await.ok()?.row(query, STATEMENT_TIMEOUT).await.ok()?;
+        (found == count).then_some(())
+    };
+    cluster.wait_until(HEALS, &format!("node{} has {count} orders", node + 1), has_them).await.map(drop)
+}
+
+/// Starts three nodes with one order on each. Returns the primary and the two replicas.
+async fn start(family: Family) -> Result<(Story, [usize; 3])> {
+    let mut options = options_of(family, 3)?;
+    // MariaDB then splits a large transaction over several relay log files.
+    options.server_lines.push("max-relay-log-size=65536".to_owned());
+    let (story, primary) = Story::begin_with(options, COMES_UP).await?;
+    let table = "CREATE TABLE app.orders (id INT PRIMARY KEY, note MEDIUMTEXT); INSERT INTO app.orders VALUES (0, '')";
+    run(&story.cluster, primary, table).await?;
+    let nodes = [primary, (primary + 1) % 3, (primary + 2) % 3];
+    for node in nodes {
+        wait_for_orders(&story.cluster, node, 1).await?;
+    }
+    Ok((story, nodes))
+}
+
+/// Commits five orders that `behind` does not receive, and then loses the primary's host.
+async fn commit_and_lose_primary(story: &Story, primary: usize, behind: usize) -> Result<Instant> {
+    let cluster = &story.cluster;
+    // Its agent would restart the receiver.
+    cluster.kill_agent(behind)?;
+    run(cluster, behind, "STOP REPLICA IO_THREAD").await?;
+    let orders = "INSERT INTO app.orders VALUES (1, ''); FLUSH BINARY LOGS; INSERT INTO app.orders VALUES (2, ''); \
+         INSERT INTO app.orders VALUES (3, REPEAT('a', 100000)), (4, REPEAT('b', 100000)); \
+         FLUSH BINARY LOGS; INSERT INTO app.orders VALUES (5, '')";
+    run(cluster, primary, orders).await?;
+    story.some_more().await?;
+    let lost = story.strike(Fault::Kill(primary, Whom::Both)).await?;
+    cluster.start_agent(behind)?;
+    Ok(lost.at)
+}
+
+/// Checks that `healthy` serves all orders, and that `broken` acknowledges without an accidental loss of relay logs.
+async fn expect_failover(story: &Story, healthy: usize, broken: usize, lost: Instant) -> Result<()> {
+    story.taken_over(lost, HEALS).await?;
+    ensure!(story.cluster.wait_for_leader(HEALS).await?.value == healthy, "the broken replica leads");
+    wait_for_orders(&story.cluster, healthy, 6).await?;
+    story.event(healthy, "all of them are executed here", lost, HEALS).await?;
+    story.some_more().await?;
+    let events = story.events(broken).await?;
+    ensure!(!events.iter().any(|event| event.text.contains("transaction(s) are gone")), "{events:#?}");
+    Ok(())
+}
+
+async fn fails_over_past_a_stopped_applier(family: Family) -> Result<()> {
+    let (story, [primary, broken, healthy]) = start(family).await?;
+    run_unlogged(&story.cluster, family, broken, STRAY_ROW).await?;
+    let lost = commit_and_lose_primary(&story, primary, healthy).await?;
+    expect_failover(&story, healthy, broken, lost).await?;
+    story.event(broken, "the relay logs are thrown away", lost, HEALS).await?;
+    story.event(broken, "it has caught up with the leader", lost, HEALS).await?;
+    story.unfit(broken, "1062", lost, HEALS).await?;
+    story.some_more().await?;
+
+    run_unlogged(&story.cluster, family, broken, "DELETE FROM app.orders WHERE note = 'stray'").await?;
+    wait_for_orders(&story.cluster, broken, 6).await?;
+    story.end(1, vec![primary]).await.map(drop)
+}
+
+async fn fails_over_past_a_delayed_replica(family: Family) -> Result<()> {
+    let (story, [primary, delayed, healthy]) = start(family).await?;
+    let cluster = &story.cluster;
+    let set_delay = async |seconds: u32| {
+        cluster.kill_agent(delayed)?;
+        let threads = if family == Family::MariaDb { "" } else { "SQL_THREAD" };
+        let change = format!("CHANGE REPLICATION SOURCE TO SOURCE_DELAY = {seconds}");
+        run(cluster, delayed, &format!("STOP REPLICA {threads}; {change}; START REPLICA")).await?;
+        cluster.start_agent(delayed)
+    };
+    set_delay(3600).await?;
+    story.unfit(delayed, "SOURCE_DELAY is 3600 s", Instant::now(), HEALS).await?;
+    cluster.wait_all_following(2, HEALS).await?;
+    let lost = commit_and_lose_primary(&story, primary, healthy).await?;
+    expect_failover(&story, healthy, delayed, lost).await?;
+    story.unfit(delayed, "SOURCE_DELAY is 3600 s", lost, HEALS).await?;
+    wait_for_orders(cluster, delayed, 1).await?;
+
+    set_delay(0).await?;
+    wait_for_orders(cluster, delayed, 6).await?;
+    story.end(1, vec![primary]).await.map(drop)
+}
+
+async fn recovers_when_one_of_two_appliers_is_repaired(family: Family) -> Result<()> {
+    let (story, [primary, broken, repaired]) = start(family).await?;
+    let cluster = &story.cluster;
+    for node in [broken, repaired] {
+        run_unlogged(cluster, family, node, "DELETE FROM app.orders").await?;
+    }
+    run(cluster, primary, "UPDATE app.orders SET note = 'paid'").await?;
+    for node in [broken, repaired] {
+        story.unfit(node, "1032", Instant::now(), HEALS).await?;
+    }
+    let lost = commit_and_lose_primary(&story, primary, repaired).await?;
+    let names_the_repair = async || {
+        let status = String::from_utf8(story.xenoncli(broken, &["status"]).await.ok()?.stdout).ok()?;
+        ["NO PRIMARY", "1032", "sql_log_bin"].iter().all(|text| status.contains(text)).then_some(status)
+    };
+    story.unfit(repaired, "1032", lost, HEALS).await?;
+    println!(
+        "{}",
+        cluster.wait_until(HEALS, "status names the error and the repair", names_the_repair).await?.value
+    );
+
+    // The rescue fails while a directory has the name of its first file, so the repaired node stays behind.
+    let base: String =
+        cluster.admin(repaired).await?.row("SELECT @@relay_log_basename", STATEMENT_TIMEOUT).await?;
+    let obstacle = format!("{base}-xenon_rescue.000001");
+    std::fs::create_dir(&obstacle)?;
+    let repair = "INSERT INTO app.orders VALUES (0, '')";
+    run_unlogged(cluster, family, repaired, repair).await?;
+    let node = cluster.node(repaired)?;
+    let refused = async || {
+        let answer = cluster.caller().demand(&node.endpoint, Request::Explain, STATEMENT_TIMEOUT).await;
+        let Ok(Response::Explanation(explanation)) = answer else { return None };
+        explanation.nodes.into_iter().find(|it| it.why.iter().any(|why| why.contains("refuses to vote")))
+    };
+    let explained = cluster.wait_until(HEALS, "explain names the refusal", refused).await?.value;
+    ensure!(explained.node == node.id() && !explained.may_lead, "{explained:?}");
+    std::fs::remove_dir(&obstacle)?;
+    expect_failover(&story, repaired, broken, lost).await?;
+
+    run_unlogged(cluster, family, broken, repair).await?;
+    wait_for_orders(cluster, broken, 6).await?;
+    story.end(1, vec![primary]).await.map(drop)
+}
+
+/// The history creates an account that the new node has already, and after that the replication account.
+async fn joins_after_applying_the_history(family: Family) -> Result<()> {
+    let (story, primary) = Story::begin_with(options_of(family, 1)?, COMES_UP).await?;
+    let cluster = &story.cluster;
+    let account = cluster.accounts().replication;
+    let (user, password) = (&account.user, &account.password);
+    let history = format!(
+        "CREATE USER report IDENTIFIED BY 'report-secret'; SET sql_log_bin = 0; DROP USER {user}; SET sql_log_bin = 1; \
+         CREATE USER {user} IDENTIFIED BY '{password}'; GRANT REPLICATION SLAVE ON *.* TO {user}"
+    );
+    run(cluster, primary, &history).await?;
+    let joiner = cluster.add_node()?;
+    cluster.start_agent(joiner)?;
+    run_unlogged(cluster, family, joiner, "CREATE USER report").await?;
+    let (node, added) = (cluster.node(joiner)?, Instant::now());
+    let request = Request::ClusterAdd { nodes: vec![node.id()], idle: false };
+    cluster.caller().demand(&cluster.node(primary)?.endpoint, request, HEALS).await?;
+    story.event(joiner, "CREATE USER failed for 'report'", added, HEALS).await?;
+    // By the agent's first retry the leader has had many reports of the learner.
+    story.event(joiner, "the applier does not run", added, HEALS).await?;
+    let standing = async || {
+        let members = cluster.status(primary).await.ok()?.members;
+        members.into_iter().find(|member| member.id == node.id()).map(|member| member.standing)
+    };
+    ensure!(standing().await.context("the leader lists the node")? == Standing::Joining, "it votes");
+
+    let status = story.xenoncli(joiner, &["status", "-o", "json"]).await?.stdout;
+    let events = format!("{:?}", story.events(joiner).await?);
+    for shown in [String::from_utf8(status)?, events, std::fs::read_to_string(node.agent_log())?] {
+        ensure!(shown.contains("IDENTIFIED (the rest is left out"), "the statement is not quoted: {shown}");
+        // MySQL logs the hash, and MariaDB the password itself.
+        ensure!(!["$A$", "AS '*", "report-secret"].iter().any(|secret| shown.contains(secret)), "{shown}");
+    }
+
+    run_unlogged(cluster, family, joiner, "DROP USER report").await?;
+    cluster
+        .wait_until(HEALS, "the node votes", async || standing().await.filter(|it| *it == Standing::Voter))
+        .await?;
+    story.end(1, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_fails_over_past_a_stopped_applier() -> Result<()> {
+    fails_over_past_a_stopped_applier(Family::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_fails_over_past_a_stopped_applier() -> Result<()> {
+    fails_over_past_a_stopped_applier(Family::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_fails_over_past_a_delayed_replica() -> Result<()> {
+    fails_over_past_a_delayed_replica(Family::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_fails_over_past_a_delayed_replica() -> Result<()> {
+    fails_over_past_a_delayed_replica(Family::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_recovers_when_one_of_two_appliers_is_repaired() -> Result<()> {
+    recovers_when_one_of_two_appliers_is_repaired(Family::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_recovers_when_one_of_two_appliers_is_repaired() -> Result<()> {
+    recovers_when_one_of_two_appliers_is_repaired(Family::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_joins_after_applying_the_history() -> Result<()> {
+    joins_after_applying_the_history(Family::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_joins_after_applying_the_history() -> Result<()> {
+    joins_after_applying_the_history(Family::MariaDb).await
+}
