@@ -33,6 +33,10 @@ pub(crate) struct System {
 impl System {
     pub(crate) fn of(kind: Kind, options: &Options) -> System {
         let mut options = options.clone();
+        if !matches!(kind, Kind::Agents) {
+            // An agent passes this option itself. Clients must not write to a server before it has its role.
+            options.server_lines.push("super_read_only=ON".to_owned());
+        }
         let name = match kind {
             Kind::Agents => "Xenon",
             Kind::Asynchronous => "two asynchronous replicas",
