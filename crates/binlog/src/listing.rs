@@ -64,7 +64,6 @@ impl ListedEvent {
 #[derive(Debug)]
 pub struct Listing {
     boundary: Boundary,
-    last_start: u64,
 }
 
 impl Listing {
@@ -75,25 +74,19 @@ impl Listing {
         if let Some(Unfinished(open)) = unfinished {
             boundary.go_on(open);
         }
-        Self { boundary, last_start: 0 }
+        Self { boundary }
     }
 
     /// Takes the next event, and returns the transaction that it completes.
     ///
-    /// An event at an offset that was already seen is skipped. Pages may overlap, and MySQL lists the contents of a
-    /// compressed transaction at the offset of its payload event.
-    ///
     /// # Errors
     /// A GTID cannot be parsed, or the event is out of place.
     pub fn step(&mut self, event: &ListedEvent) -> Result<Option<Transaction>, ScanError> {
-        if event.start <= self.last_start {
-            return Ok(None);
-        }
-        self.last_start = event.start;
         let corrupt = |damage| ScanError::Corrupt { offset: event.start, damage };
         let (kind, piece) = event.piece().ok_or(corrupt(Damage::Malformed { kind: EventKind::GTID }))?;
         if self.boundary.open().is_none() && !matches!(piece, Piece::Gtid(_)) {
-            // The event belongs to the file, or to a transaction that began before the listing.
+            // The event belongs to the file, to a transaction that began before the listing, or to a compressed one,
+            // whose contents MySQL lists after the payload event.
             return Ok(None);
         }
         let event_bytes = u32::try_from(event.end.saturating_sub(event.start)).unwrap_or(0);

@@ -85,7 +85,8 @@ pub(super) fn read_binlog(
         let events = page(LogKind::Binlog, path, from.max(FIRST_EVENT), PAGE_EVENTS, budget)?;
         for event in &events {
             listing.step(event).map_err(|source| unreadable(path, source))?.iter().for_each(&mut each);
-            // MariaDB 11.4 and later list no end inside a transaction. The next page then repeats this event.
+            // MariaDB 11.4 and later list no end inside a transaction. The next page then repeats this event,
+            // which does not change the result.
             from = from.max(event.start).max(event.end);
         }
         if events.len() < PAGE_EVENTS {
