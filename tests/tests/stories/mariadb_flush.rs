@@ -43,7 +43,7 @@ async fn lagging_member_catches_up_from_a_flushed_replica_after_the_primary_is_l
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_written_during_the_reset_makes_the_replica_invalid() -> Result<()> {
+async fn row_written_during_or_after_the_reset_makes_the_replica_invalid() -> Result<()> {
     let (story, leader) = start().await?;
     let replica = (leader + 1) % 3;
     let (mut gate, mut writer) = (story.cluster.admin(replica).await?, story.cluster.admin(replica).await?);
@@ -58,8 +58,18 @@ async fn row_written_during_the_reset_makes_the_replica_invalid() -> Result<()> 
         gate.run("DO RELEASE_LOCK('gate')", HEALS).await
     };
     tokio::try_join!(insert, flush)?;
-    let is_invalid =
-        async || story.cluster.status(replica).await.ok().filter(|status| !status.errant.is_empty());
-    story.cluster.wait_until(HEALS, "the row is errant", is_invalid).await?;
+    expect_errant_row(&story, replica).await?;
+
+    // On an idle cluster, the row gets the GTID that the removed FLUSH had.
+    let replica = (leader + 2) % 3;
+    story.run_on(replica, "FLUSH HOSTS").await?;
+    story.wait_for_count(replica, "DUAL WHERE @@gtid_binlog_pos = @@gtid_slave_pos", 1).await?;
+    story.run_on(replica, "INSERT INTO app.t VALUES (200)").await?;
+    expect_errant_row(&story, replica).await?;
     story.cluster.end()
+}
+
+async fn expect_errant_row(story: &Story, node: usize) -> Result<()> {
+    let is_errant = async || story.cluster.status(node).await.ok().filter(|status| !status.errant.is_empty());
+    story.cluster.wait_until(HEALS, "the row is errant", is_errant).await.map(drop)
 }

@@ -33,6 +33,8 @@ pub(crate) struct Harmless {
     taken_over: TakenOver,
     /// Transactions for which candidates were refused, and which are not read yet.
     asked: GtidSet,
+    /// MariaDB: the transactions that an operation may have removed since the last observation.
+    removed: GtidSet,
     /// The refused end of the binary log that was last queued for reading.
     refused_tail: GtidSet,
     own: Option<Own>,
@@ -96,6 +98,23 @@ impl Harmless {
     /// An observation is not shown to the core before it is known what is new in it; half a second at most.
     pub(super) fn is_reading_soon(&self) -> bool {
         self.reads_soon > 0
+    }
+
+    /// Notes that an operation is about to remove these transactions from the binary log.
+    pub(super) fn expect_removal(&mut self, gtids: &GtidSet) {
+        self.removed.union_with(gtids);
+    }
+
+    /// MariaDB gives the number of a removed transaction to the next local write, which may change rows. Drops the
+    /// verdicts on such numbers, and returns those that the server has again or still has.
+    fn drop_stale_verdicts(&mut self, executed: &GtidSet) -> GtidSet {
+        let removed = std::mem::take(&mut self.removed);
+        if !removed.is_empty() {
+            (self.refused_tail, self.retry_at) = (GtidSet::new(), None);
+        }
+        self.found = self.found.intersect(executed).subtract(&removed);
+        self.others = self.others.intersect(executed);
+        removed.intersect(executed)
     }
 
     fn unknown(&self, gtids: &GtidSet) -> GtidSet {
@@ -172,6 +191,12 @@ impl Server {
     /// Called with every observation, as it came from the server.
     pub(super) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
         self.note_source(cx, state);
+        if state.takes_in_order {
+            let reused = self.harmless.drop_stale_verdicts(&state.executed);
+            if !reused.is_empty() {
+                self.read_binlog(out, reused, Search::Everywhere, Reading::Soon);
+            }
+        }
         let grown = self.harmless.grown(&state.executed).filter(|_| state.super_read_only);
         self.harmless.note(state);
         if let Some((new, from)) = grown {

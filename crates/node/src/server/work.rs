@@ -182,6 +182,11 @@ impl Server {
             Op::Steps(steps, _) => {
                 // An aborted one may take effect all the same: then it is known for ours, too.
                 self.local.offline_is_ours |= steps.iter().any(|planned| planned.step == Step::GoOffline);
+                for planned in steps {
+                    if let Step::ForgetOwn { gtids } = &planned.step {
+                        self.harmless.expect_removal(gtids);
+                    }
+                }
                 Kind::Plan
             }
             Op::Freeze(ticket, Freeze { is_primary, .. }) => {
