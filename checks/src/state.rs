@@ -199,6 +199,8 @@ impl State {
                     .source
                     .and_then(|source| self.nodes.get(source))
                     .map(|source| uuid_of(source.mysqld.uuid)),
+                // The model sets W together with the config.
+                waits_for: None,
                 waiting_commits: u32::try_from(mysqld.awaited().len()).unwrap_or(u32::MAX),
                 lost_rows: (mysqld.has_forgotten || !mysqld.rowless.is_empty())
                     .then(|| "the host lost power".to_owned()),

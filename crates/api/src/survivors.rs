@@ -42,11 +42,14 @@ impl<'a> Survivors<'a> {
 
     /// Returns the soundest of the most recent nodes, and `preferred` among equals.
     pub fn best(&self, preferred: Option<&NodeId>) -> Option<&'a NodeId> {
-        let most_recent = self.positions().filter(|(.., position)| self.is_most_recent(position));
-        let best = most_recent.max_by_key(|(id, facts, position)| {
+        let most_recent = || self.positions().filter(|(.., position)| self.is_most_recent(position));
+        let has_diverged = most_recent().any(|(.., position)| self.diverged_from(position).next().is_some());
+        let best = most_recent().max_by_key(|(id, facts, position)| {
+            // A replica whose own writes have stopped its applier does not recover, so it is better to remove it.
+            let is_stuck = has_diverged && facts.unfit.is_some();
+            let cost = (is_stuck, self.diverged_from(position).count());
             let soundness = (facts.incomplete.is_none(), facts.unfit.is_none(), position.errant.is_empty());
-            let diverged = self.diverged_from(position).count();
-            (Reverse(diverged), soundness, self.voters.get(id), Some(*id) == preferred, Reverse(*id))
+            (Reverse(cost), soundness, self.voters.get(id), Some(*id) == preferred, Reverse(*id))
         });
         best.map(|(id, ..)| id)
     }

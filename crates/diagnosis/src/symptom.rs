@@ -48,7 +48,7 @@ pub fn symptoms(status: &NodeStatus) -> Vec<Symptom<'_>> {
     let mut found = Vec::new();
     if status.cluster.is_some() && !status.members.iter().any(|member| member.id == status.id) {
         found.extend((!status.warns_of(&[Code::EndpointChanged])).then_some(Symptom::Removed));
-    } else if !status.errant.is_empty() {
+    } else if !status.errant.is_empty() && status.unfit_cause() != Some(Code::Disabled) {
         found.push(Symptom::Errant(&status.errant));
     } else if let Some(why) = status.unfit.as_deref().filter(|_| status.state != "IDLE") {
         // A pause is also among the warnings.

@@ -215,6 +215,8 @@ pub struct ServerView {
     pub acknowledging_clients: u32,
     /// Commits that wait for an acknowledgement now.
     pub waiting_commits: u32,
+    /// L4: the number of members that its commits wait for; `None` where that cannot be set.
+    pub waits_for: Option<u32>,
     /// L4: a commit can wait for one acknowledgement only, so that no more than one may be needed.
     pub waits_for_one: bool,
     /// Its commits wait for acknowledgements now: switched on, and not fallen back to going on without (C5).

@@ -16,10 +16,10 @@ impl Election {
     /// V8: priority never beats recency. A node of priority 0 that alone has what others lack campaigns when it is
     /// asked to, and gives leadership away as soon as another has caught up; else nobody could ever lead.
     pub(crate) fn unfit_whatever_its_priority(&self) -> Option<String> {
-        let Some(config) = self.config() else { return Some("it belongs to no cluster".to_owned()) };
         if !self.enabled {
             return Some("it is disabled (end it: xenoncli raft enable)".to_owned());
         }
+        let Some(config) = self.config() else { return Some("it belongs to no cluster".to_owned()) };
         if !config.is_voter(&self.id) {
             return Some("it is no voter".to_owned());
         }

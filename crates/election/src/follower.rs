@@ -155,6 +155,7 @@ impl Election {
         if leader.info.observation == 0 {
             return;
         }
+        let leader_had = server.waits_for_one.then(|| leader.info.received.clone());
         let mut extra = server.received.subtract(&leader.info.received).without_uuid(&config.cluster);
         if let Some(own) = &leader.info.server_uuid {
             // A follower may hold what its leader has written and not yet marked executed.
@@ -168,6 +169,7 @@ impl Election {
         }
         // The leader writes empty ones in their place as soon as it is open.
         extra = extra.subtract(&self.local.harmless);
+        self.last_leader_had = leader_had;
         if extra.is_empty() {
             self.suspect = None;
             return self.set_errant(GtidSet::new(), out);
@@ -201,6 +203,17 @@ impl Election {
         }
     }
 
+    /// F2, MariaDB: a write on a replica stops its applier. If the leader is lost before it confirms that write as errant,
+    /// this node could neither lead nor vote for another. By I2, no client was promised what that leader lacked.
+    fn declare_own_writes_errant(&mut self, out: &mut Out) {
+        let (Some(had), Some(server)) = (&self.last_leader_had, &self.local.server) else { return };
+        if server.cannot_apply && !self.leader_fresh {
+            let own =
+                server.received.only_uuid(&server.server_uuid).subtract(had).subtract(&self.local.harmless);
+            self.set_errant(self.record.errant.union(&own), out);
+        }
+    }
+
     fn set_errant(&mut self, errant: GtidSet, out: &mut Out) {
         if self.record.errant == errant {
             return;
@@ -226,6 +239,7 @@ impl Election {
             return self.on_observed_as_leader(out);
         }
         self.observe_first = false;
+        self.declare_own_writes_errant(out);
         if self.leader.is_some() {
             self.compare_with_leader(out);
             self.recover_from_possible_loss(out);

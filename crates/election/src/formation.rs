@@ -69,6 +69,7 @@ impl Election {
         self.dirty = true;
         self.role = Role::Follower;
         self.leader = None;
+        self.last_leader_had = None;
         self.leader_fresh = false;
         self.suspect = None;
         self.freezing = None;

@@ -36,6 +36,8 @@ pub(crate) struct Leader {
     pub(crate) checkpoints: Checkpoints,
     /// L4: W of the config before the current one, until that has settled.
     pub(crate) previous_acknowledgements: Option<u32>,
+    /// L4: W of the next config, while the server is being set to it.
+    pub(crate) next_acknowledgements: Option<u32>,
     /// L4: what nodes that have lost their vote had when they acknowledged no more.
     pub(crate) strays_had: Option<StraysHad>,
     /// C1: that a majority of the current config has what was acknowledged under earlier ones.
@@ -110,6 +112,7 @@ impl Leader {
             peers: BTreeMap::new(),
             checkpoints: Checkpoints::default(),
             previous_acknowledgements: None,
+            next_acknowledgements: None,
             strays_had: None,
             // L2: whoever acknowledged the marker has all that was before it. T3: what was known of it is
             // forgotten.
@@ -168,6 +171,7 @@ impl Election {
         self.leader = None;
         self.leader_fresh = false;
         self.just_started = false;
+        self.last_leader_had = None;
         self.patient.clear();
         let server = self.local.server.as_ref().map(|server| server.server_uuid);
         self.led = server.map(|server| Led { term: self.record.term, server });

@@ -204,6 +204,10 @@ impl Election {
 
     /// Called after every heartbeat and every observation.
     pub(crate) fn recover_from_possible_loss(&mut self, out: &mut Out) {
+        if self.is_witness() && self.is_voter() {
+            // The doubt dates from before the config named it a witness, and it has no server that could catch up.
+            return self.trust_again("it is a witness", out);
+        }
         if self.record.possible_loss.as_ref().is_none_or(|possible_loss| possible_loss.rows) {
             return;
         }

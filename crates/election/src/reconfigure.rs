@@ -241,6 +241,9 @@ impl Election {
 
     /// Takes the next step of what is under way: settle, raise a learner (C3), let a member go.
     pub(crate) fn advance_config(&mut self, out: &mut Out) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.next_acknowledgements = None;
+        }
         let Role::Leader(leader) = &self.role else { return };
         if !self.has_quorum(leader) || leader.suspended.is_some() {
             return;
@@ -297,7 +300,7 @@ impl Election {
             }
             return;
         };
-        if !self.hardened(&next, out) {
+        if self.raise_wait_for(&next) || !self.hardened(&next, out) {
             return;
         }
         self.change_config(next, &what, out);
@@ -464,7 +467,7 @@ impl Election {
     }
 
     /// Whether the member says that it is a witness; as the config has it while the member does not say.
-    fn witness_wish(&self, leader: &Leader, id: &NodeId) -> bool {
+    pub(crate) fn witness_wish(&self, leader: &Leader, id: &NodeId) -> bool {
         let is = self.config().is_some_and(|config| config.is_witness(id));
         if *id == self.id { is } else { self.wish_of(leader, id).map_or(is, |wish| wish.witness) }
     }

@@ -57,6 +57,7 @@ impl Election {
     /// L4, C5: how commits are to wait now.
     pub(crate) fn wait(&self, leader: &Leader, config: &GroupConfig) -> Wait {
         let strict = config.acknowledgements().max(leader.previous_acknowledgements.unwrap_or(0));
+        let strict = strict.max(leader.next_acknowledgements.unwrap_or(0));
         if leader.hardening.is_some() {
             return Wait { acknowledgements: strict.max(1), only_while_connected: false };
         }
@@ -65,6 +66,23 @@ impl Election {
         }
         let acknowledgements = if leader.without.is_some() { 0 } else { strict };
         Wait { acknowledgements, only_while_connected: acknowledgements > 0 }
+    }
+
+    /// L4: raises W before the change that needs it, and returns whether the change must wait for that. At the old W, the
+    /// new voter alone could acknowledge a commit while a majority of the old config elects a leader without it.
+    pub(crate) fn raise_wait_for(&mut self, next: &GroupConfig) -> bool {
+        let wanted = next.acknowledgements();
+        let rises = self.config().is_some_and(|config| wanted > config.acknowledgements().max(1));
+        let is_pending = rises
+            && self
+                .local
+                .server
+                .as_ref()
+                .is_none_or(|server| server.waits_for.is_some_and(|count| count < wanted));
+        if let Role::Leader(leader) = &mut self.role {
+            leader.next_acknowledgements = is_pending.then_some(wanted);
+        }
+        is_pending
     }
 
     /// Why commits do not wait for a replica though there should be one; `None` when they do.
@@ -147,8 +165,10 @@ impl Election {
                 || peer.rounds_without_server > ROUNDS_TO_GIVE_UP
         };
         // A witness has no server to wait for; as a learner it would leave the one with data without a majority.
-        let is_other = *id != self.id && !config.is_witness(id);
-        is_other && config.has_witness() && config.data_voters().count() == 2 && lost()
+        // The config names a witness only after the first primary has opened, so until then its own report counts.
+        let is_witness = |id: &NodeId| config.is_witness(id) || !leader.open && self.witness_wish(leader, id);
+        let witnesses = config.voters().filter(|id| is_witness(id)).count();
+        *id != self.id && !is_witness(id) && witnesses == 1 && config.voters().count() == 3 && lost()
     }
 
     /// C5: a change after which others could elect without this leader waits until one of them has all that was

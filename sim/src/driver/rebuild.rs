@@ -123,7 +123,8 @@ impl World {
         let copied = if server.answers() && server.number == process && is_open {
             let keeps = self.setup.mutant == Some(Mutant::CopyKeepsItsUuid);
             let uuid = if keeps { self.nodes[donor].mysqld.uuid } else { self.uuid_of_copy(at) };
-            self.nodes[at].folders.copy = Some(self.nodes[donor].mysqld.copy(uuid));
+            let folder = self.next_uuid();
+            self.nodes[at].folders.copy = Some(self.nodes[donor].mysqld.copy(uuid, folder));
             Ok(())
         } else {
             Err("the donor was lost".to_owned())

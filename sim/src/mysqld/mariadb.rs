@@ -188,6 +188,7 @@ impl World {
             super_read_only: state.read_only,
             replication,
             relay_logs_end_with_source: true,
+            folder: Some(server.folder),
             takes_in_order: true,
             waits_for_one: true,
             unacknowledged_marker: self.unacknowledged_marker(at),

@@ -96,6 +96,8 @@ pub(crate) struct Mysqld {
     pub(crate) is_mariadb: bool,
     // On disk.
     pub(crate) uuid: Uuid,
+    /// The agent's mark in a MariaDB data directory.
+    pub(crate) folder: Uuid,
     pub(crate) binlog: Vec<Tx>,
     /// The binlog as a set.
     pub(crate) in_binlog: GtidSet,
@@ -190,6 +192,7 @@ pub(crate) struct Mysqld {
 #[derive(Debug)]
 pub(crate) struct Data {
     uuid: Uuid,
+    folder: Uuid,
     binlog: Vec<Tx>,
     harmless: GtidSet,
     channel: Option<Channel>,
@@ -214,6 +217,7 @@ impl Mysqld {
         Mysqld {
             is_mariadb: false,
             uuid,
+            folder: Uuid::from_bytes([0xf0; 16]),
             binlog: Vec::new(),
             in_binlog: GtidSet::new(),
             harmless: GtidSet::new(),
@@ -271,9 +275,10 @@ impl Mysqld {
     }
 
     /// What a copy of the running server has: all that is committed, and no binlog before that.
-    pub(crate) fn copy(&self, uuid: Uuid) -> Data {
+    pub(crate) fn copy(&self, uuid: Uuid, folder: Uuid) -> Data {
         Data {
             uuid,
+            folder,
             binlog: self.binlog[..self.committed].to_vec(),
             harmless: self.harmless.intersect(&self.executed),
             channel: self.channel.clone(),
@@ -290,6 +295,7 @@ impl Mysqld {
     /// Another folder takes the place of the dead server's; gives the old one.
     pub(crate) fn swap(&mut self, mut data: Data) -> Data {
         std::mem::swap(&mut self.uuid, &mut data.uuid);
+        std::mem::swap(&mut self.folder, &mut data.folder);
         std::mem::swap(&mut self.binlog, &mut data.binlog);
         std::mem::swap(&mut self.harmless, &mut data.harmless);
         std::mem::swap(&mut self.channel, &mut data.channel);

@@ -228,7 +228,7 @@ impl World {
     }
 
     /// Of a server that has given out no GTID yet.
-    fn next_uuid(&mut self) -> Uuid {
+    pub(crate) fn next_uuid(&mut self) -> Uuid {
         self.servers += 1;
         let mut bytes = [0; 16];
         bytes[0] = 0xa0;

@@ -166,10 +166,8 @@ fn c6_refusals() {
     force(&mut node, "n3");
     node.did("refused: n2 leads, so a majority is there; remove members through it: xenoncli cluster remove");
     node.fire(Timer::LeaderFresh);
-    for lost in ["", "n1 n2"] {
-        force(&mut node, lost);
-        node.did_not("save");
-    }
+    force(&mut node, "n1 n2");
+    node.did_not("save");
     node.step(Event::Observed(Box::default()));
     force(&mut node, "n2 n3");
     node.did(

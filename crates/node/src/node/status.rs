@@ -186,7 +186,8 @@ impl Node {
         self.core.unfit()?;
         let (record, id) = (self.core.record(), self.core.id());
         let Some(config) = record.config.as_ref().filter(|it| it.members.contains_key(id)) else {
-            return Some(Code::NeverLeads);
+            let is_disabled = record.config.is_none() && self.core.state() == State::Stopped;
+            return Some(if is_disabled { Code::Disabled } else { Code::NeverLeads });
         };
         Some(match () {
             () if self.core.state() == State::Stopped => Code::Disabled,

@@ -42,6 +42,10 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         acknowledging: state.semi_sync_replica.is_some_and(|replica| replica.enabled || replica.operational),
         acknowledging_clients: state.semi_sync_source.map_or(0, |source| source.clients),
         waiting_commits: state.semi_sync_source.map_or(0, |source| source.waiting_sessions),
+        waits_for: state
+            .semi_sync_source
+            .filter(|_| !state.waits_for_one)
+            .map(|source| source.wait_for_replicas),
         waits_for_one: state.waits_for_one,
         semi_sync_on: state.semi_sync_source.is_some_and(|source| source.enabled && source.operational),
         start: None,
@@ -237,6 +241,7 @@ impl Server {
             // Non-members do not count where members are counted.
             let non_members = self.non_members.extra();
             server.acknowledging_clients = server.acknowledging_clients.saturating_sub(non_members);
+            server.waits_for = server.waits_for.map(|count| count.saturating_sub(non_members));
             let (synced, lost_rows) = self.history.what_the_end_took(server.server_uuid);
             let holes = self.local.server.as_deref().and_then(|state| self.history.holes(state));
             (server.synced, server.lost_rows) = (synced, lost_rows.or(server.lost_rows.take()).or(holes));
