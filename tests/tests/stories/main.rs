@@ -90,3 +90,4 @@ mod two_nodes;
 mod upgrade;
 mod webhook;
 mod workload;
+mod xa_recovery;
