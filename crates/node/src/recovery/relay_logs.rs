@@ -93,7 +93,11 @@ fn leader_has_all(cx: &Context, server: &ServerState) -> bool {
         return false;
     };
     let Some(leader_uuid) = &leader.server_uuid else { return false };
-    // On MariaDB a local transaction stops the applier, and has a repair of its own (F3).
-    let compared = if server.takes_in_order { server.received() } else { server.unapplied() };
+    // On MariaDB a local transaction stops the applier. Unless it proves errant, it is removed and the applier goes on.
+    let compared = if server.takes_in_order {
+        server.received().subtract(&cx.core.record().errant).union(&server.unapplied())
+    } else {
+        server.unapplied()
+    };
     compared.subtract(&leader.received).without_uuid(leader_uuid).without_uuid(&config.cluster).is_empty()
 }
