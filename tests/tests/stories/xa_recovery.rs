@@ -78,5 +78,46 @@ async fn interrupted_xa_statements_are_completed_on_mariadb() -> Result<()> {
             crash_during(&cluster, primary, connect(primary).await?, format!("XA {verb} {xid}")).await?;
         expect_everywhere(&cluster, ids, 0).await?;
     }
+
+    // InnoDB can also prepare a branch before it is logged. Without the log, this replica has the state of such a crash.
+    let replica = (primary + 1) % 3;
+    let prepare = async |sql: &mut Sql, id: u32| {
+        for statement in [
+            format!("XA START '{id}'"),
+            format!("INSERT INTO app.t VALUES ({id})"),
+            format!("XA END '{id}'"),
+            format!("XA PREPARE '{id}'"),
+        ] {
+            sql.run(&statement, HEALS).await?;
+        }
+        anyhow::Ok(())
+    };
+    let mut client = connect(primary).await?;
+    prepare(&mut client, 4).await?;
+    expect_everywhere(&cluster, &[1, 3], 1).await?;
+    // The branch that was logged must survive, even when its log file is gone.
+    let mut admin = cluster.admin(replica).await?;
+    admin.run("SET sql_log_bin = 0", HEALS).await?;
+    admin.run("FLUSH BINARY LOGS", HEALS).await?;
+    let checkpoint = cluster.node(replica)?.data().join("xenon-prepared-xa");
+    let is_purged = async || {
+        admin.run("PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY", HEALS).await.ok()?;
+        let files: Vec<(String, u64)> = admin.rows("SHOW BINARY LOGS", HEALS).await.ok()?;
+        let [(file, _)] = files.as_slice() else { return None };
+        std::fs::read_to_string(&checkpoint).ok()?.contains(file).then_some(())
+    };
+    cluster.wait_until(HEALS, "only the file of the checkpoint is left", is_purged).await?;
+    prepare(&mut admin, 5).await?;
+    cluster.strike(Fault::Kill(replica, Whom::Mysqld)).await?;
+    expect_everywhere(&cluster, &[1, 3], 1).await?;
+    client.run("XA COMMIT '4'", HEALS).await?;
+    expect_everywhere(&cluster, &[1, 3, 4], 0).await?;
+    for node in cluster.nodes() {
+        ensure!(
+            !std::fs::read_to_string(node.agent_log())?.contains("mariabackup"),
+            "{} was rebuilt",
+            node.name
+        );
+    }
     cluster.end()
 }

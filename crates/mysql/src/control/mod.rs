@@ -23,7 +23,7 @@ use crate::link::{Link, until};
 use crate::{Dialect, MysqlClient, SqlError};
 
 pub(crate) use variables::OURS;
-pub(crate) use xa_recovery::XaScan;
+pub(crate) use xa_recovery::XaRecovery;
 
 pub(crate) use account::{Found, Kept, KnownPasswords, require_certificate};
 pub(crate) use channels::Resting;

@@ -1,79 +1,84 @@
 //! S3: completes MariaDB's crash recovery for XA transactions.
 //!
-//! MariaDB writes `XA PREPARE`, `XA COMMIT` and `XA ROLLBACK` to the binary log first and to InnoDB afterwards, and its
-//! crash recovery does not reconcile the two. After a crash in between, the GTID counts as executed although the branch
-//! is missing or still prepared. The agent repeats such statements without logging them.
-
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+//! MariaDB writes an XA statement to the binary log and to InnoDB in two steps, and its crash recovery does not reconcile
+//! them. After a crash in between, a finished branch is still prepared, a logged branch is missing, or a branch that was
+//! never logged holds locks. The binary log is what the other nodes have, so the agent makes InnoDB match it.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use tokio::sync::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
-use xenon_binlog::TransactionKind;
 
 use super::Control;
 use crate::SqlError;
 use crate::client_activity::xid_of;
-use crate::disk::{DiskError, LoggedBranches, LoggedXa, xa_before_crash};
+use crate::disk::{DiskError, LoggedPrepare, XaRepair, XaRepairs, XaState};
 use crate::link::{Link, Purpose, text};
 
 const WHAT: &str =
     "recovering XA transactions after a crash (if this keeps failing, run xenoncli mysql rebuildme)";
 
-/// The commit counter comes last, so that it covers the answers before it.
-const STATE: &str = "XA RECOVER; SELECT @@log_bin_index, @@datadir; \
-     SHOW GLOBAL STATUS LIKE 'Binlog_snapshot_file'; SHOW GLOBAL STATUS LIKE 'Binlog_commits'";
+/// The file comes before the branches, and the commit counter last, so that each answer covers a concurrent commit.
+const STATE: &str = "SHOW GLOBAL STATUS LIKE 'Binlog_snapshot_file'; XA RECOVER; SELECT @@log_bin_index, @@datadir; \
+     SHOW GLOBAL STATUS LIKE 'Binlog_commits'";
 
-/// A server that has committed nothing since it started.
-#[derive(Clone, PartialEq, Eq)]
-struct Started {
-    prepared: BTreeSet<String>,
-    index: PathBuf,
-    data_dir: PathBuf,
-    /// Each start opens another file.
-    binlog: String,
-}
-
-impl Started {
-    async fn read(link: &mut Link, until: Instant) -> Result<Option<Self>, SqlError> {
-        let sets = link.ask(WHAT, STATE, until).await?;
-        let value = |set: usize, column| text(sets.get(set)?.first()?, column);
-        let started = || {
-            value(3, 1).filter(|commits| commits == "0")?;
-            let prepared = sets.first()?.iter().filter_map(xid_of).collect();
-            Some(Self {
-                prepared,
-                index: value(1, 0)?.into(),
-                data_dir: value(1, 1)?.into(),
-                binlog: value(2, 1)?,
-            })
+/// Returns the state, and whether the server has committed anything since it started. `None` without a binary log.
+async fn read_state(link: &mut Link, until: Instant) -> Result<Option<(XaState, bool)>, SqlError> {
+    let sets = link.ask("listing prepared XA transactions", STATE, until).await?;
+    let value = |set: usize, column| text(sets.get(set)?.first()?, column);
+    let parse = || {
+        let prepared = sets.get(1)?.iter().filter_map(xid_of).collect();
+        let state = XaState {
+            prepared,
+            index: value(2, 0)?.into(),
+            data_dir: value(2, 1)?.into(),
+            binlog: value(0, 1)?,
         };
-        Ok(started())
-    }
+        Some((state, value(3, 1)? != "0"))
+    };
+    Ok(parse())
 }
 
-type ScanTask = JoinHandle<Result<LoggedBranches, DiskError>>;
+type ScanTask = JoinHandle<Result<XaRepairs, DiskError>>;
 
-/// A scan of the binary log. It continues after a caller's deadline, so that a retry gets its result.
+/// The state of XA recovery that all connections to a server share.
 #[derive(Default)]
-pub(crate) struct XaScan(Mutex<Option<(Started, ScanTask)>>);
+pub(crate) struct XaRecovery {
+    /// A scan of the binary log continues after a caller's deadline, so that a retry gets its result.
+    scan: Mutex<Option<(XaState, ScanTask)>>,
+    /// The binary log file and position of the last observation.
+    observed: Mutex<(String, u64)>,
+}
 
-impl XaScan {
-    async fn result(&self, server: &Started) -> Result<LoggedBranches, SqlError> {
-        let mut scan = self.0.lock().await;
-        scan.take_if(|(scanned, _)| scanned != server);
-        let (_, task) = scan.get_or_insert_with(|| {
-            let Started { index, data_dir, .. } = server.clone();
-            (server.clone(), spawn_blocking(move || xa_before_crash(&index, &data_dir)))
-        });
+impl XaRecovery {
+    /// Saves a checkpoint in the background when a server that commits has begun another binary log file.
+    pub(crate) async fn on_observation(
+        link: &mut Link,
+        file: &str,
+        position: u64,
+        until: Instant,
+    ) -> Result<(), SqlError> {
+        let before =
+            std::mem::replace(&mut *link.notes.xa.observed.lock().await, (file.to_owned(), position));
+        if (before.0 != file || before.1 > position)
+            && let Some((state, true)) = read_state(link, until).await?
+        {
+            spawn_blocking(move || state.save_checkpoint());
+        }
+        Ok(())
+    }
+
+    async fn repairs(&self, state: &XaState) -> Result<XaRepairs, SqlError> {
+        let mut scan = self.scan.lock().await;
+        scan.take_if(|(scanned, _)| scanned != state);
+        let state = state.clone();
+        let (_, task) = scan.get_or_insert_with(|| (state.clone(), spawn_blocking(move || state.repairs())));
         let ended = task.await;
         *scan = None;
         // An unreadable log, such as an encrypted one, must not stop the many servers that never use XA.
         Ok(ended.map_err(failure)?.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot check XA transactions against the binary log; if clients use XA and mysqld has crashed, rebuild this node");
-            LoggedBranches::new()
+            XaRepairs::new()
         }))
     }
 }
@@ -86,32 +91,28 @@ impl Control {
         if link.is_xa_recovered {
             return Ok(());
         }
-        if let Some(server) = Started::read(link, until).await? {
-            let logged = timeout_at(until, link.notes.xa_scan.result(&server)).await.map_err(failure)??;
-            if Started::read(link, until).await?.as_ref() == Some(&server) {
-                self.repeat_interrupted(logged, &server.prepared, until).await?;
+        if let Some((state, false)) = read_state(link, until).await? {
+            let repairs = timeout_at(until, link.notes.xa.repairs(&state)).await.map_err(failure)??;
+            if !repairs.is_empty() && read_state(link, until).await? == Some((state, false)) {
+                self.repair_branches(repairs, until).await?;
+            }
+            if let Some((state, _)) = read_state(self.link()?, until).await? {
+                spawn_blocking(move || state.save_checkpoint());
             }
         }
         self.link()?.is_xa_recovered = true;
         Ok(())
     }
 
-    async fn repeat_interrupted(
-        &mut self,
-        logged: LoggedBranches,
-        prepared: &BTreeSet<String>,
-        until: Instant,
-    ) -> Result<(), SqlError> {
-        let mut logged = Vec::from_iter(logged);
+    async fn repair_branches(&mut self, repairs: XaRepairs, until: Instant) -> Result<(), SqlError> {
+        let mut repairs = Vec::from_iter(repairs);
         // Finished branches release their locks first.
-        logged.sort_by_key(|(xid, _)| !prepared.contains(xid));
-        for (xid, last) in logged {
-            let kind = last.transaction.kind;
-            let statements = match (kind, prepared.contains(&xid)) {
-                (TransactionKind::XaCommit, true) => vec![format!("XA COMMIT {xid}")],
-                (TransactionKind::XaRollback, true) => vec![format!("XA ROLLBACK {xid}")],
-                (TransactionKind::XaPrepare, false) => prepare_statements(&xid, last, until).await?,
-                _ => continue,
+        repairs.sort_by_key(|(_, repair)| matches!(repair, XaRepair::Prepare(_)));
+        for (xid, repair) in repairs {
+            let (done, statements) = match repair {
+                XaRepair::Commit => ("committed", vec![format!("XA COMMIT {xid}")]),
+                XaRepair::Rollback => ("rolled back", vec![format!("XA ROLLBACK {xid}")]),
+                XaRepair::Prepare(logged) => ("prepared", prepare_statements(&xid, logged, until).await?),
             };
             // `BINLOG` changes session state, so the connection is not reused. `pseudo_slave_mode` detaches the branch.
             let mut link = self.mysql_client.open(Purpose::Changing, until).await?;
@@ -119,13 +120,17 @@ impl Control {
             for statement in statements {
                 link.run(WHAT, statement, until).await?;
             }
-            tracing::info!(%xid, statement = ?kind, "completed an XA statement that a crash had interrupted");
+            tracing::info!("{done} the XA branch {xid} after a crash, to match the binary log");
         }
         Ok(())
     }
 }
 
-async fn prepare_statements(xid: &str, logged: LoggedXa, until: Instant) -> Result<Vec<String>, SqlError> {
+async fn prepare_statements(
+    xid: &str,
+    logged: LoggedPrepare,
+    until: Instant,
+) -> Result<Vec<String>, SqlError> {
     let read = timeout_at(until, spawn_blocking(move || logged.events())).await.map_err(failure)?;
     let events = read.map_err(failure)?.map_err(failure)?;
     let mut binlog = events.into_iter().map(|events| format!("BINLOG '{}'", BASE64_STANDARD.encode(events)));

@@ -44,7 +44,7 @@ pub use relay_rest::{RelayRest, relay_rest};
 pub use replica_tail::{ReplicaTail, replica_tail};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, keep_server_id, rename_server, start_options};
 pub use tail::{BinlogTail, binlog_tail_outside};
-pub(crate) use xa::{LoggedBranches, LoggedXa, xa_before_crash};
+pub(crate) use xa::{LoggedPrepare, XaRepair, XaRepairs, XaState};
 use xenon_plan::LogPaths;
 
 /// How much may be read, and for how long.

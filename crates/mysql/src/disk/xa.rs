@@ -1,41 +1,76 @@
-//! Finds the last XA statements that a MariaDB server logged before it crashed.
+//! Compares the prepared XA branches of a MariaDB server that crashed with its binary log.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use xenon_binlog::{ClosedBy, LogKind, Transaction, TransactionKind, xa};
 use xenon_plan::xa::xid_literal;
 
 use super::ended::end_of;
 use super::files::{listed, read};
 use super::{Budget, DiskError, DiskLimits};
+use crate::replace::replace_file;
 
 /// The newest files are read until they add up to this size, which reaches back over restarts and a recent rotation.
 const RECENT_BYTES: u64 = 1 << 20;
-/// A statement that was in progress at the crash is among this many last transactions.
-const RECENT_TRANSACTIONS: usize = 10_000;
+/// The name of the [`Checkpoint`] in the data directory.
+const CHECKPOINT: &str = "xenon-prepared-xa";
+const CHECKPOINT_BYTES_MAX: u64 = 16 << 20;
 /// A GTID event or a format description fits in this size.
 const HEAD_BYTES: u64 = 1024;
 /// A larger branch is not read into memory.
 const BRANCH_BYTES_MAX: u64 = 256 << 20;
 const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(300) };
 
-/// The last logged statement of each branch, by its XID as an SQL literal.
-pub(crate) type LoggedBranches = BTreeMap<String, LoggedXa>;
-
-/// An `XA PREPARE`, `XA COMMIT` or `XA ROLLBACK` in the binary log.
-pub(crate) struct LoggedXa {
-    file: PathBuf,
-    pub(crate) transaction: Transaction,
+/// The prepared branches of a running server, and the location of its binary log.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct XaState {
+    /// XIDs as SQL literals.
+    pub(crate) prepared: BTreeSet<String>,
+    pub(crate) index: PathBuf,
+    pub(crate) data_dir: PathBuf,
+    /// The name of the current file.
+    pub(crate) binlog: String,
 }
 
-impl LoggedXa {
+/// The branches that were prepared at one moment while `binlog` was the current file.
+///
+/// It distinguishes a branch that was never logged from one whose `XA PREPARE` was purged or came with a copy of the data.
+#[derive(Serialize, Deserialize)]
+struct Checkpoint {
+    binlog: PathBuf,
+    /// The magic number and creation time of the file, because `RESET MASTER` reuses names.
+    first_bytes: Vec<u8>,
+    prepared: BTreeSet<String>,
+}
+
+/// The action that makes one branch in InnoDB match the binary log.
+#[derive(Debug)]
+pub(crate) enum XaRepair {
+    Commit,
+    Rollback,
+    Prepare(LoggedPrepare),
+}
+
+/// Repairs by XID.
+pub(crate) type XaRepairs = BTreeMap<String, XaRepair>;
+
+/// The location of a branch's events.
+#[derive(Debug)]
+pub(crate) struct LoggedPrepare {
+    file: PathBuf,
+    start: u64,
+    end: u64,
+}
+
+impl LoggedPrepare {
     /// Returns the file's format description, followed by the row events of each statement. Blocking.
     pub(crate) fn events(&self) -> io::Result<Vec<Vec<u8>>> {
-        let Transaction { start, end, .. } = self.transaction;
+        let Self { start, end, .. } = *self;
         if end - start > BRANCH_BYTES_MAX {
             return Err(io::Error::other("the transaction is too large"));
         }
@@ -49,50 +84,101 @@ impl LoggedXa {
     }
 }
 
-/// Returns the recent branches of a running server, or none if it has not crashed recently. Blocking.
-pub(crate) fn xa_before_crash(index: &Path, data_dir: &Path) -> Result<LoggedBranches, DiskError> {
+impl XaState {
+    /// Saves the state as the checkpoint. After a failure the previous checkpoint stays valid. Blocking.
+    pub(crate) fn save_checkpoint(self) {
+        let save = || {
+            let files = listed(&self.index, &self.data_dir).map_err(io::Error::other)?;
+            let binlog =
+                files.into_iter().rfind(|file| file.ends_with(&self.binlog)).ok_or(ErrorKind::NotFound)?;
+            let checkpoint =
+                Checkpoint { first_bytes: first_bytes(&binlog)?, binlog, prepared: self.prepared };
+            let owner = self.data_dir.metadata()?;
+            replace_file(&self.data_dir.join(CHECKPOINT), &serde_json::to_vec(&checkpoint)?, Some(&owner))
+        };
+        if let Err(error) = save() {
+            tracing::debug!(%error, "cannot write {CHECKPOINT}");
+        }
+    }
+
+    /// Returns the repairs for a server that has committed nothing since it started. Blocking.
+    pub(crate) fn repairs(&self) -> Result<XaRepairs, DiskError> {
+        let files = listed(&self.index, &self.data_dir)?;
+        let checkpoint = self.checkpoint().filter(|checkpoint| files.contains(&checkpoint.binlog));
+        let Some(files) = files_around_crash(files, checkpoint.as_ref())? else {
+            return Ok(XaRepairs::new());
+        };
+        // A branch that is newer than the checkpoint is rolled back, unless the scan finds it in the log.
+        let newer = checkpoint.iter().flat_map(|checkpoint| self.prepared.difference(&checkpoint.prepared));
+        let mut repairs = newer.map(|xid| (xid.clone(), XaRepair::Rollback)).collect();
+        let mut budget = Budget::new(LIMITS);
+        for file in files {
+            let mut failure = None;
+            let scanned = read(LogKind::Binlog, &file, &mut budget, |transaction| {
+                if let Err(source) = self.compare(&file, transaction, &mut repairs) {
+                    failure = Some(DiskError::Io { path: file.clone(), source });
+                }
+            });
+            match failure.or(scanned.err()) {
+                // MariaDB's recovery marks a file as closed and leaves its torn end in place.
+                None | Some(DiskError::ClosedAndTorn { .. }) => {}
+                Some(error) => return Err(error),
+            }
+        }
+        Ok(repairs)
+    }
+
+    /// Updates the repair of a branch with its next logged statement.
+    fn compare(&self, file: &Path, transaction: &Transaction, repairs: &mut XaRepairs) -> io::Result<()> {
+        let Transaction { kind, start, end, .. } = *transaction;
+        let repair = match kind {
+            TransactionKind::XaPrepare => {
+                XaRepair::Prepare(LoggedPrepare { file: file.to_owned(), start, end })
+            }
+            TransactionKind::XaCommit => XaRepair::Commit,
+            TransactionKind::XaRollback => XaRepair::Rollback,
+            _ => return Ok(()),
+        };
+        let head = read_at(file, start, HEAD_BYTES)?;
+        let xid = xa::xid(&head).ok_or(ErrorKind::InvalidData)?;
+        let xid = xid_literal(xid.gtrid, xid.bqual, xid.format_id.into());
+        if self.prepared.contains(&xid) == (kind == TransactionKind::XaPrepare) {
+            repairs.remove(&xid);
+        } else {
+            repairs.insert(xid, repair);
+        }
+        Ok(())
+    }
+
+    fn checkpoint(&self) -> Option<Checkpoint> {
+        let text = read_at(&self.data_dir.join(CHECKPOINT), 0, CHECKPOINT_BYTES_MAX).ok()?;
+        let checkpoint: Checkpoint = serde_json::from_slice(&text).ok()?;
+        (first_bytes(&checkpoint.binlog).ok()? == checkpoint.first_bytes).then_some(checkpoint)
+    }
+}
+
+/// Returns the recent files and all since the checkpoint, oldest first, if a crash ended one of them.
+fn files_around_crash(
+    all: Vec<PathBuf>,
+    checkpoint: Option<&Checkpoint>,
+) -> Result<Option<Vec<PathBuf>>, DiskError> {
     let (mut files, mut bytes, mut has_crashed) = (Vec::new(), 0, false);
-    for path in listed(index, data_dir)?.into_iter().rev() {
+    for path in all.into_iter().rev() {
         let io = |source| DiskError::Io { path: path.clone(), source };
         // The newest file is open, and so has no closing event either.
         has_crashed |= !files.is_empty() && matches!(end_of(&path).map_err(io)?, ClosedBy::Nothing);
         bytes += path.metadata().map_err(io)?.len();
         files.push(path);
-        if bytes >= RECENT_BYTES {
+        if bytes >= RECENT_BYTES && checkpoint.is_none_or(|checkpoint| files.contains(&checkpoint.binlog)) {
             break;
         }
     }
-    let mut branches = LoggedBranches::new();
-    if !has_crashed {
-        return Ok(branches);
-    }
-    let (mut recent, mut budget) = (VecDeque::new(), Budget::new(LIMITS));
-    for file in files.iter().rev() {
-        let scanned = read(LogKind::Binlog, file, &mut budget, |transaction| {
-            if recent.len() == RECENT_TRANSACTIONS {
-                recent.pop_front();
-            }
-            recent.push_back((file, *transaction));
-        });
-        match scanned {
-            // MariaDB's recovery marks a file as closed and leaves its torn end in place.
-            Ok(_) | Err(DiskError::ClosedAndTorn { .. }) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    for (file, transaction) in recent {
-        if matches!(
-            transaction.kind,
-            TransactionKind::XaPrepare | TransactionKind::XaCommit | TransactionKind::XaRollback
-        ) {
-            let io = |source| DiskError::Io { path: file.clone(), source };
-            let head = read_at(file, transaction.start, HEAD_BYTES).map_err(io)?;
-            let xid = xa::xid(&head).ok_or_else(|| io(ErrorKind::InvalidData.into()))?;
-            let literal = xid_literal(xid.gtrid, xid.bqual, xid.format_id.into());
-            branches.insert(literal, LoggedXa { file: file.clone(), transaction });
-        }
-    }
-    Ok(branches)
+    files.reverse();
+    Ok(has_crashed.then_some(files))
+}
+
+fn first_bytes(binlog: &Path) -> io::Result<Vec<u8>> {
+    read_at(binlog, 0, 8)
 }
 
 fn read_at(path: &Path, start: u64, bytes_max: u64) -> io::Result<Vec<u8>> {

@@ -7,7 +7,7 @@ use xenon_gtid::mariadb::{last_of_domains, term_of, uuid_of, with_terms};
 use xenon_gtid::{GtidSet, Uuid};
 
 use super::relay_logs::RelayLogs;
-use crate::control::XaScan;
+use crate::control::XaRecovery;
 
 /// Shared by all connections of a client.
 #[derive(Default)]
@@ -19,7 +19,7 @@ pub(crate) struct Notes {
     /// What the receiver was last said to have.
     retrieved: Mutex<GtidSet>,
     pub(super) relay_logs: RelayLogs,
-    pub(crate) xa_scan: XaScan,
+    pub(crate) xa: XaRecovery,
 }
 
 impl Notes {

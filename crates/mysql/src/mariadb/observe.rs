@@ -13,6 +13,7 @@ use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 use super::forget::noted;
 use super::offline::is_offline;
 use super::relay_logs::{Backlog, ScanFor, backlog};
+use crate::control::XaRecovery;
 use crate::link::{Link, Rows, named, text};
 use crate::observe::{
     UNLOGGED, WHAT, commit_sync, is_on, leaves_out, pairs, parse, passes_over, replication_of,
@@ -120,6 +121,9 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         replication.retrieved = link.notes.with_terms(retrieved);
     }
     state.leave_out_refused();
+    if !short {
+        XaRecovery::on_observation(link, &state.binlog_file, state.binlog_position, until).await?;
+    }
     lag::measure(link, &mut state, true, until).await?;
     let waits = state.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0);
     if link.unlogged.is_none() && state.log_bin && !short && !waits {
