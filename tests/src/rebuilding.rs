@@ -146,7 +146,7 @@ impl Story {
             let until = Instant::now() + HEALS;
             loop {
                 sql.run(&format!("PURGE BINARY LOGS TO '{file}'"), STATEMENT).await?;
-                let files: Vec<(String, u64, String)> = sql.rows("SHOW BINARY LOGS", STATEMENT).await?;
+                let files: Vec<mysql_async::Row> = sql.rows("SHOW BINARY LOGS", STATEMENT).await?;
                 if files.len() == 1 {
                     break;
                 }

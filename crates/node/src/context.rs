@@ -103,8 +103,8 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) rebuild_holds_mysqld: bool,
     /// W4: the role waits for the rebuild.
     pub(crate) rebuild_holds_role: bool,
-    /// W4: the progress of the copy that a voter takes from this server, if one does.
-    pub(crate) bytes_copied_by_voter: Option<u64>,
+    /// W4: the progress of the copy that a member takes from this server, if one does.
+    pub(crate) served_copy_bytes: Option<u64>,
     /// W1: a dead mysqld may be started.
     pub(crate) is_recovered: bool,
     /// W1: the server's files are being changed, and nobody may read them.
@@ -135,7 +135,7 @@ macro_rules! server_context {
             in_maintenance: $node.maintenance.is_on(),
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
             rebuild_holds_role: $node.rebuild.holds_role(),
-            bytes_copied_by_voter: $node.rebuild.bytes_copied_by_voter($node.now, &$node.core),
+            served_copy_bytes: $node.rebuild.gives($node.now).map(|copy| copy.bytes_done),
             is_recovered: $node.recovery.is_cleared(),
             is_cutting: $node.recovery.is_cutting(),
         }

@@ -80,6 +80,8 @@ async fn rebuilds_from_an_elected_leader(family: Family) -> Result<()> {
     story.cluster.switch_off(lost)?;
     story.cluster.start_agent(behind)?;
     story.rebuilt(behind, REBUILT).await?;
+    let killed = story.events(ahead).await?.into_iter().find(|event| event.text.contains("session killed"));
+    ensure!(killed.is_none(), "the leader killed its own copy: {killed:?}");
     story.end(1, vec![lost]).await.map(drop)
 }
 

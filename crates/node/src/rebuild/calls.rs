@@ -326,7 +326,9 @@ impl Rebuild {
         let server = cx.server.observed();
         let of_its_own = record.errant.union(&cx.server.harmless());
         let received = server.filter(|_| !lost).map(|server| {
-            let received = server.received().subtract(&of_its_own);
+            // Markers carry no data, and no donor has the marker of a term that failed here.
+            let markers = config.map(|config| config.cluster).unwrap_or_default();
+            let received = server.received().subtract(&of_its_own).without_uuid(&markers);
             let forgotten = forgotten_by_leader(cx, &received);
             received.subtract(&forgotten)
         });

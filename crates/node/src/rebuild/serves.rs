@@ -6,7 +6,7 @@ use crate::action::Action;
 use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{GivenCopy, Reply, Request, Response};
-use xenon_election::{Election, NodeId};
+use xenon_election::NodeId;
 use xenon_plan::rebuild::Phase;
 
 /// How often progress is reported.
@@ -19,12 +19,6 @@ impl Rebuild {
     pub(crate) fn gives(&self, now: Instant) -> Option<GivenCopy> {
         let (copy, until) = self.given.as_ref()?;
         (*until > now).then(|| copy.clone())
-    }
-
-    /// Returns the progress of that copy, if its recipient is a voter.
-    pub(crate) fn bytes_copied_by_voter(&self, now: Instant, core: &Election) -> Option<u64> {
-        let copy = self.gives(now)?;
-        core.record().config.as_ref()?.is_voter(&copy.to).then_some(copy.bytes_done)
     }
 }
 

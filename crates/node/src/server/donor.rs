@@ -39,11 +39,11 @@ fn lacks_replicas(local: &Local) -> bool {
     source.map_or(0, |source| source.clients) < acknowledgements
 }
 
-/// Returns whether this leader cannot commit before the voter that copies from it is rebuilt. Ending that copy, by
-/// killing its session or by stepping down, would only delay the promotion.
+/// Returns whether this leader serves a copy and cannot commit for lack of replicas. Ending the copy, by killing its
+/// session or by stepping down, would only delay the promotion. A learner's copy counts too: voters queue behind it.
 pub(super) fn depends_on_copy(cx: &ServerContext, local: &Local) -> bool {
     let source = local.server().and_then(|server| server.semi_sync_source);
-    cx.bytes_copied_by_voter.is_some() && source.is_some_and(|source| source.enabled) && lacks_replicas(local)
+    cx.served_copy_bytes.is_some() && source.is_some_and(|source| source.enabled) && lacks_replicas(local)
 }
 
 impl Server {
@@ -80,7 +80,7 @@ impl Server {
     }
 
     fn watch_copy(&self, cx: &ServerContext) -> DonorState {
-        let Some(bytes) = cx.bytes_copied_by_voter else { return DonorState::Idle };
+        let Some(bytes) = cx.served_copy_bytes else { return DonorState::Idle };
         let (before, had_replicas, unblocked_at) = match self.donor {
             DonorState::Copying { bytes, had_replicas, unblocked_at } => (bytes, had_replicas, unblocked_at),
             _ => (bytes, false, cx.now),
