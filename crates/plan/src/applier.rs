@@ -4,6 +4,7 @@
 use crate::observation::ServerState;
 use crate::patience::Patience;
 use xenon_gtid::GtidSet;
+use xenon_gtid::mariadb::last_of_domains;
 
 /// Progress without an error for so long ends it, too: what it has received may never be applied to the last
 /// transaction.
@@ -94,5 +95,44 @@ impl ApplierWatch {
     /// What it stopped with; `None` when it is well.
     pub fn error(&self) -> Option<&str> {
         self.broken.as_ref().map(|broken| broken.error.as_str())
+    }
+}
+
+/// C3: tracks whether a replica has applied the history that its leader had when the replica began to follow it. The
+/// target is fixed, so that a replica that always lags under load reaches it too.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct HistoryWatch {
+    /// The leader's term and its GTID set.
+    target: Option<(u64, GtidSet)>,
+    is_applied: bool,
+}
+
+impl HistoryWatch {
+    /// Takes in an observation, with the term and the GTID set of the leader if one is followed.
+    pub fn on_observation(&mut self, server: &ServerState, leader: Option<(u64, &GtidSet)>) {
+        let Some((term, history)) = leader else {
+            *self = Self::default();
+            return;
+        };
+        let replication = server.replication.as_ref();
+        let is_applying = replication.is_some_and(|it| it.applier_running);
+        // While the applier stands, the target moves on, so that it includes the transaction that failed.
+        self.target.take_if(|(target_term, _)| *target_term != term || !is_applying);
+        let (_, target) = self.target.get_or_insert_with(|| (term, history.union(&server.unapplied())));
+        self.is_applied = if server.takes_in_order {
+            // A MariaDB replica that was set up from a position does not list the servers that wrote before it.
+            let executed = last_of_domains(&server.executed);
+            let wanted = last_of_domains(target);
+            wanted
+                .iter()
+                .all(|last| executed.iter().any(|it| it.domain == last.domain && it.number >= last.number))
+        } else {
+            server.executed.contains_set(target)
+        };
+    }
+
+    /// Returns whether the last observation showed the history applied.
+    pub fn is_applied(&self) -> bool {
+        self.is_applied
     }
 }

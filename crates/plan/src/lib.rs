@@ -44,7 +44,7 @@ mod warning;
 pub mod xa;
 
 pub use answers::{BinlogPlace, Committing, Ensured, Judged, LogPaths, Purged, Search, ServerPaths};
-pub use applier::{ApplierWatch, relay_log_is_torn};
+pub use applier::{ApplierWatch, HistoryWatch, relay_log_is_torn};
 pub use blockers::{Blocker, Work, blockers};
 pub use commit_groups::CommitGroupWatch;
 pub use commits::{Commits, DEAF_MS, LOST_MS, Standstill, WEDGED_MS, WEDGED_UNSURE_MS};

@@ -75,7 +75,7 @@ pub struct Seen {
     pub members: Members,
     /// The replication account was checked for them lately (see [`crate::account::AccountWatch`]).
     pub account_checked: bool,
-    /// The server has executed everything that its leader reported before the last observation.
+    /// The server has applied its leader's history (see [`crate::HistoryWatch`]).
     pub history_applied: bool,
     /// The per-role variables set since the server started.
     pub variables: Option<Variables>,

@@ -4,7 +4,7 @@ mod support;
 
 use support::*;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica};
-use xenon_plan::{Address, DesiredRole, Step, Variables, plan};
+use xenon_plan::{Address, ApplierWatch, DesiredRole, HistoryWatch, Step, Variables, plan};
 
 #[test]
 fn f1_nothing_is_left_to_do_for_a_follower() {
@@ -336,4 +336,38 @@ fn d2_a_former_primary_stays_offline_and_keeps_semi_sync_until_its_sessions_are_
 
     seen.sessions_killed = true;
     assert!(steps(&follow("b"), &seen).contains(&Step::GoOnline));
+}
+
+#[test]
+fn s3_the_source_changes_only_when_a_restarted_applier_has_lasted() {
+    let (mut seen, mut watch) = (replica_of("old"), ApplierWatch::default());
+    replication_of(&mut seen).retrieved = set("b:5-12");
+    for (now_ms, running, repoints) in
+        [(0, false, false), (5_000, true, false), (5_900, true, false), (6_000, true, true)]
+    {
+        replication_of(&mut seen).applier_running = running;
+        watch.on_observation(now_ms, seen.server.as_ref().unwrap());
+        seen.faults.applier_unproven = watch.is_unproven();
+        assert_eq!(names(&follow("new"), &seen).contains(&"repoint"), repoints, "at {now_ms} ms");
+    }
+}
+
+#[test]
+fn c3_the_account_waits_for_the_history_but_not_for_the_end_of_a_lag() {
+    let (mut seen, mut watch) = (replica_of("new"), HistoryWatch::default());
+    seen.account_checked = false;
+    for (executed, leader, running, ensures) in [
+        ("b:1-10", "b:1-20", true, false),
+        ("b:1-20", "b:1-30", true, true),
+        ("b:1-25", "b:1-40", false, false),
+        ("b:1-25", "b:1-50", true, false),
+        ("b:1-40", "b:1-60", true, true),
+    ] {
+        replication_of(&mut seen).applier_running = running;
+        let server = std::sync::Arc::make_mut(seen.server.as_mut().unwrap());
+        server.executed = set(executed);
+        watch.on_observation(server, Some((1, &set(leader))));
+        seen.history_applied = watch.is_applied();
+        assert_eq!(names(&follow("new"), &seen).contains(&"ensure-account"), ensures, "leader at {leader}");
+    }
 }

@@ -49,3 +49,20 @@ fn repairing_one_of_two_broken_replicas_ends_the_outage() {
         cluster.heal();
     });
 }
+
+#[test]
+fn a_broken_replica_follows_the_target_of_a_switchover() {
+    for nodes in ["nodes 3", "nodes 3 mariadb 1"] {
+        in_each(nodes, |cluster, primary| {
+            let (broken, healthy) = others(primary);
+            cluster.fault(&format!("applier-broken n{broken} 600000"));
+            serves_for(cluster, 3 * SECOND);
+            cluster.fault(&format!("handover n{healthy}"));
+            assert_eq!(another_serves(cluster, primary, 15 * SECOND), healthy);
+            cluster.run_until("the broken replica has received everything again", 15 * SECOND, |it| {
+                it.logged(broken, "it has caught up with the leader") > 0
+            });
+            cluster.heal();
+        });
+    }
+}

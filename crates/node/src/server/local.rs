@@ -10,7 +10,7 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::account::AccountWatch;
 use xenon_plan::health::{Health, Probe};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{DesiredRole, Planned, RestartPolicy, Twin, Variables};
+use xenon_plan::{DesiredRole, HistoryWatch, Planned, RestartPolicy, Twin, Variables};
 
 /// A node whose primary died or hung within this time is not preferred to one that did not: leadership would go to and
 /// fro.
@@ -76,8 +76,7 @@ pub(crate) struct Local {
     pub(super) op: Option<Running>,
     pub(super) last_op: u64,
     pub(super) account: AccountWatch,
-    /// See [`xenon_plan::Seen::history_applied`].
-    pub(super) history_applied: bool,
+    pub(super) leader_history: HistoryWatch,
     pub(super) variables: Option<Variables>,
     pub(super) sessions_killed: bool,
     /// T1: since when writes are closed for a handover.
@@ -233,7 +232,7 @@ impl Local {
             op: None,
             last_op: 0,
             account: AccountWatch::default(),
-            history_applied: false,
+            leader_history: HistoryWatch::default(),
             variables: None,
             sessions_killed: true,
             handing_over: None,

@@ -184,9 +184,9 @@ impl Server {
             (connecting || is_on_trial) && cx.now.duration_since(self.local.changed) < OBSERVE_OFTEN_WINDOW;
         self.local.observe_again = soon.then(|| cx.now + OBSERVE_AGAIN_INTERVAL);
         self.await_lagging_leader(cx, &state);
-        self.local.history_applied = cx.core.followed().is_some_and(|(_, leader)| {
-            leader.observation > 0 && state.executed.contains_set(&leader.received)
-        });
+        let leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
+        let history = leader.map(|(_, leader)| (cx.core.record().term, &leader.received));
+        self.local.leader_history.on_observation(&state, history);
         self.local.stale = false;
         self.local.server = Some(Arc::new(state));
         self.local.observed_at = Some(cx.now);

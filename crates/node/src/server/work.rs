@@ -51,7 +51,7 @@ impl Server {
             replication_ssl: cx.config.replication.ssl,
             account_checked: local.account.is_checked(cx.now_ms(), &members),
             members,
-            history_applied: local.history_applied,
+            history_applied: local.leader_history.is_applied(),
             variables: local.variables,
             sessions_killed: local.sessions_killed,
             kept_closed: self.history.was_kept_closed(),
