@@ -12,26 +12,23 @@ use tokio::time::sleep;
 use xenon_api::EventKind;
 use xenon_config::{Config, ListenAddress};
 use xenon_node::{ClientRoutes, ClientServer};
-use xenon_router::{Counts, Options, Port, Router, Routes, Target};
+use xenon_router::{AgentAccount, Counts, Options, Port, Router, Routes, Target};
 
 /// Threads that serve clients.
 const THREADS_MAX: usize = 4;
 /// Pauses before another attempt to listen: doubling between these.
 const BIND_INTERVAL: Duration = Duration::from_millis(500);
 const BIND_INTERVAL_MAX: Duration = Duration::from_secs(10);
-/// What clients are greeted with while the server's version is not known: the features of MySQL 8.0.
-const VERSION: &str = "8.0.30";
 
 /// The loop's end of it.
 pub(crate) struct ClientPorts {
     routes: watch::Sender<Routes>,
-    version: watch::Sender<String>,
     router: Router,
 }
 
 /// Reads the certificate, as [`start`] does.
 pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
-    options(config, watch::channel(String::new()).1).map(drop)
+    options(config).map(drop)
 }
 
 /// For the operator.
@@ -39,8 +36,8 @@ pub(crate) fn not_served(error: &anyhow::Error) -> String {
     format!("clients are not served: {error:#}; mend it, and restart the agent")
 }
 
-fn options(config: &Config, version: watch::Receiver<String>) -> anyhow::Result<Options> {
-    let client = &config.client;
+fn options(config: &Config) -> anyhow::Result<Options> {
+    let (client, mysql) = (&config.client, &config.mysql);
     let tls = match (&client.tls_cert, &client.tls_key) {
         (Some(certificate), Some(key)) => {
             xenon_router::tls_from_files(certificate, key).context("client.tls-cert and client.tls-key")?
@@ -53,7 +50,14 @@ fn options(config: &Config, version: watch::Receiver<String>) -> anyhow::Result<
         sessions_max: usize::try_from(client.max_connections).unwrap_or(usize::MAX),
         tls: Some(tls),
         proxy_protocol: client.proxy_protocol,
-        version,
+        allow_node_accounts: client.allow_node_accounts,
+        agent_account: Some(AgentAccount::new(
+            &mysql.host,
+            mysql.port,
+            mysql.socket.clone(),
+            &mysql.admin,
+            mysql.passwd.expose(),
+        )),
     })
 }
 
@@ -68,9 +72,8 @@ pub(crate) fn start(config: &Config, events: &Events) -> anyhow::Result<Option<C
     if ports.is_empty() {
         return Ok(None);
     }
-    let (version, greeted_with) = watch::channel(VERSION.to_owned());
     let (routes, followed) = watch::channel(Routes::default());
-    let router = Router::new(options(config, greeted_with)?, followed);
+    let router = Router::new(options(config)?, followed);
     let threads = thread::available_parallelism().map_or(1, num::NonZero::get).min(THREADS_MAX);
     let runtime = runtime::Builder::new_multi_thread()
         .worker_threads(threads)
@@ -84,7 +87,7 @@ pub(crate) fn start(config: &Config, events: &Events) -> anyhow::Result<Option<C
     }
     // It ends with the process: a session that lasts must not keep the agent from ending.
     std::mem::forget(runtime);
-    Ok(Some(ClientPorts { routes, version, router }))
+    Ok(Some(ClientPorts { routes, router }))
 }
 
 async fn serve(address: ListenAddress, port: Port, router: Router, events: Events) {
@@ -116,13 +119,6 @@ async fn serve(address: ListenAddress, port: Port, router: Router, events: Event
 impl ClientPorts {
     /// At the end of every turn of the loop.
     pub(crate) fn publish(&self, routes: ClientRoutes) {
-        if let Some(version) = routes.version {
-            self.version.send_if_modified(|known| {
-                let is_new = *known != version;
-                *known = version;
-                is_new
-            });
-        }
         let target = |server: ClientServer| Target {
             host: server.host,
             port: server.port,
@@ -133,6 +129,7 @@ impl ClientPorts {
             primary: routes.primary.map(target),
             replicas: routes.replicas.into_iter().map(target).collect(),
             draining: routes.draining,
+            node_index: routes.node_index,
         };
         self.routes.send_if_modified(|known| {
             let is_new = *known != routes;

@@ -177,6 +177,8 @@ section! {
         /// Tell the servers where each client is, by the PROXY protocol. Only for MariaDB whose `proxy_protocol_networks` has
         /// the addresses of all nodes: with these, Percona Server lets no replica in.
         "proxy-protocol" proxy_protocol: bool = false,
+        /// Let clients on other hosts use accounts that are restricted to this node's address or to `localhost`.
+        "allow-node-accounts" allow_node_accounts: bool = false,
     }
 }
 

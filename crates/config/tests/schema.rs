@@ -159,6 +159,7 @@ client.max-connections=2000
 client.tls-cert=
 client.tls-key=
 client.proxy-protocol=false
+client.allow-node-accounts=false
 backup.ssh-host=
 backup.ssh-user=
 backup.ssh-passwd=

@@ -1,11 +1,13 @@
-//! What a client asks of a server, as far as it matters for leading it.
+//! A client's command.
 
-use crate::link::{HEADER, Head};
+use crate::link::{HEADER, Head, PART_MAX};
 use crate::reply::Shape;
-use crate::statement::{Kind, Statement};
+use crate::sql::{Kind, Statement};
+use bytes::BytesMut;
+use std::sync::Arc;
 
-/// Where a command's text begins, or the number that it is about.
-pub(crate) const TEXT: usize = HEADER + 1;
+/// The offset of a command's text or id in its packet.
+pub(crate) const ARGUMENT: usize = HEADER + 1;
 
 pub(crate) const QUIT: u8 = 0x01;
 pub(crate) const INIT_DB: u8 = 0x02;
@@ -27,75 +29,70 @@ pub(crate) const SET_OPTION: u8 = 0x1B;
 pub(crate) const FETCH: u8 = 0x1C;
 pub(crate) const BINLOG_DUMP_GTID: u8 = 0x1E;
 pub(crate) const RESET_CONNECTION: u8 = 0x1F;
+/// MariaDB's COM_STMT_BULK_EXECUTE.
+pub(crate) const BULK_EXECUTE: u8 = 0xFA;
 
-/// A command, as far as it matters what it is.
-#[derive(Debug, Clone, Copy)]
 pub(crate) struct Command {
     pub(crate) code: u8,
-    pub(crate) shape: Shape,
-    /// What it says, for those that have a text.
-    pub(crate) statement: Option<Statement>,
-    /// The client's number of its last packet.
+    /// The first packet, with its header.
+    pub(crate) packet: BytesMut,
+    /// The sequence number of the last packet that was read.
     pub(crate) number: u8,
-    /// Parameters were sent ahead of it, and only the first server has them.
-    pub(crate) has_parameters_ahead: bool,
+    /// The statement that the command runs or prepares.
+    pub(crate) statement: Option<Arc<Statement>>,
+    /// The client's id of the prepared statement that the command refers to.
+    pub(crate) prepared: Option<u32>,
 }
 
 impl Command {
-    pub(crate) fn new(head: Head, statement: Option<Statement>) -> Command {
-        let shape = match head.first {
+    pub(crate) fn new(head: Head, packet: BytesMut) -> Command {
+        Command { code: head.first, packet, number: head.number, statement: None, prepared: None }
+    }
+
+    pub(crate) fn argument(&self) -> &[u8] {
+        self.packet.get(ARGUMENT..).unwrap_or_default()
+    }
+
+    pub(crate) fn id(&self) -> Option<u32> {
+        self.argument().first_chunk().copied().map(u32::from_le_bytes)
+    }
+
+    /// Overwrites a part of the argument.
+    pub(crate) fn overwrite(&mut self, offset: usize, bytes: &[u8]) {
+        if let Some(place) = self.packet.get_mut(ARGUMENT + offset..ARGUMENT + offset + bytes.len()) {
+            place.copy_from_slice(bytes);
+        }
+    }
+
+    /// Returns whether more packets follow. They are streamed, so the command cannot be sent twice.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.packet.len() == HEADER + PART_MAX
+    }
+
+    pub(crate) fn shape(&self) -> Shape {
+        match self.code {
             PREPARE => Shape::Prepared,
             FETCH | FIELD_LIST => Shape::Rows,
             STATISTICS => Shape::One,
             LONG_DATA | CLOSE => Shape::Nothing,
             _ => Shape::Results,
-        };
-        Command { code: head.first, shape, statement, number: head.number, has_parameters_ahead: false }
+        }
     }
 
-    /// It changes nothing, or nothing that another login would not change.
+    /// Returns the statement if the command runs it.
+    pub(crate) fn runs(&self) -> Option<&Statement> {
+        self.statement.as_deref().filter(|_| self.code != PREPARE)
+    }
+
+    pub(crate) fn kind(&self) -> Option<Kind> {
+        self.runs().map(|statement| statement.kind)
+    }
+
+    /// Returns whether the command has no effect outside its session.
     pub(crate) fn is_harmless(&self) -> bool {
         matches!(
             self.code,
-            PING | INIT_DB | PREPARE | FIELD_LIST | STATISTICS | SET_OPTION | RESET_CONNECTION
-        )
-    }
-
-    /// An error in place of an answer says that nothing of it was done.
-    pub(crate) fn is_whole(&self) -> bool {
-        !self.has_parameters_ahead && self.statement.is_none_or(|statement| statement.kind != Kind::Call)
-    }
-}
-
-/// What is sent to the server.
-pub(crate) enum Body {
-    /// Kept, to be sent again.
-    Kept(Vec<u8>),
-    /// Passed on as it comes.
-    Long(Head),
-}
-
-impl Body {
-    /// What a command says that has a text.
-    pub(crate) fn text(&self, code: u8) -> &[u8] {
-        match self {
-            Body::Kept(packet) if [QUERY, PREPARE].contains(&code) => packet.get(TEXT..).unwrap_or_default(),
-            _ => &[],
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_not_whole_is_not_sent_again() {
-        let head = Head { len: 9, number: 0, first: EXECUTE };
-        let command = |text: &[u8]| Command::new(head, Some(Statement::of(text)));
-        assert!(command(b"INSERT INTO t VALUES (?)").is_whole());
-        assert!(!command(b"CALL p(?)").is_whole());
-        let ahead = Command { has_parameters_ahead: true, ..command(b"INSERT INTO t VALUES (?)") };
-        assert!(!ahead.is_whole());
+            PING | INIT_DB | PREPARE | RESET | FIELD_LIST | STATISTICS | SET_OPTION | RESET_CONNECTION
+        ) || self.kind() == Some(Kind::Rollback)
     }
 }

@@ -1,11 +1,13 @@
-//! Errors that servers give, and those that clients are given here.
+//! Error packets: those of servers that the port reacts to, and the port's own.
 
-use crate::identify::written;
-use crate::listener::Port;
-use mysql_common::packets::{ErrPacket, ServerError, SqlState};
+use crate::reply::ERR;
+use crate::routes::Port;
 
-/// The server says that it takes no writes (any more), and so has not done what it was asked for.
+pub(crate) const ACCESS_DENIED: u16 = 1045;
+
+/// Returns whether the server refused a statement because it accepts no writes.
 pub(crate) fn is_refusal(error: &[u8]) -> bool {
+    // Error 1290 covers many server options, and only its text names the option.
     let says_read_only = || error.windows(9).any(|part| part == b"read-only");
     match code_of(error) {
         1290 => says_read_only(),
@@ -13,8 +15,8 @@ pub(crate) fn is_refusal(error: &[u8]) -> bool {
     }
 }
 
-/// A server that does not let anybody in for the moment: it shuts down, or is offline.
-pub(crate) fn is_passing(error: &[u8]) -> bool {
+/// Returns whether the server refused a login because it is shutting down or offline.
+pub(crate) fn is_temporary(error: &[u8]) -> bool {
     [1053, 3032].contains(&code_of(error))
 }
 
@@ -22,35 +24,51 @@ pub(crate) fn code_of(error: &[u8]) -> u16 {
     error.get(1..3).map_or(0, |two| u16::from_le_bytes([two[0], two[1]]))
 }
 
-/// An error packet's content.
+/// Builds the content of an error packet.
 pub(crate) fn error(code: u16, state: [u8; 5], text: &str) -> Vec<u8> {
-    written(&ErrPacket::Error(ServerError::new(code, Some(SqlState::new(state)), text.as_bytes())))
+    [&[ERR][..], &code.to_le_bytes(), b"#", &state, text.as_bytes()].concat()
+}
+
+/// Removes the SQL state, which an error in place of the greeting does not have.
+pub(crate) fn before_greeting(error: &[u8]) -> Vec<u8> {
+    match error {
+        [ERR, low, high, b'#', _, _, _, _, _, text @ ..] => [&[ERR, *low, *high], text].concat(),
+        _ => error.to_vec(),
+    }
 }
 
 pub(crate) fn no_server(port: Port) -> Vec<u8> {
-    error(
-        3168,
-        *b"08S01",
-        match port {
-            Port::Primary => "no primary takes writes at present; the statement was not executed",
-            Port::Replica => "no server can be read at present; the statement was not executed",
-        },
-    )
+    let text = match port {
+        Port::Primary => "no primary takes writes at present; the statement was not executed",
+        Port::Replica => "no server can be read at present; the statement was not executed",
+    };
+    error(3168, *b"08S01", text)
 }
 
+/// Uses the code of a deadlock, after which applications retry the transaction.
 pub(crate) fn rolled_back() -> Vec<u8> {
-    // The error of a deadlock: clients begin such a transaction again.
+    let text =
+        "the server became unavailable, and the transaction was rolled back; try restarting transaction";
+    error(1213, *b"40001", text)
+}
+
+pub(crate) fn outcome_unknown() -> Vec<u8> {
+    let text = "the connection to the server broke while the statement ran: it may have been executed";
+    error(1158, *b"08S01", text)
+}
+
+pub(crate) fn diagnostics_lost() -> Vec<u8> {
     error(
-        1213,
-        *b"40001",
-        "another node has become the primary, and the transaction was rolled back; try restarting transaction",
+        1105,
+        *b"HY000",
+        "the client port no longer has the row counts and warnings of the previous statement",
     )
 }
 
-pub(crate) fn not_known() -> Vec<u8> {
-    error(
-        1158,
-        *b"08S01",
-        "the connection to the primary broke while the statement ran: it may have been executed",
-    )
+pub(crate) fn read_port() -> Vec<u8> {
+    error(1792, *b"25006", "the read port runs READ ONLY transactions only; use the write port")
+}
+
+pub(crate) fn unknown_thread(id: u32) -> Vec<u8> {
+    error(1094, *b"HY000", &format!("Unknown thread id: {id}"))
 }

@@ -1,38 +1,36 @@
-//! The client port: leads MySQL sessions to the primary, and takes them along when another node becomes it.
+//! The client port: routes MySQL sessions to the primary or a replica, and moves them when the routes change.
 //!
-//! A client logs in here, and this end logs in at the server for it, with the same account and password. Statements and
-//! results then pass through packet by packet. When the primary changes, a session whose state is known is begun again at
-//! the new one before its next statement; the client notices nothing. What cannot be taken along stays where it is until
-//! the old server ends it.
+//! **A client gets the result that a direct connection would give, or an error.** A session moves only when its state is
+//! known and the new server confirms that state. Otherwise the port closes the connection.
 //!
-//! A statement is sent a second time only when the first server has refused it, and so has certainly not executed it.
-//!
-//! | file | what |
+//! | module | job |
 //! |---|---|
-//! | `session/` | one client: `mod.rs` executes and repeats, `place.rs` finds the server |
-//! | `identify.rs`, `passwords.rs`, `key.rs` | who the client is |
-//! | `server.rs` | the login at the server |
-//! | `state.rs`, `statement.rs` | what a session would lose by moving |
-//! | `command.rs`, `reply.rs`, `errors.rs`, `link.rs` | what is asked; where an answer ends; packets |
-//! | `listener.rs` | the port, and its limits |
+//! | `listener`, `sessions`, `routes` | accept clients, list their sessions, choose servers |
+//! | `login` | relay a client's login, and repeat it on another server |
+//! | `session` | relay commands; drain, move or close one session |
+//! | `state` | read session state from one server and restore it on another |
+//! | `sql` | find out from a statement which state the server must be asked for |
+//! | `server` | run the port's own queries in a client's session |
+//! | `link`, `command`, `reply`, `errors` | frame and parse packets |
 
 mod command;
 mod errors;
-mod identify;
-mod key;
+#[doc(hidden)]
+pub mod fuzz;
 mod link;
 mod listener;
-mod passwords;
+mod login;
 mod reply;
 mod routes;
 mod server;
 mod session;
 mod sessions;
+mod sql;
 mod state;
-mod statement;
 mod tls;
 
-pub use listener::{Counts, Options, Port, Router};
-pub use routes::{Routes, Target};
+pub use listener::{Counts, Options, Router};
+pub use login::AgentAccount;
+pub use routes::{Port, Routes, Target};
 pub use sessions::{PinReason, PinnedSession};
-pub use tls::{TlsError, tls_from_files, tls_of_its_own};
+pub use tls::{Tls, TlsError, tls_from_files, tls_of_its_own};

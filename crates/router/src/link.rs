@@ -48,11 +48,13 @@ pub(crate) struct Link {
     stream: Box<dyn Stream>,
     input: BytesMut,
     output: BytesMut,
+    /// The sequence number for [`Link::send`]: one more than that of the last packet taken or sent.
+    sequence: u8,
 }
 
 impl Link {
     pub(crate) fn new(stream: Box<dyn Stream>) -> Link {
-        Link { stream, input: BytesMut::new(), output: BytesMut::new() }
+        Link { stream, input: BytesMut::new(), output: BytesMut::new(), sequence: 0 }
     }
 
     /// The next packet's beginning, when it has come in.
@@ -95,13 +97,14 @@ impl Link {
 
     /// Takes the next packet, header and all.
     pub(crate) async fn take(&mut self, most: usize) -> io::Result<BytesMut> {
-        let len = self.next().await?.len;
+        let Head { len, number, .. } = self.next().await?;
         if len > most {
             return Err(io::Error::new(ErrorKind::InvalidData, "a packet is longer than it may be"));
         }
         while self.input.len() < HEADER + len {
             self.fill().await?;
         }
+        self.sequence = number.wrapping_add(1);
         Ok(self.input.split_to(HEADER + len))
     }
 
@@ -121,6 +124,24 @@ impl Link {
     pub(crate) fn put_content(&mut self, number: u8, content: &[u8]) {
         self.output.extend_from_slice(&header(content.len(), number));
         self.output.extend_from_slice(content);
+    }
+
+    /// Sends the next packet of an exchange.
+    pub(crate) async fn send(&mut self, content: &[u8]) -> io::Result<()> {
+        self.put_content(self.sequence, content);
+        self.sequence = self.sequence.wrapping_add(1);
+        self.flush().await
+    }
+
+    pub(crate) fn discard_output(&mut self) {
+        self.output.clear();
+    }
+
+    /// Resolves when the peer closes the connection without having sent another packet.
+    pub(crate) async fn closed(&mut self) {
+        if self.next().await.is_ok() {
+            std::future::pending::<()>().await;
+        }
     }
 
     pub(crate) async fn flush(&mut self) -> io::Result<()> {

@@ -1,12 +1,8 @@
-//! Where a server's answer ends, and what its last packets say of the session. No packet but those is read.
+//! Follows a server's reply to its end, and parses the packets that carry the session's status.
 
-use crate::link::{self, HEADER, Head, PART_MAX};
-use mysql_common::constants::{CapabilityFlags, SessionStateType, StatusFlags};
-use mysql_common::io::ParseBuf;
-use mysql_common::packets::session_state_change::SessionStateChange;
-use mysql_common::packets::{
-    CommonOkPacket, OkPacket, OkPacketDeserializer, OldEofPacket, ResultSetTerminator,
-};
+use crate::link::{Head, PART_MAX};
+use mysql_common::constants::{CapabilityFlags, StatusFlags};
+use mysql_common::io::{BufMutExt, ParseBuf};
 use std::io;
 
 pub(crate) const OK: u8 = 0x00;
@@ -46,29 +42,91 @@ enum Next {
     Done,
 }
 
-/// What the server says of the session with an OK.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SessionInfo {
+/// The type of the session tracker's entry that `session_track_state_change` adds.
+const STATE_CHANGE: u8 = 2;
+
+/// An OK or EOF packet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OkPacket<'a> {
     pub(crate) status: StatusFlags,
-    pub(crate) last_insert_id: u64,
-    /// Something of the session's state is not as it was.
-    pub(crate) changed: bool,
-    /// The default schema is another one.
-    pub(crate) schema: Option<Vec<u8>>,
+    pub(crate) warnings: u16,
+    pub(crate) message: &'a [u8],
+    /// The bytes before the status.
+    prefix: &'a [u8],
+    /// The session tracker's entries; `None` in an EOF packet, which has no room for them.
+    tracked: Option<&'a [u8]>,
 }
 
-impl SessionInfo {
-    /// What two results of one answer say together.
-    pub(crate) fn and_then(self, next: SessionInfo) -> SessionInfo {
-        // A new default schema counts as a change, and explains that one alone.
-        let is_unexplained = [&self, &next].iter().any(|info| info.changed && info.schema.is_none());
-        SessionInfo {
-            status: next.status,
-            last_insert_id: if next.last_insert_id == 0 { self.last_insert_id } else { next.last_insert_id },
-            changed: self.changed || next.changed,
-            schema: next.schema.or(self.schema).filter(|_| !is_unexplained),
+/// The tracker entries that a client would get on a direct connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tracking {
+    Nothing,
+    WithoutStateChange,
+    All,
+}
+
+impl<'a> OkPacket<'a> {
+    pub(crate) fn parse(content: &'a [u8]) -> Option<OkPacket<'a>> {
+        if let [EOF, a, b, c, d] = *content {
+            let status = StatusFlags::from_bits_retain(u16::from_le_bytes([c, d]));
+            let warnings = u16::from_le_bytes([a, b]);
+            return Some(OkPacket { status, warnings, message: &[], prefix: &content[..3], tracked: None });
         }
+        let mut rest = ParseBuf(content.get(1..)?);
+        rest.checked_eat_lenenc_int()?;
+        rest.checked_eat_lenenc_int()?;
+        let prefix = &content[..content.len() - rest.len()];
+        let status = StatusFlags::from_bits_retain(rest.checked_eat_u16_le()?);
+        let warnings = rest.checked_eat_u16_le()?;
+        let mut optional = || if rest.is_empty() { Some(&[][..]) } else { rest.checked_eat_lenenc_str() };
+        Some(OkPacket { status, warnings, prefix, message: optional()?, tracked: Some(optional()?) })
     }
+
+    fn entries(&self) -> impl Iterator<Item = (u8, &'a [u8])> {
+        let mut rest = ParseBuf(self.tracked.unwrap_or_default());
+        std::iter::from_fn(move || Some((rest.checked_eat_u8()?, rest.checked_eat_lenenc_str()?)))
+    }
+
+    /// Returns whether the server reports that the session's state may have changed.
+    pub(crate) fn reports_change(&self) -> bool {
+        self.status.contains(StatusFlags::SERVER_SESSION_STATE_CHANGED)
+            && (self.tracked.is_none() || self.entries().any(|(kind, _)| kind == STATE_CHANGE))
+    }
+
+    /// Serializes the packet without the tracker entries that only the port has asked for.
+    pub(crate) fn for_client(&self, tracking: Tracking) -> Vec<u8> {
+        let mut tracked = Vec::new();
+        for (kind, data) in self.entries() {
+            if tracking == Tracking::All || tracking == Tracking::WithoutStateChange && kind != STATE_CHANGE {
+                tracked.push(kind);
+                tracked.put_lenenc_str(data);
+            }
+        }
+        let mut status = self.status;
+        status.set(StatusFlags::SERVER_SESSION_STATE_CHANGED, !tracked.is_empty());
+        let mut content = [self.prefix, &status.bits().to_le_bytes()].concat();
+        if self.tracked.is_some() {
+            content.extend(self.warnings.to_le_bytes());
+        }
+        if !self.message.is_empty() || !tracked.is_empty() {
+            content.put_lenenc_str(self.message);
+        }
+        if !tracked.is_empty() {
+            content.put_lenenc_str(&tracked);
+        }
+        content
+    }
+}
+
+/// The facts that a whole reply gives about the session.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Summary {
+    /// The last status.
+    pub(crate) status: Option<StatusFlags>,
+    pub(crate) failed: bool,
+    pub(crate) has_warnings: bool,
+    pub(crate) reports_change: bool,
+    pub(crate) has_several_results: bool,
 }
 
 /// A statement that was prepared.
@@ -85,6 +143,7 @@ pub(crate) struct Reply {
     capabilities: CapabilityFlags,
     /// The packet before was a part of a longer one.
     continued: bool,
+    pub(crate) summary: Summary,
 }
 
 impl Reply {
@@ -96,7 +155,7 @@ impl Reply {
             Shape::One => Next::One,
             Shape::Nothing => Next::Done,
         };
-        Reply { next, capabilities, continued: false }
+        Reply { next, capabilities, continued: false, summary: Summary::default() }
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -106,6 +165,11 @@ impl Reply {
     /// What comes next begins an answer, and is to be read when it is passed on.
     pub(crate) fn is_first(&self) -> bool {
         self.next == Next::First
+    }
+
+    /// Returns whether the next packet is a column definition.
+    pub(crate) fn is_column(&self) -> bool {
+        matches!(self.next, Next::Columns(_))
     }
 
     /// The client is to send a file.
@@ -130,6 +194,7 @@ impl Reply {
         match self.next {
             Next::First | Next::Prepared => matches!(head.first, OK | ERR | EOF) && head.len > 0,
             Next::ColumnsEnd => true,
+            Next::Definitions(_) => head.first == EOF,
             Next::Rows => match head.first {
                 ERR => true,
                 EOF if self.short_ends() => head.len <= EOF_LEN_MAX,
@@ -162,11 +227,12 @@ impl Reply {
     }
 
     /// A packet for which [`Reply::is_end`] holds. `None`: an error.
-    pub(crate) fn on_end(&mut self, content: &[u8]) -> io::Result<Option<SessionInfo>> {
+    pub(crate) fn on_end<'a>(&mut self, content: &'a [u8]) -> io::Result<Option<OkPacket<'a>>> {
         let Some((&first, rest)) = content.split_first() else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "an empty answer"));
         };
         if first == ERR {
+            self.summary.failed = true;
             self.next = Next::Done;
             return Ok(None);
         }
@@ -174,6 +240,7 @@ impl Reply {
             let number =
                 |at: usize| rest.get(at..at + 2).map_or(0, |two| u32::from(two[0]) | u32::from(two[1]) << 8);
             let (columns, parameters) = (number(4), number(6));
+            self.summary.has_warnings = number(9) > 0;
             let ends = u32::from(self.short_ends()) * (u32::from(columns > 0) + u32::from(parameters > 0));
             self.next = match columns + parameters + ends {
                 0 => Next::Done,
@@ -181,47 +248,21 @@ impl Reply {
             };
             return Ok(None);
         }
-        let mut buffer = ParseBuf(content);
-        let ok: OkPacket<'_> = match (first, self.next) {
-            (EOF, _) if self.short_ends() => {
-                buffer.parse::<OkPacketDeserializer<'_, OldEofPacket>>(self.capabilities)?.into_inner()
-            }
-            (EOF, _) => {
-                buffer.parse::<OkPacketDeserializer<'_, ResultSetTerminator>>(self.capabilities)?.into_inner()
-            }
-            _ => buffer.parse::<OkPacketDeserializer<'_, CommonOkPacket>>(self.capabilities)?.into_inner(),
-        };
-        let status = ok.status_flags();
+        let ok = OkPacket::parse(content).ok_or_else(|| io::Error::other("a malformed OK packet"))?;
+        let status = ok.status;
+        self.summary.status = Some(status);
+        self.summary.has_warnings |= ok.warnings > 0;
+        self.summary.reports_change |= ok.reports_change();
+        self.summary.has_several_results |= status.contains(StatusFlags::SERVER_MORE_RESULTS_EXISTS);
         self.next = match self.next {
+            Next::Definitions(left @ 2..) => Next::Definitions(left - 1),
             // With a cursor, the rows are asked for.
             Next::ColumnsEnd if !status.contains(StatusFlags::SERVER_STATUS_CURSOR_EXISTS) => Next::Rows,
             _ if status.contains(StatusFlags::SERVER_MORE_RESULTS_EXISTS) => Next::First,
             _ => Next::Done,
         };
-        info(&ok).map(Some)
+        Ok(Some(ok))
     }
-}
-
-fn info(ok: &OkPacket<'_>) -> io::Result<SessionInfo> {
-    let mut info = SessionInfo {
-        status: ok.status_flags(),
-        last_insert_id: ok.last_insert_id().unwrap_or(0),
-        ..SessionInfo::default()
-    };
-    for change in ok.session_state_info()? {
-        match change.data_type() {
-            SessionStateType::SESSION_TRACK_SCHEMA => {
-                if let SessionStateChange::Schema(schema) = change.decode()? {
-                    info.schema = Some(schema.as_bytes().to_vec());
-                }
-            }
-            // The library expects a length here that servers do not send.
-            SessionStateType::SESSION_TRACK_STATE_CHANGE => info.changed = change.data_ref() == b"1",
-            // These are reported as changes, too.
-            _ => {}
-        }
-    }
-    Ok(info)
 }
 
 /// Reads COM_STMT_PREPARE's OK.
@@ -233,25 +274,6 @@ pub(crate) fn prepared(content: &[u8]) -> Option<PreparedOk> {
 /// A number of variable length, as the count of columns is.
 fn count(content: &[u8]) -> u64 {
     ParseBuf(content).checked_eat_lenenc_int().unwrap_or(0)
-}
-
-/// An OK for a client that has not asked for the session's state.
-pub(crate) fn without_state(packet: &[u8]) -> Option<Vec<u8>> {
-    let content = packet.get(HEADER..)?;
-    let mut rest = ParseBuf(content.get(1..)?);
-    rest.checked_eat_lenenc_int()?;
-    rest.checked_eat_lenenc_int()?;
-    let status_at = content.len() - rest.len();
-    rest.checked_eat(4)?;
-    let info_at = content.len() - rest.len();
-    let info = if rest.is_empty() { &[][..] } else { rest.checked_eat_lenenc_str()? };
-    let end = if info.is_empty() { info_at } else { content.len() - rest.len() };
-
-    let mut plain = content.get(..end)?.to_vec();
-    let high = plain.get_mut(status_at + 1)?;
-    *high &= !(StatusFlags::SERVER_SESSION_STATE_CHANGED.bits() >> 8) as u8;
-    let number = *packet.get(HEADER - 1)?;
-    Some([&link::header(plain.len(), number), &plain[..]].concat())
 }
 
 #[cfg(test)]

@@ -1,34 +1,74 @@
-//! Where sessions are led.
+//! The servers that sessions are routed to.
 
-/// A server that clients are led to.
+/// A server that clients are routed to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Target {
-    /// Where it listens.
+    /// The server's host.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
-    /// The term in which it became the primary; 0 for a replica. A server that leads again is another target: sessions
-    /// begun before may have been ended meanwhile.
+    /// The term in which the server became the primary; 0 for a replica. A server that is elected again is a new target,
+    /// because it may have ended its sessions in between.
     pub term: u64,
-    /// It is about to take writes, and may not have applied all that clients have written: a session may log in, and is to
-    /// wait there.
+    /// The server is being promoted and may not have applied every transaction yet. Sessions log in and wait there.
     pub opens: bool,
 }
 
 impl Target {
-    /// The same server in the same role.
-    pub(crate) fn is(&self, other: &Target) -> bool {
-        (&self.host, self.port, self.term) == (&other.host, other.port, other.term)
+    pub(crate) fn is_same_server(&self, other: &Target) -> bool {
+        self.port == other.port && self.host == other.host
     }
 }
 
-/// What is known of the cluster at one moment.
+/// The agent's current view of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Routes {
     /// The primary, from its election on.
     pub primary: Option<Target>,
-    /// Where reads go: replicas that are fresh enough. Without one, the primary.
+    /// The replicas that are fresh enough for the read port. Without any, the read port uses the primary.
     pub replicas: Vec<Target>,
     /// A planned switchover is under way: sessions of the write port finish their transaction, then wait.
     pub draining: bool,
+    /// This node's position in the member list. It selects the node's range of connection ids.
+    pub node_index: usize,
+}
+
+impl Routes {
+    /// Returns whether the server is the primary or a fresh replica.
+    pub(crate) fn lists(&self, target: &Target) -> bool {
+        self.primary.iter().chain(&self.replicas).any(|listed| listed.is_same_server(target))
+    }
+}
+
+/// The kind of a client port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Port {
+    /// The write port.
+    Primary,
+    /// The read port.
+    Replica,
+}
+
+impl Port {
+    /// Chooses a server. Different values of `spread` select different replicas.
+    pub(crate) fn target(self, routes: &Routes, spread: usize) -> Option<&Target> {
+        let index = spread.checked_rem(routes.replicas.len()).filter(|_| self == Port::Replica);
+        index.and_then(|index| routes.replicas.get(index)).or(routes.primary.as_ref())
+    }
+
+    /// Returns whether the routes name a better server than `target`.
+    pub(crate) fn has_replaced(self, routes: &Routes, target: &Target) -> bool {
+        match (self, &routes.primary) {
+            (Port::Replica, _) if !routes.replicas.is_empty() => {
+                !routes.replicas.iter().any(|replica| replica.is_same_server(target))
+            }
+            (Port::Replica, Some(primary)) => !primary.is_same_server(target),
+            (Port::Primary, Some(primary)) => primary.term != target.term || !primary.is_same_server(target),
+            (_, None) => false,
+        }
+    }
+
+    pub(crate) fn is_draining(self, routes: &Routes) -> bool {
+        self == Port::Primary && routes.draining
+    }
 }

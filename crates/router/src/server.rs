@@ -1,271 +1,181 @@
-//! The login at the server, with what the client has logged in with.
+//! A session on a server, and the queries that the port runs in it for itself.
 
-use crate::identify::{Login, PLUGIN, written};
+use crate::command::{QUERY, QUIT};
 use crate::link::{Link, PART_MAX};
-use crate::reply::{ERR, OK, Reply, SessionInfo, Shape};
+use crate::login::Greeting;
+use crate::reply::{Reply, Shape};
 use crate::routes::Target;
-use crate::tls;
 use bytes::BytesMut;
-use mysql_common::constants::CapabilityFlags;
-use mysql_common::crypto;
+use mysql_common::constants::{CapabilityFlags, StatusFlags};
 use mysql_common::io::ParseBuf;
-use mysql_common::packets::{AuthPlugin, AuthSwitchRequest, HandshakePacket, HandshakeResponse, SslRequest};
-use mysql_common::scramble::{scramble_native, scramble_sha256};
-use rustls::pki_types::ServerName;
-use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
+use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use zeroize::Zeroizing;
 
-/// How long a server may take to let a session in.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long one answer while logging in may be.
-const ANSWER_MAX: usize = 64 << 10;
-/// Where the collation stands in the client's answer to the greeting.
-const COLLATION_AT: usize = 8;
-/// The longest packet that this end takes, as it tells the server.
-const PACKET_MAX: u32 = 1 << 30;
+/// The deadline for a login or a query of the port.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A session at a server.
 pub(crate) struct Server {
     pub(crate) link: Link,
     pub(crate) target: Target,
-    /// The server's number for the session.
-    pub(crate) id: u32,
-    /// Counts the logins of this session.
-    pub(crate) login: u64,
+    pub(crate) greeting: Greeting,
     pub(crate) capabilities: CapabilityFlags,
+    /// The address from which the server sees this node.
+    pub(crate) node_address: IpAddr,
 }
 
-/// Why a session could not begin.
 #[derive(Debug)]
-pub(crate) enum Denied {
-    /// The server's own error packet.
+pub(crate) enum Failure {
+    /// The server answered with this error packet.
     Refused(Vec<u8>),
-    /// No answer, or a strange one.
+    /// The server answered, but the port cannot work with the answer. A retry would not help.
+    Unsupported(&'static str),
+    /// The connection failed or timed out.
     Broken(io::Error),
 }
 
-impl From<io::Error> for Denied {
-    fn from(error: io::Error) -> Denied {
-        Denied::Broken(error)
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Failure {
+        Failure::Broken(error)
     }
 }
 
-fn strange(what: &'static str) -> Denied {
-    Denied::Broken(io::Error::new(ErrorKind::InvalidData, what))
+pub(crate) const MALFORMED: Failure = Failure::Unsupported("the server sent an unexpected packet");
+
+pub(crate) async fn with_deadline<T>(call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    timeout(ANSWER_TIMEOUT, call).await.map_err(io::Error::from)?
 }
 
-/// Logs in, and has the server tell from now on what a statement changes of its session's state.
-pub(crate) async fn log_in(
-    target: &Target,
-    login: &Login,
-    number: u64,
-    proxied: Option<(SocketAddr, SocketAddr)>,
-) -> Result<Server, Denied> {
-    let entered = Box::pin(timeout(LOGIN_TIMEOUT, enter(target, login, number, proxied))).await;
-    entered.unwrap_or_else(|_| Err(Denied::Broken(ErrorKind::TimedOut.into())))
+/// A whole reply to one of the port's own commands.
+#[derive(Default)]
+pub(crate) struct Answer {
+    pub(crate) first: BytesMut,
+    pub(crate) status: Option<StatusFlags>,
+    pub(crate) columns: Vec<BytesMut>,
+    pub(crate) rows: Vec<BytesMut>,
 }
 
-async fn enter(
-    target: &Target,
-    login: &Login,
-    number: u64,
-    proxied: Option<(SocketAddr, SocketAddr)>,
-) -> Result<Server, Denied> {
-    let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
-    crate::listener::tune(&stream);
-    let mut link = Link::new(Box::new(stream));
-    if let Some((client, here)) = proxied {
-        link.put(proxy_header(client, here).as_bytes());
-        link.flush().await?;
-    }
-    let content = link.take_content(ANSWER_MAX).await?;
-    if content.first() == Some(&ERR) {
-        return Err(Denied::Refused(content.to_vec()));
-    }
-    let greeting: HandshakePacket<'_> = ParseBuf(&content).parse(())?;
-    let mut capabilities =
-        login.capabilities & greeting.capabilities() | CapabilityFlags::CLIENT_SESSION_TRACK;
-    if login.capabilities.contains(CapabilityFlags::CLIENT_DEPRECATE_EOF)
-        != capabilities.contains(CapabilityFlags::CLIENT_DEPRECATE_EOF)
-    {
-        return Err(strange("the server ends its answers in another way than the client expects"));
-    }
-    let encrypted = login.encrypted && greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL);
-    let mut count = 1;
-    if encrypted {
-        capabilities |= CapabilityFlags::CLIENT_SSL;
-        link.put_content(count, &written(&SslRequest::new(capabilities, PACKET_MAX, login.collation)));
-        link.flush().await?;
-        let name = ServerName::try_from(target.host.clone())
-            .map_err(|_| strange("a name that TLS does not take"))?;
-        let connector = TlsConnector::from(tls::client());
-        link = Link::new(Box::new(connector.connect(name, link.into_stream()).await?));
-        count = 2;
-    }
-    let nonce = greeting.nonce();
-    let plugin = greeting.auth_plugin().unwrap_or(AuthPlugin::MysqlNativePassword);
-    let response = HandshakeResponse::new(
-        Some(proof(&plugin, &login.password, &nonce, encrypted)?),
-        (8, 0, 0),
-        Some(login.user.as_slice()),
-        login.schema.as_deref(),
-        Some(plugin.borrow()),
-        capabilities,
-        login.attributes.clone(),
-        PACKET_MAX,
-    );
-    let mut answer = written(&response);
-    if let Some(collation) = answer.get_mut(COLLATION_AT) {
-        *collation = login.collation;
-    }
-    link.put_content(count, &answer);
-    link.flush().await?;
-    convince(&mut link, login, nonce, encrypted).await?;
-
-    let id = greeting.connection_id();
-    let mut server = Server { link, target: target.clone(), id, login: number, capabilities };
-    server.track_changes().await?;
-    Ok(server)
+/// A value in a row of the text protocol.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Value<'a> {
+    pub(crate) bytes: Option<&'a [u8]>,
+    pub(crate) kind: ValueKind,
+    pub(crate) collation: u16,
 }
 
-/// Answers what the server asks until it lets the session in.
-async fn convince(link: &mut Link, login: &Login, mut nonce: Vec<u8>, encrypted: bool) -> Result<(), Denied> {
-    // It asks three times at most: another way, the password, its key.
-    for _ in 0..4 {
-        let count = link.next().await?.number.wrapping_add(1);
-        let content = link.take_content(ANSWER_MAX).await?;
-        match *content {
-            [OK, ..] => return Ok(()),
-            [ERR, ..] => return Err(Denied::Refused(content.to_vec())),
-            [0xFE, ..] => {
-                let switch: AuthSwitchRequest<'_> = ParseBuf(&content).parse(())?;
-                nonce = switch.plugin_data().to_vec();
-                let proof = proof(&switch.auth_plugin(), &login.password, &nonce, encrypted)?;
-                link.put_content(count, &proof);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ValueKind {
+    Signed,
+    Unsigned,
+    Decimal,
+    Double,
+    Text,
+}
+
+impl Answer {
+    pub(crate) fn row(&self, index: usize) -> Result<Vec<Value<'_>>, Failure> {
+        const NULL: u8 = 0xFB;
+        const UNSIGNED: u8 = 0x20;
+        let mut rest = ParseBuf(self.rows.get(index).ok_or(MALFORMED)?);
+        let value = |column: &BytesMut| {
+            // A definition ends with the collation, the length, the type, the flags, the decimals and a filler.
+            let [low, high, _, _, _, _, tail @ ..] = *column.last_chunk::<12>()?;
+            let collation = u16::from_le_bytes([low, high]);
+            let kind = match tail {
+                [1..=3 | 8 | 9, flags, ..] if flags & UNSIGNED != 0 => ValueKind::Unsigned,
+                [1..=3 | 8 | 9, ..] => ValueKind::Signed,
+                [0 | 246, ..] => ValueKind::Decimal,
+                [4 | 5, ..] => ValueKind::Double,
+                _ => ValueKind::Text,
+            };
+            if rest.0.first() == Some(&NULL) {
+                rest.skip(1);
+                return Some(Value { bytes: None, kind, collation });
             }
-            [1, 3] => {}
-            [1, 4] if encrypted => link.put_content(count, &ended(&login.password)),
-            [1, 4] => link.put_content(count, &[2]),
-            [1, ref key @ ..] if !encrypted && key.starts_with(b"-----BEGIN") => {
-                let mut password = ended(&login.password);
-                password.iter_mut().zip(nonce.iter().cycle()).for_each(|(byte, mix)| *byte ^= mix);
-                link.put_content(count, &crypto::encrypt(&password, key));
-            }
-            _ => return Err(strange("the server asks for something unknown")),
-        }
-        link.flush().await?;
+            Some(Value { bytes: Some(rest.checked_eat_lenenc_str()?), kind, collation })
+        };
+        self.columns.iter().map(value).collect::<Option<_>>().ok_or(MALFORMED)
     }
-    Err(strange("the server goes on asking"))
-}
 
-/// As text that ends with a zero.
-fn ended(password: &[u8]) -> Zeroizing<Vec<u8>> {
-    Zeroizing::new([password, &[0]].concat())
-}
-
-/// What shows that the client knows the password, in the way that the account wants.
-fn proof(plugin: &AuthPlugin<'_>, password: &[u8], nonce: &[u8], encrypted: bool) -> Result<Vec<u8>, Denied> {
-    if password.is_empty() {
-        return Ok(Vec::new());
-    }
-    match plugin.as_bytes() {
-        PLUGIN => Ok(scramble_sha256(nonce, password).unwrap_or_default().to_vec()),
-        b"mysql_native_password" => Ok(scramble_native(nonce, password).unwrap_or_default().to_vec()),
-        // In these the password itself is sent.
-        b"mysql_clear_password" | b"sha256_password" if encrypted => Ok(ended(password).to_vec()),
-        _ => Err(strange("the account logs in in a way that the client port does not know")),
+    /// Returns the first row, which must have `N` values.
+    pub(crate) fn values<const N: usize>(&self) -> Result<[Value<'_>; N], Failure> {
+        self.row(0)?.try_into().map_err(|_| MALFORMED)
     }
 }
 
-/// The header of the PROXY protocol, version 1: for whom the connection is.
-fn proxy_header(client: SocketAddr, here: SocketAddr) -> String {
-    let (client, here) = (canonical(client), canonical(here));
-    match (client, here) {
-        (SocketAddr::V4(_), SocketAddr::V4(_)) | (SocketAddr::V6(_), SocketAddr::V6(_)) => {
-            let kind = if client.is_ipv4() { "TCP4" } else { "TCP6" };
-            format!("PROXY {kind} {} {} {} {}\r\n", client.ip(), here.ip(), client.port(), here.port())
-        }
-        _ => "PROXY UNKNOWN\r\n".to_owned(),
+impl Value<'_> {
+    pub(crate) fn number(&self) -> Result<u64, Failure> {
+        self.bytes.and_then(|bytes| str::from_utf8(bytes).ok()?.parse().ok()).ok_or(MALFORMED)
     }
 }
 
-fn canonical(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(address.ip().to_canonical(), address.port())
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    let digit = |half: u8| char::from(b"0123456789ABCDEF"[usize::from(half)]);
+    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
 
 impl Server {
-    /// Has the server say with every answer whether the session's state has changed.
-    pub(crate) async fn track_changes(&mut self) -> Result<(), Denied> {
-        self.run(b"SET SESSION session_track_state_change = ON").await.map(drop)
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.capabilities.contains(CapabilityFlags::CLIENT_SSL)
     }
 
-    /// Whether clients may write.
-    pub(crate) async fn is_writable(&mut self) -> Result<bool, Denied> {
-        self.link.put_content(0, &[&[3], &b"SELECT @@global.read_only"[..]].concat());
-        self.link.flush().await?;
-        let (_, packets) = self.read_answer(Shape::Results).await?;
-        // A row of one value, of one character.
-        Ok(packets.iter().any(|packet| packet[..] == [1, b'0']))
+    pub(crate) async fn is_writable(&mut self) -> Result<bool, Failure> {
+        let answer = self.select("CAST(@@global.read_only AS BINARY)").await?;
+        let [read_only] = answer.values()?;
+        Ok(matches!(read_only.bytes, Some(b"0" | b"OFF")))
     }
 
-    /// Has the server execute a statement without a result, for this end itself.
-    pub(crate) async fn run(&mut self, statement: &[u8]) -> Result<Option<SessionInfo>, Denied> {
-        self.link.put_content(0, &[&[3], statement].concat());
-        self.link.flush().await?;
-        self.read_answer(Shape::Results).await.map(|(info, _)| info)
+    /// Selects one row, whatever the session's `sql_select_limit` is.
+    pub(crate) async fn select(&mut self, expressions: &str) -> Result<Answer, Failure> {
+        self.query(&format!("SELECT {expressions} LIMIT 1")).await
     }
 
-    /// Takes a whole answer to something that this end has asked for itself: what the last packet says of the session, and all
-    /// packets.
-    pub(crate) async fn read_answer(
-        &mut self,
-        shape: Shape,
-    ) -> Result<(Option<SessionInfo>, Vec<BytesMut>), Denied> {
-        let answer = timeout(LOGIN_TIMEOUT, self.read_packets(shape)).await;
-        answer.unwrap_or_else(|_| Err(Denied::Broken(ErrorKind::TimedOut.into())))
+    pub(crate) async fn query(&mut self, sql: &str) -> Result<Answer, Failure> {
+        self.call(QUERY, sql.as_bytes()).await
     }
 
-    async fn read_packets(&mut self, shape: Shape) -> Result<(Option<SessionInfo>, Vec<BytesMut>), Denied> {
-        let mut reply = Reply::new(shape, self.capabilities);
-        let (mut info, mut packets) = (None, Vec::new());
-        while !reply.is_done() {
-            let head = self.link.next().await?;
-            let is_end = reply.is_end(head);
-            let content = self.link.take_content(PART_MAX).await?;
-            match is_end {
-                true if content.first() == Some(&ERR) => return Err(Denied::Refused(content.to_vec())),
-                true => info = reply.on_end(&content)?,
-                false => reply.on_passed(head, &content),
+    pub(crate) async fn call(&mut self, code: u8, argument: &[u8]) -> Result<Answer, Failure> {
+        self.queue(code, argument);
+        self.answer(Shape::Results).await
+    }
+
+    pub(crate) fn queue(&mut self, code: u8, argument: &[u8]) {
+        self.link.put_content(0, &[&[code], argument].concat());
+    }
+
+    /// Sends the queued commands and reads the next reply.
+    pub(crate) async fn answer(&mut self, shape: Shape) -> Result<Answer, Failure> {
+        with_deadline(async {
+            self.link.flush().await?;
+            let (mut reply, mut answer) = (Reply::new(shape, self.capabilities), Answer::default());
+            while !reply.is_done() {
+                let head = self.link.next().await?;
+                let content = self.link.take_content(PART_MAX - 1).await?;
+                let (is_end, is_column) = (reply.is_end(head), reply.is_column());
+                if is_end {
+                    reply.on_end(&content)?;
+                } else {
+                    reply.on_passed(head, &content);
+                }
+                if reply.summary.failed {
+                    return Err(Failure::Refused(content.to_vec()));
+                } else if answer.first.is_empty() {
+                    answer.first = content;
+                } else if is_column {
+                    answer.columns.push(content);
+                } else if !is_end {
+                    answer.rows.push(content);
+                }
             }
-            if reply.takes_file() {
-                return Err(strange("the server asks for a file"));
-            }
-            packets.push(content);
-        }
-        Ok((info, packets))
+            Ok(Answer { status: reply.summary.status, ..answer })
+        })
+        .await
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_server_learns_where_the_client_is() {
-        let header = |client: &str, here: &str| {
-            proxy_header(client.parse().expect("an address"), here.parse().expect("an address"))
-        };
-        assert_eq!(header("10.1.2.3:5", "10.0.0.1:6446"), "PROXY TCP4 10.1.2.3 10.0.0.1 5 6446\r\n");
-        assert_eq!(
-            header("[::ffff:10.1.2.3]:5", "[::ffff:10.0.0.1]:6"),
-            "PROXY TCP4 10.1.2.3 10.0.0.1 5 6\r\n"
-        );
-        assert_eq!(header("[fd00::1]:5", "[fd00::2]:6"), "PROXY TCP6 fd00::1 fd00::2 5 6\r\n");
-        assert_eq!(header("[fd00::1]:5", "10.0.0.1:6"), "PROXY UNKNOWN\r\n");
+    /// Ends the session. The server must not be in the middle of receiving a command.
+    pub(crate) async fn quit(mut self) {
+        self.queue(QUIT, &[]);
+        self.link.close().await;
     }
 }

@@ -5,6 +5,7 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme};
+use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
@@ -24,39 +25,47 @@ pub enum TlsError {
     Pair(String),
 }
 
+/// The certificate that clients are shown.
+#[derive(Debug, Clone)]
+pub struct Tls {
+    pub(crate) config: Arc<ServerConfig>,
+    pub(crate) fingerprint: [u8; 32],
+    /// The operator has supplied the certificate. TLS is then offered even if the server has none.
+    pub(crate) is_configured: bool,
+}
+
 /// A certificate and its key in PEM files.
 ///
 /// # Errors
 /// They cannot be used.
-pub fn tls_from_files(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
+pub fn tls_from_files(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
     let failed = |file: &Path, reason: String| TlsError::File { file: file.to_owned(), reason };
     let chain: Result<Vec<CertificateDer<'static>>, _> =
         CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
     let chain = chain.map_err(|error| failed(certificate, error.to_string()))?;
     let key = PrivateKeyDer::from_pem_file(key).map_err(|error| failed(key, error.to_string()))?;
-    server(chain, key)
+    Ok(Tls { is_configured: true, ..server(chain, key)? })
 }
 
 /// A certificate made on the spot, as mysqld makes one: it encrypts, and says nothing of who is there.
 ///
 /// # Errors
 /// None could be made.
-pub fn tls_of_its_own(name: &str) -> Result<Arc<ServerConfig>, TlsError> {
+pub fn tls_of_its_own(name: &str) -> Result<Tls, TlsError> {
     let failed = |error: rcgen::Error| TlsError::Pair(error.to_string());
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).map_err(failed)?;
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
     server(vec![made.cert.der().clone()], key.into())
 }
 
-fn server(
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-) -> Result<Arc<ServerConfig>, TlsError> {
+fn server(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<Tls, TlsError> {
     let failed = |error: Error| TlsError::Pair(error.to_string());
     let builder = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(failed)?;
-    builder.with_no_client_auth().with_single_cert(chain, key).map(Arc::new).map_err(failed)
+    let fingerprint = chain.first().map(Sha256::digest).unwrap_or_default().into();
+    let config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(failed)?;
+    Ok(Tls { config: Arc::new(config), fingerprint, is_configured: false })
 }
 
 fn provider() -> Arc<CryptoProvider> {

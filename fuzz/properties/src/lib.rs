@@ -13,10 +13,11 @@ pub use binlog::binlog;
 pub use config::config;
 pub use gtid::gtid;
 pub use peer::peer;
+pub use xenon_router::fuzz::packets;
 
 /// A property by the name of its target.
 pub type Property = fn(&[u8]);
 
 /// Every target.
-pub const ALL: [(&str, Property); 4] =
-    [("gtid", gtid), ("binlog", binlog), ("config", config), ("peer", peer)];
+pub const ALL: [(&str, Property); 5] =
+    [("gtid", gtid), ("binlog", binlog), ("config", config), ("peer", peer), ("packets", packets)];

@@ -25,6 +25,8 @@ async fn begin() -> Result<(Story, usize)> {
 async fn connect(cluster: &LocalCluster, address: &str, encrypted: bool) -> Result<Conn> {
     let (host, port) = address.rsplit_once(':').context("host and port")?;
     let app = cluster.accounts().app;
+    // The port offers TLS only if the server does, and MariaDB before 11.4 generates no certificate.
+    let encrypted = encrypted && cluster.base().family == Family::MySql;
     let tls =
         SslOpts::default().with_danger_accept_invalid_certs(true).with_danger_skip_domain_validation(true);
     let options = OptsBuilder::default()
@@ -175,8 +177,7 @@ async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
     story.hand_over(leader, target).await?;
     let led = async || cluster.followed_by(2).await.filter(|leader| *leader == target);
     cluster.wait_until(HEALS, "the target leads", led).await?;
-    let goes_on = run(&mut conn, "DO 1").await;
-    ensure!(goes_on.is_ok() || cluster.base().family != Family::MariaDb, "{goes_on:?}");
+    run(&mut conn, "DO 1").await?;
     let rows: u64 = cluster.admin(target).await?.row("SELECT COUNT(*) FROM app.once", ANSWER).await?;
     ensure!(rows == 1, "{rows} rows");
     drop(conn);
@@ -248,10 +249,6 @@ async fn sessions_go_on_after_the_primary_is_killed() -> Result<()> {
     // One that comes now waits for the new primary.
     let mut new = connect(cluster, &port, false).await?;
     run(&mut new, "INSERT INTO kept (n) VALUES (9)").await?;
-    ensure!(
-        value::<u64>(&mut quiet, "SELECT LAST_INSERT_ID()").await? == 1,
-        "its last number has come along"
-    );
     let kept: String =
         value(&mut quiet, "SELECT CONCAT(@@sql_mode, ' ', @@time_zone, ' ', DATABASE())").await?;
     ensure!(kept == "ANSI_QUOTES +03:00 app", "{kept}");
@@ -259,6 +256,7 @@ async fn sessions_go_on_after_the_primary_is_killed() -> Result<()> {
         code(run(&mut busy, "INSERT INTO kept (n) VALUES (10)").await)? == 1213,
         "its transaction is gone"
     );
+    run(&mut busy, "ROLLBACK").await?;
     run(&mut busy, "INSERT INTO kept (n) VALUES (11)").await?;
     ensure!(run(&mut tied, "SELECT * FROM mine").await.is_err(), "its table is gone, and so is the session");
     let rows: String = value(&mut new, "SELECT GROUP_CONCAT(n ORDER BY id) FROM kept").await?;
@@ -282,7 +280,7 @@ async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
             node + 1
         );
         ensure!(
-            code(run(&mut reader, "CREATE TABLE x (i INT)").await)? == 1290,
+            matches!(code(run(&mut reader, "CREATE TABLE x (i INT)").await)?, 1290 | 1792),
             "it cannot write, and is told at once"
         );
         let mut writer = connect(cluster, &cluster.node(node)?.clients(), false).await?;

@@ -26,8 +26,8 @@ pub struct ClientRoutes {
     pub draining: bool,
     /// Replicas that are fresh enough; the node's own alone, when it is.
     pub replicas: Vec<ClientServer>,
-    /// The version of the node's own server, when it is known.
-    pub version: Option<String>,
+    /// This node's position in the member list, which keeps its connection ids apart from those of other nodes.
+    pub node_index: usize,
 }
 
 impl Node {
@@ -49,11 +49,12 @@ impl Node {
             None if self.core.is_opening() => Some(own(term, true)),
             None => self.checks().primary.is_ok().then(|| own(term, false)),
         };
+        let members = self.core.record().config.iter().flat_map(|config| config.members.keys());
         ClientRoutes {
             replicas: if self.reads_are_fresh() { vec![own(0, false)] } else { self.fresh_members() },
             primary,
             draining: self.drain.holds_until().is_some(),
-            version: self.server.observed().map(|server| server.version.clone()),
+            node_index: members.take_while(|id| *id != self.core.id()).count(),
         }
     }
 

@@ -10,20 +10,19 @@ fn head(content: &[u8]) -> Head {
 }
 
 /// Follows an answer, and says after which packet it ended and what the last one said.
-fn follow(shape: Shape, capabilities: CapabilityFlags, packets: &[&[u8]]) -> (usize, Option<SessionInfo>) {
+fn follow(shape: Shape, capabilities: CapabilityFlags, packets: &[&[u8]]) -> (usize, Summary) {
     let mut reply = Reply::new(shape, capabilities);
-    let mut info = None;
     for (place, content) in packets.iter().enumerate() {
         if reply.is_done() {
-            return (place, info);
+            return (place, reply.summary);
         }
         match reply.is_end(head(content)) {
-            true => info = reply.on_end(content).expect("in order"),
+            true => _ = reply.on_end(content).expect("in order"),
             false => reply.on_passed(head(content), content),
         }
     }
     assert!(reply.is_done(), "{reply:?}");
-    (packets.len(), info)
+    (packets.len(), reply.summary)
 }
 
 /// Status: autocommit, and what is given beside it.
@@ -50,8 +49,8 @@ fn an_answer_ends_where_the_server_ends_it() {
     let next = ok(0);
 
     let (count, info) = follow(Shape::Results, MODERN, &[&ok(1), &next]);
-    assert_eq!((count, info.as_ref().map(|it| it.last_insert_id)), (1, Some(5)));
-    assert!(info.expect("an OK").status.contains(StatusFlags::SERVER_STATUS_IN_TRANS));
+    assert_eq!(count, 1);
+    assert!(info.status.expect("an OK").contains(StatusFlags::SERVER_STATUS_IN_TRANS));
 
     assert_eq!(follow(Shape::Results, MODERN, &[b"\x02", column, column, row, &end(0), &next]).0, 5);
     assert_eq!(
@@ -73,21 +72,6 @@ fn an_answer_ends_where_the_server_ends_it() {
     assert_eq!(follow(Shape::Rows, MODERN, &[row, &end(0x80), &next]).0, 2);
     assert_eq!(follow(Shape::One, MODERN, &[b"Uptime: 1", &next]).0, 1);
     assert_eq!(follow(Shape::Nothing, MODERN, &[&next]).0, 0);
-}
-
-/// As MySQL 9.7 sends them.
-#[test]
-fn a_server_tells_what_has_changed() {
-    let info = |state: &[u8]| {
-        let len = u8::try_from(state.len()).expect("short");
-        let content = [&[0, 0, 0, 2, 64, 0, 0, 0, len][..], state].concat();
-        follow(Shape::Results, MODERN, &[&content]).1.expect("an OK")
-    };
-    let zone = [0, 17, 9, 116, 105, 109, 101, 95, 122, 111, 110, 101, 6, 43, 48, 51, 58, 48, 48, 2, 1, 49];
-    assert!(info(&zone).changed && info(&zone).schema.is_none());
-    assert!(info(&[2, 1, 49]).changed);
-    let schema = info(&[1, 5, 4, 115, 104, 111, 112, 2, 1, 49]);
-    assert_eq!((schema.schema.as_deref(), schema.changed), (Some(&b"shop"[..]), true));
 }
 
 #[test]
@@ -115,29 +99,15 @@ fn a_long_row_is_one_row() {
 }
 
 #[test]
-fn a_client_that_did_not_ask_is_told_nothing_of_the_state() {
-    // Status with "state changed", no message, 4 bytes of state.
-    let info = [0, 1, 5, 2, 0x40, 0, 0, 0, 4, 1, 2, 3, 4];
-    let packet = [&[13, 0, 0, 1][..], &info].concat();
-    assert_eq!(without_state(&packet).expect("an OK"), [7, 0, 0, 1, 0, 1, 5, 2, 0, 0, 0]);
-    let with_message = [&[17, 0, 0, 1, 0, 1, 5, 2, 0x40, 0, 0, 4][..], b"Rows", &[4, 1, 2, 3, 4]].concat();
-    let plain = without_state(&with_message).expect("an OK");
-    assert_eq!(plain, [&[12, 0, 0, 1, 0, 1, 5, 2, 0, 0, 0, 4][..], b"Rows"].concat());
-    assert_eq!(without_state(&[1, 0, 0, 1, 0]), None);
-}
-
-proptest::proptest! {
-    #[test]
-    fn no_answer_is_too_strange(packets: Vec<Vec<u8>>, modern: bool) {
-        for shape in [Shape::Results, Shape::Rows, Shape::Prepared, Shape::One] {
-            let mut reply = Reply::new(shape, if modern { MODERN } else { OLD });
-            for content in &packets {
-                match reply.is_end(head(content)) {
-                    true => if reply.on_end(content).is_err() { break },
-                    false => reply.on_passed(head(content), content),
-                }
-                let _ = (prepared(content), without_state(content));
-            }
-        }
-    }
+fn a_client_gets_only_the_tracker_entries_that_it_asked_for() {
+    let content = b"\0\x01\x05\x02\x40\0\0\0\x07\x01\x02\x01b\x02\x011";
+    let ok = OkPacket::parse(content).expect("an OK");
+    assert!(ok.reports_change());
+    assert_eq!(ok.for_client(Tracking::All), content);
+    assert_eq!(ok.for_client(Tracking::WithoutStateChange), b"\0\x01\x05\x02\x40\0\0\0\x04\x01\x02\x01b");
+    assert_eq!(ok.for_client(Tracking::Nothing), [0, 1, 5, 2, 0, 0, 0]);
+    let eof = short_end(0x4000);
+    let eof = OkPacket::parse(&eof).expect("an EOF");
+    assert!(eof.reports_change());
+    assert_eq!(eof.for_client(Tracking::Nothing), short_end(0));
 }

@@ -1,504 +1,329 @@
-//! One client: its statements go to the server that is the primary, also when that becomes another one.
+//! One client's session. This file waits for commands and decides whether they may run.
 
-mod place;
-mod prepared;
+mod context;
+mod exchange;
+mod kill;
+mod placement;
+mod start;
 
 use crate::command::{
-    BINLOG_DUMP, BINLOG_DUMP_GTID, Body, CHANGE_USER, CLOSE, Command, EXECUTE, FETCH, LONG_DATA,
-    PROCESS_KILL, QUERY, QUIT, REGISTER_REPLICA, RESET, RESET_CONNECTION, SET_OPTION, TABLE_DUMP, TEXT,
+    BINLOG_DUMP, BINLOG_DUMP_GTID, CHANGE_USER, CLOSE, Command, INIT_DB, PREPARE, QUIT, REGISTER_REPLICA,
+    RESET_CONNECTION, SET_OPTION, TABLE_DUMP,
 };
-use crate::errors::{code_of, error, is_refusal, not_known, rolled_back};
-use crate::identify::{self, Checks, Login};
-use crate::link::{Broken, HEADER, Head, Link, PART_MAX, header, relay};
-use crate::listener::{Port, Shared};
-use crate::reply::{self, ERR, OK, Reply, SessionInfo, Shape, without_state};
-use crate::routes::Routes;
-use crate::server::Server;
-use crate::state::State;
-use crate::statement::{Kind, Statement, killed};
-use bytes::BytesMut;
+use crate::errors;
+use crate::link::{Head, Link, PART_MAX};
+use crate::listener::Shared;
+use crate::login::{Credential, Handshake};
+use crate::reply::{Shape, Summary};
+use crate::routes::Port;
+use crate::server::{Failure, Server};
+use crate::sessions::PinReason;
+use crate::sql::Kind;
+use crate::state::{State, Transaction};
+use context::{Context, Retry};
+use exchange::Outcome;
 use mysql_common::constants::CapabilityFlags;
-use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
+use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
-/// A statement up to this length can be sent again. A longer one is passed on as it comes.
-const KEPT_MAX: usize = 256 << 10;
-/// A statement that was refused is sent again after this, unless another primary is known before; then after twice as long.
-const AGAIN: Duration = Duration::from_millis(2);
-/// A quiet session leaves a server that is the primary no more after this. Before, its client may ask for what the last
-/// statement has left there.
-const LEAVE_AFTER: Duration = Duration::from_millis(50);
-/// Another node has been the primary for so long, and the old one answers nothing: it will not.
-const GIVEN_UP_AFTER: Duration = Duration::from_secs(4);
-
-/// The session is over.
-#[derive(Debug)]
-pub(crate) struct End(pub(crate) &'static str);
-
-const CLIENT_LEFT: End = End("the client has left");
-
-/// What came of a command.
-enum Outcome {
-    Answered,
-    /// The server has certainly not done it.
-    Refused(Vec<u8>),
-    /// Nothing is known.
-    Broken,
+/// Why a session has ended.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum End {
+    #[error("the client closed the connection")]
+    ClientLeft,
+    #[error("the connection to the server broke")]
+    ServerLeft,
+    #[error("the session was killed or timed out")]
+    Killed,
+    #[error("the agent is stopping")]
+    Stopping,
+    #[error("the server answered with error {0}")]
+    Refused(u16),
+    #[error("the session cannot move: {0}")]
+    Pinned(PinReason),
+    #[error("{0}")]
+    Unsafe(&'static str),
 }
 
-pub(crate) struct Session {
+impl From<Failure> for End {
+    fn from(failure: Failure) -> End {
+        match failure {
+            Failure::Refused(error) => End::Refused(errors::code_of(&error)),
+            Failure::Unsupported(reason) => End::Unsafe(reason),
+            Failure::Broken(_) => End::ServerLeft,
+        }
+    }
+}
+
+struct Session {
+    context: Context,
+    client: Link,
+    handshake: Handshake,
+    credential: Option<Arc<Credential>>,
+    /// `None` between leaving a server and the next command.
+    server: Option<Server>,
+    state: State,
+    /// False while the server allows only a change of the expired password.
+    is_started: bool,
+    /// The session has taken part in a drain, and no primary has been open since.
+    awaits_primary: bool,
+    idle_since: Instant,
+    /// Since when a pinned reader has been on a server that the routes no longer list.
+    unlisted_since: Option<Instant>,
+}
+
+/// Serves a client until its session ends.
+pub(crate) async fn serve(
     shared: Arc<Shared>,
     port: Port,
-    /// By which its client knows it.
-    id: u32,
-    client: Link,
-    login: Login,
-    state: State,
-    server: Option<Server>,
-    logins: u64,
-    /// A transaction has gone with its server, and its client does not know yet.
-    rolled_back: bool,
-    /// How long it waits next for a primary.
-    again: Duration,
-    routes: watch::Receiver<Routes>,
-    proxied: Option<(SocketAddr, SocketAddr)>,
+    stream: TcpStream,
+    stopping: watch::Receiver<bool>,
+) -> End {
+    // Rare paths are boxed, here and below, so that an idle session does not reserve memory for them.
+    let mut session = match Box::pin(Session::accept(shared, port, stream, stopping)).await {
+        Ok(session) => session,
+        Err(end) => return end,
+    };
+    let end = loop {
+        if let Err(end) = session.turn().await {
+            break end;
+        }
+    };
+    Box::pin(session.close()).await;
+    end
 }
 
 impl Session {
-    /// Lets a client in that has said who it is. `number` is that of its last packet.
-    pub(crate) async fn begin(
-        shared: Arc<Shared>,
-        port: Port,
-        id: u32,
-        (client, login, number): (Link, Login, u8),
-        proxied: Option<(SocketAddr, SocketAddr)>,
-    ) -> Result<Session, End> {
-        let routes = shared.routes.clone();
-        let state = State::default();
-        let (server, logins, rolled_back, again) = (None, 0, false, AGAIN);
-        let mut session = Session {
-            shared,
-            port,
-            id,
-            client,
-            login,
-            state,
-            server,
-            logins,
-            rolled_back,
-            again,
-            routes,
-            proxied,
-        };
-        session.hold().await;
-        session.enter(number).await?;
-        Ok(session)
+    async fn turn(&mut self) -> Result<(), End> {
+        let head = self.idle().await?;
+        let packet = self.client.take(PART_MAX).await.map_err(|_| End::ClientLeft)?;
+        let mut command = Command::new(head, packet);
+        self.state.analyze(&mut command);
+        match command.code {
+            QUIT => Err(End::ClientLeft),
+            CHANGE_USER | CLOSE if command.is_partial() => {
+                Err(End::Unsafe("the client sent a malformed command"))
+            }
+            CHANGE_USER => Box::pin(self.change_user(&command)).await,
+            CLOSE => {
+                let id = command.prepared.and_then(|id| self.state.prepared.close(id));
+                if let (Some(id), Some(server)) = (id, &mut self.server) {
+                    server.queue(CLOSE, &id.to_le_bytes());
+                    // The idle session notices a broken connection.
+                    let _ = server.link.flush().await;
+                }
+                Ok(())
+            }
+            BINLOG_DUMP | BINLOG_DUMP_GTID | TABLE_DUMP | REGISTER_REPLICA => {
+                let text = "the client port is for clients: a replica connects to the server itself";
+                self.reject(&mut command, &errors::error(1235, *b"42000", text)).await
+            }
+            _ => self.execute(&mut command).await,
+        }
     }
 
-    /// The first login at a server, or the first one of another account.
-    async fn enter(&mut self, number: u8) -> Result<(), End> {
-        let until = Instant::now() + self.shared.options.wait;
-        let answer = match self.attach(until, false).await {
-            Ok(()) => {
-                self.shared.passwords.keep(&self.login.user, &self.login.password);
-                vec![OK, 0, 0, 2, 0, 0, 0]
-            }
-            Err(denied) => {
-                self.shared.passwords.forget(&self.login.user);
-                self.answer(number, &denied).await?;
-                return Err(End("the server has not let it in"));
-            }
-        };
-        self.answer(number, &answer).await
-    }
-
-    /// Serves the client until one end is gone.
-    pub(crate) async fn run(mut self) -> End {
-        let end = loop {
-            self.client.shrink();
-            self.server.iter_mut().for_each(|server| server.link.shrink());
-            let turn = async {
-                let in_transaction = self.state.in_transaction;
-                self.publish(in_transaction);
-                let mut stopping = self.shared.stopping.subscribe();
-                let head = tokio::select! {
-                    _ = stopping.wait_for(|stopping| *stopping), if !in_transaction => return Err(End("the agent stops")),
-                    head = self.idle() => head?,
-                };
-                self.hold().await;
-                self.on_command(head).await
-            };
-            if let Err(end) = turn.await {
-                break end;
-            }
-        };
-        self.leave().await;
-        self.shared.forget(self.id);
+    async fn close(mut self: Box<Self>) {
+        if let Some(server) = self.server.take() {
+            server.quit().await;
+        }
         self.client.close().await;
-        end
     }
 
-    fn publish(&self, busy: bool) {
-        if let Some(entry) = self.shared.entries().get_mut(&self.id) {
-            entry.busy = busy;
-            entry.pin = self.state.stays_without_transaction().map(|_| crate::PinReason::UnknownState);
+    fn pin(&self) -> Option<PinReason> {
+        if self.credential.is_none() || !self.is_started { Some(PinReason::Login) } else { self.state.pin() }
+    }
+
+    fn publish_pin(&mut self) {
+        if self.context.port == Port::Primary {
+            self.context.registration.set_pin(self.pin());
         }
     }
 
-    /// Waits for the end of a drain, unless a transaction is open.
-    async fn hold(&mut self) {
-        self.publish(true);
-        if self.port == Port::Primary && !self.state.in_transaction && self.routes.borrow().draining {
-            self.publish(false);
-            let ended = self.routes.wait_for(|routes| !routes.draining);
-            drop(tokio::time::timeout(self.shared.options.wait, ended).await);
-            self.publish(true);
-        }
-    }
-
-    async fn answer(&mut self, number: u8, content: &[u8]) -> Result<(), End> {
-        self.client.put_content(number.wrapping_add(1), content);
-        self.client.flush().await.map_err(|_| CLIENT_LEFT)
-    }
-
-    /// Says goodbye to the server.
-    async fn leave(&mut self) {
-        if let Some(mut server) = self.server.take() {
-            server.link.put_content(0, &[QUIT]);
-            server.link.close().await;
-        }
-    }
-
-    fn is_elsewhere(&self) -> bool {
-        let routes = self.routes.borrow();
-        self.server.as_ref().is_some_and(|server| !self.port.is_right(&routes, &server.target))
-    }
-
-    /// Waits for the client's next command.
+    /// Waits for the client's next command, and follows the routes meanwhile.
     async fn idle(&mut self) -> Result<Head, End> {
+        self.idle_since = Instant::now();
         loop {
-            let leaves = self.is_elsewhere() && self.state.stays().is_none();
-            let Some(server) = &mut self.server else {
-                return self.client.next().await.map_err(|_| CLIENT_LEFT);
+            let mut wake_at = None;
+            if !self.is_in_place() || *self.context.stopping.borrow() {
+                wake_at = Box::pin(self.follow_routes_while_idle()).await?;
+            }
+            self.client.shrink();
+            let server = async {
+                let Some(server) = &mut self.server else { return pending().await };
+                server.link.shrink();
+                server.link.next().await
+            };
+            let timer = async {
+                let Some(at) = wake_at else { return pending().await };
+                sleep_until(at).await;
             };
             tokio::select! {
+                // A command must not go to a server that is already known to have closed the connection.
                 biased;
-                head = self.client.next() => return head.map_err(|_| CLIENT_LEFT),
-                head = server.link.next() => self.on_server_left(head).await?,
-                changed = self.routes.changed(), if !leaves => changed.map_err(|_| End("the agent ends"))?,
-                () = sleep(LEAVE_AFTER), if leaves => self.leave().await,
+                head = server => Box::pin(self.on_idle_server(head.ok())).await?,
+                () = self.context.registration.killed.notified() => return Err(End::Killed),
+                head = self.client.next() => return head.map_err(|_| End::ClientLeft),
+                Ok(()) = self.context.routes.changed() => {}
+                Ok(()) = self.context.stopping.changed() => {}
+                () = timer => {}
             }
         }
     }
 
-    /// The server has said something that it was not asked for, or nothing more at all.
-    async fn on_server_left(&mut self, head: io::Result<Head>) -> Result<(), End> {
-        const IDLE_FOR_TOO_LONG: u16 = 4031;
-        let Some(mut server) = self.server.take() else { return Ok(()) };
-        if let Ok(head) = head {
-            let content = server.link.take_content(PART_MAX).await.unwrap_or_default();
-            if code_of(&content) == IDLE_FOR_TOO_LONG {
-                self.client.put_content(head.number, &content);
-                let _ = self.client.flush().await;
-                return Err(End("the server has ended an idle session"));
+    /// Runs a command at most once, on whichever server the routes name.
+    async fn execute(&mut self, command: &mut Command) -> Result<(), End> {
+        let mut retry = Retry::new(&self.context);
+        loop {
+            if self.is_part_of_lost_transaction(command) {
+                return Box::pin(self.report_lost_transaction(command)).await;
+            }
+            self.context.set_busy(true);
+            if !self.is_in_place() {
+                if !Box::pin(self.find_place(command, &mut retry)).await? {
+                    return self.reject(command, &errors::no_server(self.context.port)).await;
+                }
+                if self.is_part_of_lost_transaction(command) {
+                    continue;
+                }
+            }
+            if let Some(answer) = self.admit(command).await? {
+                return self.reject(command, &answer).await;
+            }
+            match self.exchange(command).await? {
+                Outcome::Answered(summary) => return self.finish(command, &summary).await,
+                Outcome::Refused(error) => {
+                    Box::pin(self.on_refused(&mut retry)).await?;
+                    if retry.is_over() && !self.is_part_of_lost_transaction(command) {
+                        return self.reject(command, &error).await;
+                    }
+                }
+                Outcome::Broken => Box::pin(self.on_broken(command, &retry)).await?,
             }
         }
-        if self.state.stays_without_transaction().is_some() {
-            return Err(End("the server has left, and the session cannot go on elsewhere"));
+    }
+
+    fn is_part_of_lost_transaction(&self, command: &Command) -> bool {
+        match (self.state.transaction, command.kind()) {
+            (_, None | Some(Kind::Rollback)) => false,
+            // BEGIN commits an open transaction, so it may succeed only after the client has been told.
+            (Transaction::Lost { reported }, Some(kind)) => !(reported && kind == Kind::Begin),
+            _ => false,
         }
-        self.rolled_back = std::mem::take(&mut self.state.in_transaction);
+    }
+
+    /// Fails a statement of a lost transaction. A client that carries on has swallowed the error and is disconnected.
+    async fn report_lost_transaction(&mut self, command: &mut Command) -> Result<(), End> {
+        self.reject(command, &errors::rolled_back()).await?;
+        self.state.transaction = match (self.state.transaction, command.kind()) {
+            (_, Some(Kind::Commit)) => Transaction::None,
+            (Transaction::Lost { reported: false }, _) => Transaction::Lost { reported: true },
+            _ => return Err(End::Unsafe("the client continued a transaction that was rolled back")),
+        };
         Ok(())
     }
 
-    async fn on_command(&mut self, head: Head) -> Result<(), End> {
-        match head.first {
-            QUIT => return Err(CLIENT_LEFT),
-            CHANGE_USER => return self.change_user().await,
-            BINLOG_DUMP | BINLOG_DUMP_GTID | TABLE_DUMP | REGISTER_REPLICA => {
-                self.client.take(PART_MAX).await.map_err(|_| CLIENT_LEFT)?;
-                let text = "the client port is for clients: a replica connects to the server itself";
-                return self.answer(head.number, &error(1235, *b"42000", text)).await;
-            }
-            _ => {}
+    /// Makes the last checks before a command is sent. Returns the answer if the port gives it in place of the server.
+    async fn admit(&mut self, command: &mut Command) -> Result<Option<Vec<u8>>, End> {
+        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
+        let needs_settings = command.code == PREPARE
+            || command.prepared.is_some() && command.runs().is_some_and(|it| it.reads == 0);
+        if needs_settings && self.state.has_stale_settings() {
+            Box::pin(self.state.refresh_settings(server)).await?;
         }
-        let needs_types = head.first == EXECUTE && head.len < PART_MAX;
-        let (command, body) = if head.len <= KEPT_MAX || needs_types {
-            let packet = self.client.take(PART_MAX).await.map_err(|_| CLIENT_LEFT)?;
-            self.read(head, packet)
-        } else {
-            (Command::new(head, None), Body::Long(head))
-        };
-        if let Body::Kept(packet) = &body
-            && command.code == SET_OPTION
+        if let Some(statement) = command.runs() {
+            if !self.is_started && statement.kind == Kind::Compound {
+                // Later statements would run before the account has been checked.
+                return Ok(Some(errors::error(
+                    1820,
+                    *b"HY000",
+                    "reset the expired password with a single statement first",
+                )));
+            }
+            if self.context.port == Port::Replica && statement.allows_writes && statement.kind != Kind::Set {
+                return Ok(Some(errors::read_port()));
+            }
+            if command.prepared.is_some_and(|id| !self.state.may_execute(id)) {
+                return Err(End::Unsafe(
+                    "a prepared statement has moved and runs under other settings than at first",
+                ));
+            }
+            if self.state.lacks_value_for(statement) {
+                return Err(End::Unsafe("the statement reads a value that stayed on the previous server"));
+            }
+            if self.state.may_lack_insert_id_for(statement) {
+                Box::pin(self.state.require_insert_id(server)).await?;
+            }
+            if self.state.leftovers.are_missing_for(statement) {
+                return Ok(Some(errors::diagnostics_lost()));
+            }
+        }
+        match kill::targets(command) {
+            kills if kills.is_empty() => Ok(None),
+            kills => Box::pin(self.redirect_kills(command, &kills)).await,
+        }
+    }
+
+    /// Updates the state after the server's reply, and sends the rest of that reply.
+    async fn finish(&mut self, command: &Command, summary: &Summary) -> Result<(), End> {
+        if command.shape() == Shape::Nothing {
+            return Ok(());
+        }
+        if matches!(self.state.transaction, Transaction::Lost { .. }) && command.runs().is_some() {
+            if summary.failed {
+                return Err(End::Unsafe("the client failed to end a transaction that was rolled back"));
+            }
+            self.state.transaction = Transaction::None;
+        }
+        self.state.on_reply(command, summary);
+        if command.code == SET_OPTION && !summary.failed {
+            let is_on = command.argument().first() == Some(&0);
+            self.handshake.capabilities.set(CapabilityFlags::CLIENT_MULTI_STATEMENTS, is_on);
+        }
+        if command.code == RESET_CONNECTION && !summary.failed {
+            (self.state, self.is_started) = (self.state.cleared(), false);
+        }
+        if !self.is_started {
+            Box::pin(self.start()).await?;
+        }
+        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
+        let statement = command.runs();
+        if self.context.port == Port::Replica
+            && statement.is_some_and(|it| {
+                it.allows_writes || it.runs_program() && (summary.reports_change || summary.failed)
+            })
         {
-            // 0 switches them on. The next login asks for the same.
-            let is_on = packet.get(TEXT) == Some(&0);
-            self.login.capabilities.set(CapabilityFlags::CLIENT_MULTI_STATEMENTS, is_on);
+            Box::pin(self.state.forbid_writes(server)).await?;
         }
-        if self.rolled_back && command.shape != Shape::Nothing {
-            self.rolled_back = false;
-            if let Body::Long(head) = body {
-                self.skip(head).await?;
-            }
-            return self.answer(command.number, &rolled_back()).await;
-        }
-        self.execute(command, body).await
-    }
-
-    /// What a whole command is, and what is sent.
-    fn read(&self, head: Head, packet: BytesMut) -> (Command, Body) {
-        let mut packet = packet.to_vec();
-        let mut statement = None;
-        if head.first == QUERY {
-            let text = packet.get(TEXT..).unwrap_or_default();
-            if let Some((at, id)) = killed(text)
-                && let Some(thread) = self.shared.thread(id)
-            {
-                packet.truncate(TEXT + at);
-                packet.extend_from_slice(thread.to_string().as_bytes());
-                let len = packet.len() - HEADER;
-                packet.splice(..HEADER, header(len, head.number));
-            }
-            statement = Some(Statement::of(packet.get(TEXT..).unwrap_or_default()));
-        }
-        if head.first == PROCESS_KILL
-            && let Some(place) = packet.get_mut(TEXT..TEXT + 4)
-            && let Some(id) = place.first_chunk()
-            && let Some(thread) = self.shared.thread(u32::from_le_bytes(*id))
+        // Settings that are read now survive a crash of the server.
+        if self.state.has_stale_settings()
+            && self.is_started
+            && !self.state.leftovers.are_expected()
+            && (command.code == INIT_DB || statement.is_some_and(|it| it.only_sets))
         {
-            place.copy_from_slice(&thread.to_le_bytes());
+            Box::pin(self.state.refresh_settings_after_set(server)).await?;
         }
-        (Command::new(head, statement), Body::Kept(packet))
+        self.publish_pin();
+        self.client.flush().await.map_err(|_| End::ClientLeft)
     }
 
-    /// Takes a long command whose server is gone.
-    async fn skip(&mut self, mut head: Head) -> Result<(), End> {
-        let mut nowhere = Link::new(Box::new(tokio::io::join(tokio::io::empty(), tokio::io::sink())));
-        loop {
-            relay(&mut self.client, &mut nowhere, head).await.map_err(|_| CLIENT_LEFT)?;
-            if head.len < PART_MAX {
-                return Ok(());
-            }
-            head = self.client.next().await.map_err(|_| CLIENT_LEFT)?;
+    /// Answers a command that does not reach the session's server.
+    async fn reject(&mut self, command: &mut Command, answer: &[u8]) -> Result<(), End> {
+        if command.shape() == Shape::Nothing {
+            return Err(End::Unsafe("a part of a parameter could not be delivered"));
         }
-    }
-
-    /// Has a command executed once, at whichever server.
-    async fn execute(&mut self, mut command: Command, body: Body) -> Result<(), End> {
-        let until = Instant::now() + self.shared.options.wait;
-        self.again = AGAIN;
-        loop {
-            let looks_back = command.statement.is_some_and(|statement| statement.looks_back);
-            if let Err(denied) = self.attach(until, looks_back).await {
-                if let Body::Long(head) = body {
-                    self.skip(head).await?;
-                }
-                if command.shape == Shape::Nothing {
-                    return Ok(());
-                }
-                return self.answer(command.number, &denied).await;
-            }
-            match self.attempt(&mut command, &body).await? {
-                Outcome::Answered => return Ok(()),
-                Outcome::Refused(error) => {
-                    let may_move = self.state.stays_without_transaction().is_none();
-                    if self.port != Port::Primary || !may_move || !command.is_whole() {
-                        return self.answer(command.number, &error).await;
-                    }
-                    if self.state.in_transaction {
-                        self.leave().await;
-                        self.state.in_transaction = false;
-                        return self.answer(command.number, &rolled_back()).await;
-                    }
-                    if matches!(body, Body::Long(_)) || Instant::now() >= until {
-                        return self.answer(command.number, &error).await;
-                    }
-                    self.shared.counts.repeated();
-                    // It is asked whether it takes writes, and not by the statement: its sessions are about to be ended, and of one
-                    // that is ended in the middle of a statement nobody knows whether that was executed.
-                    self.server.iter_mut().for_each(|server| server.target.opens = true);
-                    self.pause(until).await;
-                }
-                Outcome::Broken => {
-                    self.server = None;
-                    let may_move = self.state.stays_without_transaction().is_none();
-                    let in_transaction = std::mem::take(&mut self.state.in_transaction);
-                    let is_row = command.statement.is_some_and(|statement| statement.kind == Kind::Row);
-                    if may_move && in_transaction && (is_row || command.is_harmless()) {
-                        return self.answer(command.number, &rolled_back()).await;
-                    }
-                    let is_kept = matches!(body, Body::Kept(_));
-                    let again = is_kept && may_move && command.is_harmless() && Instant::now() < until;
-                    if !again {
-                        self.shared.counts.lost();
-                        self.answer(command.number, &not_known()).await?;
-                        return Err(End("the server has left in the middle of a statement"));
-                    }
-                }
-            }
+        let mut continues = command.is_partial();
+        while continues {
+            let head = self.client.next().await.map_err(|_| End::ClientLeft)?;
+            self.client.take(PART_MAX).await.map_err(|_| End::ClientLeft)?;
+            (command.number, continues) = (head.number, head.len == PART_MAX);
         }
-    }
-
-    /// Sends a command to the server that the session is at, and passes its answer on.
-    async fn attempt(&mut self, command: &mut Command, body: &Body) -> Result<Outcome, End> {
-        if matches!(command.code, EXECUTE | LONG_DATA | CLOSE | RESET | FETCH) {
-            match self.on_prepared(command, body).await? {
-                Some(outcome) => return Ok(outcome),
-                None if command.shape == Shape::Nothing => return Ok(Outcome::Answered),
-                None => {}
-            }
-        } else {
-            let Some(server) = &mut self.server else { return Ok(Outcome::Broken) };
-            match body {
-                Body::Kept(packet) => server.link.put(packet),
-                Body::Long(head) => {
-                    let mut head = *head;
-                    loop {
-                        match relay(&mut self.client, &mut server.link, head).await {
-                            Ok(()) if head.len < PART_MAX => break,
-                            Ok(()) => head = self.client.next().await.map_err(|_| CLIENT_LEFT)?,
-                            Err(Broken::From) => return Err(CLIENT_LEFT),
-                            Err(Broken::To) => {
-                                return Err(End("the server has left in the middle of a statement"));
-                            }
-                        }
-                        command.number = head.number;
-                    }
-                }
-            }
+        if let (Some(id), Some(server)) = (command.prepared, &mut self.server) {
+            Box::pin(self.state.prepared.reset(id, server)).await?;
         }
-        let Some(server) = &mut self.server else { return Ok(Outcome::Broken) };
-        if server.link.flush().await.is_err() {
-            return Ok(Outcome::Broken);
-        }
-        let Ok(head) = self.first().await else { return Ok(Outcome::Broken) };
-        let Some(server) = &mut self.server else { return Ok(Outcome::Broken) };
-        if head.first == ERR && command.shape != Shape::One {
-            let Ok(error) = server.link.take_content(PART_MAX).await else { return Ok(Outcome::Broken) };
-            if is_refusal(&error) {
-                return Ok(Outcome::Refused(error.to_vec()));
-            }
-            self.client.put_content(head.number, &error);
-            self.client.flush().await.map_err(|_| CLIENT_LEFT)?;
-            return Ok(Outcome::Answered);
-        }
-        self.pass_on(command, body.text(command.code)).await?;
-        Ok(Outcome::Answered)
-    }
-
-    /// The beginning of the server's answer.
-    async fn first(&mut self) -> io::Result<Head> {
-        loop {
-            // Reads are given up by the server, or by the kernel: replicas change places more often.
-            let is_elsewhere = self.port == Port::Primary && self.is_elsewhere();
-            let Some(server) = &mut self.server else { return Err(ErrorKind::NotConnected.into()) };
-            tokio::select! {
-                biased;
-                head = server.link.next() => return head,
-                changed = self.routes.changed(), if !is_elsewhere => {
-                    if changed.is_err() {
-                        return server.link.next().await;
-                    }
-                }
-                () = sleep(GIVEN_UP_AFTER), if is_elsewhere => return Err(ErrorKind::TimedOut.into()),
-            }
-        }
-    }
-
-    /// Passes an answer on to its end, and learns from it what has become of the session.
-    async fn pass_on(&mut self, command: &Command, text: &[u8]) -> Result<(), End> {
-        const SERVER_LEFT: End = End("the server has left in the middle of an answer");
-        let Some(server) = &mut self.server else { return Err(SERVER_LEFT) };
-        let mut reply = Reply::new(command.shape, server.capabilities);
-        let asks_state = self.login.capabilities.contains(CapabilityFlags::CLIENT_SESSION_TRACK);
-        let short_ends = !server.capabilities.contains(CapabilityFlags::CLIENT_DEPRECATE_EOF);
-        let mut info: Option<SessionInfo> = None;
-        while !reply.is_done() {
-            if server.link.head().is_none() {
-                self.client.flush().await.map_err(|_| CLIENT_LEFT)?;
-            }
-            let head = server.link.next().await.map_err(|_| SERVER_LEFT)?;
-            if reply.is_end(head) {
-                let mut packet = server.link.take(PART_MAX).await.map_err(|_| SERVER_LEFT)?;
-                let content = packet.get(4..).unwrap_or_default();
-                let is_ok = content.first() != Some(&ERR) && !(short_ends && content.first() != Some(&OK));
-                if command.shape == Shape::Prepared
-                    && let Some(ok) = reply::prepared(content)
-                {
-                    let number = self.state.prepare(text, ok, server.login);
-                    reply.on_end(content).map_err(|_| SERVER_LEFT)?;
-                    if let Some(place) = packet.get_mut(5..9) {
-                        place.copy_from_slice(&number.to_le_bytes());
-                    }
-                    self.client.put(&packet);
-                    continue;
-                }
-                // An error undoes none of the statements before it.
-                if let Some(next) = reply.on_end(content).map_err(|_| SERVER_LEFT)? {
-                    info = Some(info.unwrap_or_default().and_then(next));
-                }
-                match (is_ok && !asks_state).then(|| without_state(&packet)).flatten() {
-                    Some(plain) => self.client.put(&plain),
-                    None => self.client.put(&packet),
-                }
-                continue;
-            }
-            let front = match reply.is_first() {
-                // The number of columns takes at most so many bytes.
-                true => server.link.front(9).await.map_err(|_| SERVER_LEFT)?.to_vec(),
-                false => Vec::new(),
-            };
-            match relay(&mut server.link, &mut self.client, head).await {
-                Ok(()) => reply.on_passed(head, &front),
-                Err(Broken::From) => return Err(SERVER_LEFT),
-                Err(Broken::To) => return Err(CLIENT_LEFT),
-            }
-            if reply.takes_file() {
-                self.client.flush().await.map_err(|_| CLIENT_LEFT)?;
-                loop {
-                    let head = self.client.next().await.map_err(|_| CLIENT_LEFT)?;
-                    relay(&mut self.client, &mut server.link, head).await.map_err(|_| SERVER_LEFT)?;
-                    if head.len == 0 {
-                        break;
-                    }
-                }
-                server.link.flush().await.map_err(|_| SERVER_LEFT)?;
-                reply.file_sent();
-            }
-        }
-        self.client.flush().await.map_err(|_| CLIENT_LEFT)?;
-        match info {
-            Some(info) => self.on_done(command, text, &info).await,
-            None => Ok(()),
-        }
-    }
-
-    async fn on_done(&mut self, command: &Command, text: &[u8], info: &SessionInfo) -> Result<(), End> {
-        let text = (command.code == QUERY).then_some(text);
-        self.state.on_done(command.statement, text, info);
-        match command.code {
-            RESET_CONNECTION => {
-                self.state.reset();
-                let Some(server) = &mut self.server else { return Ok(()) };
-                let info = server.track_changes().await;
-                info.map_err(|_| End("the server has left"))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    async fn change_user(&mut self) -> Result<(), End> {
-        let command = self.client.take_content(KEPT_MAX).await.map_err(|_| CLIENT_LEFT)?;
-        let shared = Arc::clone(&self.shared);
-        let checks = Checks { passwords: &shared.passwords, key: &shared.key };
-        let changed = identify::change(&mut self.client, &self.login, &command, &checks).await;
-        let (login, number) = changed.map_err(|_| CLIENT_LEFT)?;
-        self.leave().await;
-        (self.login, self.state, self.rolled_back) = (login, State::default(), false);
-        self.enter(number).await
+        self.client.put_content(command.number.wrapping_add(1), answer);
+        self.client.flush().await.map_err(|_| End::ClientLeft)
     }
 }

@@ -1,0 +1,154 @@
+//! Connects to a server, and logs in without the client's help.
+
+use super::credentials::{Credential, Secret};
+use super::handshake::{FIXED_PART, Greeting, Handshake, auth_switch};
+use super::origin::{Origin, proxy_header};
+use super::{CLEAR_TEXT, KEY_WANTED, PACKET_MAX, PASSWORD_WANTED, PROOF_ACCEPTED, UNKNOWN_METHOD};
+use crate::link::Link;
+use crate::reply::{ERR, OK};
+use crate::routes::Target;
+use crate::server::{Failure, MALFORMED, Server, with_deadline};
+use crate::{listener, tls};
+use mysql_common::constants::CapabilityFlags as Flags;
+use mysql_common::crypto;
+use rustls::pki_types::ServerName;
+use std::net::IpAddr;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use zeroize::Zeroizing;
+
+/// The longest password, with its terminator, that a 2048-bit key can encrypt.
+const ENCRYPTED_MAX: usize = 214;
+const OTHER_METHOD: Failure = Failure::Unsupported("the account needs another authentication method");
+
+/// Connects and reads the greeting. With `proxied`, the server is told the client's address.
+pub(crate) async fn connect(target: &Target, proxied: Option<Origin>) -> Result<Server, Failure> {
+    with_deadline(async {
+        let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
+        listener::tune(&stream);
+        let node_address = stream.local_addr()?.ip();
+        let mut link = Link::new(Box::new(stream));
+        if let Some(origin) = proxied {
+            link.put(proxy_header(origin.client, origin.port).as_bytes());
+            link.flush().await?;
+        }
+        read_greeting(link, target, node_address).await
+    })
+    .await
+}
+
+pub(super) async fn read_greeting(
+    mut link: Link,
+    target: &Target,
+    node_address: IpAddr,
+) -> Result<Server, Failure> {
+    let content = link.take_content(PACKET_MAX).await?;
+    if content.first() == Some(&ERR) {
+        return Err(Failure::Refused(content.to_vec()));
+    }
+    let greeting = Greeting::parse(&content).ok_or(MALFORMED)?;
+    Ok(Server { link, target: target.clone(), greeting, capabilities: Flags::empty(), node_address })
+}
+
+/// Sends the handshake response, over TLS if both the client and the server use it.
+pub(super) async fn respond(mut server: Server, mut handshake: Handshake) -> Result<Server, Failure> {
+    let offered = server.greeting.capabilities;
+    if handshake.capabilities.difference(offered).contains(Flags::CLIENT_DEPRECATE_EOF)
+        || handshake.mariadb_capabilities & !server.greeting.mariadb_capabilities != 0
+    {
+        return Err(Failure::Unsupported("the server lacks a capability that the client uses"));
+    }
+    handshake.capabilities = (handshake.capabilities | Flags::CLIENT_SESSION_TRACK) & offered;
+    server.capabilities = handshake.capabilities;
+    let response = Zeroizing::new(handshake.serialize());
+    if server.is_encrypted() {
+        server.link.send(&response[..FIXED_PART]).await?;
+        let name = ServerName::try_from(server.target.host.clone())
+            .map_err(|_| Failure::Unsupported("the server's name is not valid for TLS"))?;
+        let connecting = TlsConnector::from(tls::client()).connect(name, server.link.into_stream());
+        server.link = Link::new(Box::new(Box::pin(connecting).await?));
+    }
+    server.link.put_content(if server.is_encrypted() { 2 } else { 1 }, &response);
+    server.link.flush().await?;
+    Ok(server)
+}
+
+/// Logs a session in on another server. The schema is selected later, because it may need a role.
+pub(crate) async fn log_in(
+    target: &Target,
+    proxied: Option<Origin>,
+    handshake: &Handshake,
+    credential: &Credential,
+) -> Result<Server, Failure> {
+    credential.attempt(Box::pin(log_in_with(target, proxied, handshake, &credential.secret))).await
+}
+
+async fn log_in_with(
+    target: &Target,
+    proxied: Option<Origin>,
+    handshake: &Handshake,
+    secret: &Secret,
+) -> Result<Server, Failure> {
+    let server = connect(target, proxied).await?;
+    with_deadline(prove(server, handshake.clone(), secret)).await
+}
+
+/// Ends a connection that no client has used. A server counts dropped handshakes against `max_connect_errors` and would
+/// block this node, so the handshake is completed as a failing login.
+pub(crate) async fn abandon(server: Server) {
+    let secret = Secret::password(&[]);
+    let _ = with_deadline(Box::pin(prove(server, Handshake::own("xenon_no_client"), &secret))).await;
+}
+
+pub(super) async fn prove(
+    server: Server,
+    mut handshake: Handshake,
+    secret: &Secret,
+) -> Result<Server, Failure> {
+    let mut nonce = server.greeting.nonce.clone();
+    handshake.capabilities.insert(Flags::CLIENT_PLUGIN_AUTH);
+    handshake.capabilities.remove(Flags::CLIENT_CONNECT_WITH_DB);
+    (handshake.method, handshake.proof) = match secret.proof(&server.greeting.method, &nonce) {
+        Some(proof) => (server.greeting.method.clone(), proof),
+        None => (UNKNOWN_METHOD.to_vec(), Vec::new()),
+    };
+    let mut server = respond(server, handshake).await?;
+    loop {
+        match &*server.link.take_content(PACKET_MAX).await? {
+            [OK, ..] => return Ok(server),
+            error @ [ERR, ..] => return Err(Failure::Refused(error.to_vec())),
+            PROOF_ACCEPTED => {}
+            PASSWORD_WANTED => send_password(&mut server, secret, &nonce).await?,
+            content => {
+                let (method, next) = auth_switch(content).ok_or(OTHER_METHOD)?;
+                nonce = next.to_vec();
+                if CLEAR_TEXT.contains(&method) && server.is_encrypted() {
+                    send_password(&mut server, secret, &nonce).await?;
+                } else {
+                    server.link.send(&secret.proof(method, &nonce).ok_or(OTHER_METHOD)?).await?;
+                }
+            }
+        }
+    }
+}
+
+/// Sends the password over TLS, or encrypted with the server's public key.
+pub(super) async fn send_password(server: &mut Server, secret: &Secret, nonce: &[u8]) -> Result<(), Failure> {
+    let Secret::Password(password) = secret else { return Err(OTHER_METHOD) };
+    let mut password = Zeroizing::new([&password[..], &[0]].concat());
+    if server.is_encrypted() {
+        return Ok(server.link.send(&password).await?);
+    }
+    if password.len() > ENCRYPTED_MAX {
+        return Err(Failure::Unsupported("the password is too long for a connection without TLS"));
+    }
+    server.link.send(KEY_WANTED).await?;
+    match &*server.link.take_content(PACKET_MAX).await? {
+        [1, key @ ..] if key.starts_with(b"-----BEGIN") => {
+            password.iter_mut().zip(nonce.iter().cycle()).for_each(|(byte, mix)| *byte ^= mix);
+            Ok(server.link.send(&crypto::encrypt(&password, key)).await?)
+        }
+        error @ [ERR, ..] => Err(Failure::Refused(error.to_vec())),
+        _ => Err(MALFORMED),
+    }
+}

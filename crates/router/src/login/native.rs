@@ -1,0 +1,102 @@
+//! mysql_native_password. A client sends `SHA1(password) XOR SHA1(nonce, stored hash)`. With the stored hash the port
+//! computes `SHA1(password)` as the server does, so the client needs no other method to get a movable session.
+
+use super::backend::{connect, prove, read_greeting};
+use super::credentials::{Challenge, Secret};
+use super::handshake::Handshake;
+use crate::link::Link;
+use crate::routes::Target;
+use crate::server::{Answer, Failure, Server, hex};
+use mysql_common::constants::CapabilityFlags;
+use sha1::{Digest as _, Sha1};
+use sha2::{Digest as _, Sha256};
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::net::UnixStream;
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+/// The longest delay of a login by the agent's own server, which may hang while the primary works.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The agent's account on its own server.
+#[derive(Clone)]
+pub struct AgentAccount {
+    target: Target,
+    socket: Option<PathBuf>,
+    user: String,
+    secret: Secret,
+}
+
+impl AgentAccount {
+    /// Describes an account that may read `mysql.user`. A socket takes precedence over host and port.
+    pub fn new(host: &str, port: u16, socket: Option<PathBuf>, user: &str, password: &str) -> AgentAccount {
+        let target = Target { host: host.to_owned(), port, term: 0, opens: false };
+        AgentAccount { target, socket, user: user.to_owned(), secret: Secret::password(password.as_bytes()) }
+    }
+
+    async fn stored_hashes(&self, user: &[u8]) -> Result<Answer, Failure> {
+        let mut handshake = Handshake::own(&self.user);
+        handshake.capabilities |= CapabilityFlags::CLIENT_SSL;
+        let server = match &self.socket {
+            Some(path) => {
+                let link = Link::new(Box::new(UnixStream::connect(path).await?));
+                read_greeting(link, &self.target, Ipv4Addr::LOCALHOST.into()).await?
+            }
+            None => connect(&self.target, None).await?,
+        };
+        let mut server = prove(server, handshake, &self.secret).await?;
+        let answer = server
+            .query(&format!("SELECT authentication_string FROM mysql.user WHERE user = X'{}'", hex(user)))
+            .await;
+        server.quit().await;
+        answer
+    }
+}
+
+fn mask(value: &[u8; 20], nonce: &[u8], stored: &[u8]) -> [u8; 20] {
+    let mask = Sha1::new().chain_update(nonce).chain_update(stored).finalize();
+    std::array::from_fn(|index| value[index] ^ mask[index])
+}
+
+pub(super) fn proof(sha1: &[u8; 20], nonce: &[u8]) -> [u8; 20] {
+    mask(sha1, nonce, &Sha1::digest(sha1))
+}
+
+/// Derives the secret of a client that the server has just accepted.
+pub(super) async fn derive(
+    server: &mut Server,
+    agent: Option<&AgentAccount>,
+    user: &[u8],
+    challenge: &Challenge,
+) -> Result<Option<Secret>, Failure> {
+    // MariaDB shows every user its own hash. MySQL shows it to administrators only.
+    let answer = match agent.filter(|_| !server.greeting.is_mariadb()) {
+        Some(agent) => {
+            timeout(LOOKUP_TIMEOUT, Box::pin(agent.stored_hashes(user))).await.ok().and_then(Result::ok)
+        }
+        None => match server.query("SHOW CREATE USER CURRENT_USER()").await {
+            Err(Failure::Refused(_)) => None,
+            answer => Some(answer?),
+        },
+    };
+    let candidate = |text: &[u8]| {
+        let byte = |digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
+        let stored: Vec<u8> = text.get(..40)?.chunks(2).map(byte).collect::<Option<_>>()?;
+        let sha1 = mask(challenge.proof.as_ref()?.first_chunk()?, &challenge.nonce, &stored);
+        Some(Secret::Sha1(Zeroizing::new(sha1))).filter(|secret| secret.explains(challenge))
+    };
+    let rows = answer.unwrap_or_default().rows;
+    Ok(rows.iter().flat_map(|row| row[..].split(|byte| *byte == b'*')).find_map(candidate))
+}
+
+/// Returns the message with which MariaDB 11.4 vouches for a self-signed certificate at the end of a login.
+pub(super) fn vouch(secret: &Secret, nonce: &[u8], fingerprint: &[u8]) -> Vec<u8> {
+    let stored = match secret {
+        Secret::Password(password) => Sha1::digest(Sha1::digest(password)),
+        Secret::Sha1(sha1) => Sha1::digest(sha1),
+    };
+    let digest = Sha256::new().chain_update(stored).chain_update(nonce).chain_update(fingerprint).finalize();
+    [&[1], hex(&digest).as_bytes()].concat()
+}

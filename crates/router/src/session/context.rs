@@ -1,0 +1,182 @@
+//! A session's view of its router: the routes, its entry in the list, and waiting for a server.
+
+use crate::errors::{self, ACCESS_DENIED};
+use crate::listener::Shared;
+use crate::login::{self, Origin};
+use crate::routes::{Port, Routes, Target};
+use crate::server::{Failure, Server};
+use crate::sessions::Registration;
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// The pause between attempts doubles from the first to the second value. A change of the routes ends it early.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// How long a session may keep using a server that the routes have dropped.
+pub(super) const DROPPED_SERVER_TIMEOUT: Duration = Duration::from_secs(4);
+
+pub(super) struct Context {
+    pub(super) shared: Arc<Shared>,
+    pub(super) port: Port,
+    pub(super) origin: Origin,
+    pub(super) registration: Registration,
+    pub(super) routes: watch::Receiver<Routes>,
+    pub(super) stopping: watch::Receiver<bool>,
+}
+
+/// The progress of one command's or login's wait for a server.
+pub(super) struct Retry {
+    until: Instant,
+    attempts: u32,
+    /// The primary has refused a write, so the routes may be outdated.
+    pub(super) was_refused: bool,
+}
+
+impl Retry {
+    pub(super) fn new(context: &Context) -> Retry {
+        Retry { until: Instant::now() + context.shared.options.wait, attempts: 0, was_refused: false }
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        Instant::now() >= self.until
+    }
+}
+
+impl Context {
+    /// Tells a drain whether to wait for this session. A session becomes busy before it checks for a drain.
+    pub(super) fn set_busy(&mut self, busy: bool) {
+        self.registration.set_busy(busy && self.port == Port::Primary);
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.port.is_draining(&self.routes.borrow())
+    }
+
+    pub(super) fn has_replaced(&self, target: &Target) -> bool {
+        self.port.has_replaced(&self.routes.borrow(), target)
+    }
+
+    pub(super) fn proxied(&self) -> Option<Origin> {
+        self.shared.options.proxy_protocol.then_some(self.origin)
+    }
+
+    /// Chooses a server and marks the session as busy, unless a drain is under way or no server is known.
+    pub(super) fn claim_target(&mut self, retry: &Retry) -> Option<Target> {
+        self.set_busy(true);
+        let routes = self.routes.borrow();
+        let spread = self.registration.id as usize + retry.attempts as usize;
+        let target = self.port.target(&routes, spread).filter(|_| !self.port.is_draining(&routes)).cloned();
+        drop(routes);
+        self.set_busy(target.is_some());
+        target
+    }
+
+    pub(super) async fn pause(&mut self, retry: &mut Retry) {
+        let mut until = retry.until;
+        // Only a change of the routes ends a drain.
+        if !self.is_draining() {
+            until = until.min(Instant::now() + PAUSE_MAX.min(PAUSE_MIN * (1 << retry.attempts.min(8))));
+            retry.attempts += 1;
+        }
+        tokio::select! {
+            Ok(()) = self.routes.changed() => retry.attempts = 0,
+            () = sleep_until(until) => {}
+        }
+    }
+
+    async fn until_routes(&self, condition: impl FnMut(&Routes) -> bool) {
+        let is_closed = self.routes.clone().wait_for(condition).await.is_err();
+        if is_closed {
+            pending::<()>().await;
+        }
+    }
+
+    /// Runs a call to a server, and gives it up when the routes name another one.
+    pub(super) async fn unless_replaced<T>(
+        &self,
+        target: &Target,
+        call: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        tokio::select! {
+            biased;
+            () = self.until_routes(|routes| self.port.has_replaced(routes, target)) => Err(io::Error::other("the routes have changed").into()),
+            result = call => result,
+        }
+    }
+
+    /// Resolves when a running command should no longer wait for its server.
+    pub(super) async fn server_given_up(&self, target: &Target) {
+        let is_dropped = |routes: &Routes| match self.port {
+            Port::Primary => self.port.has_replaced(routes, target),
+            Port::Replica => !routes.lists(target),
+        };
+        loop {
+            self.until_routes(is_dropped).await;
+            sleep(DROPPED_SERVER_TIMEOUT).await;
+            let is_still_dropped = is_dropped(&self.routes.borrow());
+            // A long read may finish on a replica that only lags.
+            if is_still_dropped && (self.port == Port::Primary || !Box::pin(self.responds(target)).await) {
+                return;
+            }
+        }
+    }
+
+    async fn responds(&self, target: &Target) -> bool {
+        match login::connect(target, self.proxied()).await {
+            Ok(server) => login::abandon(server).await,
+            Err(Failure::Broken(_)) => return false,
+            Err(_) => {}
+        }
+        true
+    }
+
+    /// Waits for a server and reads its greeting.
+    pub(super) async fn connect(&mut self) -> Result<Server, Failure> {
+        let mut retry = Retry::new(self);
+        loop {
+            if let Some(target) = self.claim_target(&retry) {
+                let connected = self.unless_replaced(&target, login::connect(&target, self.proxied())).await;
+                if let Some(server) = unless_temporary(connected)? {
+                    return Ok(server);
+                }
+            }
+            if retry.is_over() {
+                return Err(Failure::Refused(errors::no_server(self.port)));
+            }
+            self.pause(&mut retry).await;
+        }
+    }
+
+    /// Refuses an account that is restricted to this node if the client is elsewhere.
+    pub(super) fn check_account(&self, account: &[u8], server: &Server) -> Result<(), Failure> {
+        let options = &self.shared.options;
+        if options.proxy_protocol
+            || options.allow_node_accounts
+            || !self.origin.borrows(account, server.node_address)
+        {
+            return Ok(());
+        }
+        let (account, client) = (String::from_utf8_lossy(account), self.origin.client.ip());
+        tracing::warn!(%account, %client, "refused a remote client whose account is restricted to this node; see client.allow-node-accounts");
+        // The server's wording for a wrong password, so that the text does not confirm the password.
+        let user = account.rsplit_once('@').map_or("", |(user, _)| user);
+        let text = format!("Access denied for user '{user}'@'{}' (using password: YES)", server.node_address);
+        Err(Failure::Refused(errors::error(ACCESS_DENIED, *b"28000", &text)))
+    }
+}
+
+/// Turns a failure that is worth another attempt into `None`.
+pub(super) fn unless_temporary<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(Failure::Broken(error)) => {
+            tracing::debug!(%error, "a server is not available for a session");
+            Ok(None)
+        }
+        Err(Failure::Refused(error)) if errors::is_temporary(&error) => Ok(None),
+        result => result.map(Some),
+    }
+}

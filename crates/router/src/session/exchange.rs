@@ -1,0 +1,174 @@
+//! Sends one command to the server and relays its reply.
+
+use super::{End, Session};
+use crate::command::{Command, RESET_CONNECTION};
+use crate::errors::is_refusal;
+use crate::link::{Broken, HEADER, Head, Link, PART_MAX, relay};
+use crate::reply::{self, ERR, Reply, Shape, Summary, Tracking};
+use crate::state::{State, Transaction};
+use mysql_common::constants::{CapabilityFlags, StatusFlags};
+
+pub(super) enum Outcome {
+    /// The reply was relayed. Its end is still in the client's buffer.
+    Answered(Summary),
+    /// The server is read-only and has not run the command. The client has not been told.
+    Refused(Vec<u8>),
+    /// The connection broke before the reply began.
+    Broken,
+}
+
+struct Exchange<'a> {
+    client: &'a mut Link,
+    server: &'a mut Link,
+    state: &'a mut State,
+    command: &'a mut Command,
+    reply: Reply,
+    tracking: Tracking,
+    intercepts_refusal: bool,
+    has_reply: bool,
+}
+
+impl Session {
+    pub(super) async fn exchange(&mut self, command: &mut Command) -> Result<Outcome, End> {
+        let intercepts_refusal = self.recovers_from_refusal(command);
+        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
+        let tracking = match self.handshake.capabilities.contains(CapabilityFlags::CLIENT_SESSION_TRACK) {
+            false => Tracking::Nothing,
+            true if self.state.client_tracks_changes => Tracking::All,
+            true => Tracking::WithoutStateChange,
+        };
+        let mut exchange = Exchange {
+            reply: Reply::new(command.shape(), server.capabilities),
+            client: &mut self.client,
+            server: &mut server.link,
+            state: &mut self.state,
+            command,
+            tracking,
+            intercepts_refusal,
+            has_reply: false,
+        };
+        let result = tokio::select! {
+            biased;
+            result = exchange.run() => result,
+            () = self.context.server_given_up(&server.target) => Err(End::ServerLeft),
+        };
+        match result {
+            Err(End::ServerLeft) if !exchange.has_reply => Ok(Outcome::Broken),
+            Err(end) => {
+                // Either side may be in the middle of a packet, which any further byte would falsify.
+                self.server = None;
+                self.client.discard_output();
+                Err(end)
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+impl Exchange<'_> {
+    async fn run(&mut self) -> Result<Outcome, End> {
+        self.state
+            .prepared
+            .forward(self.command, self.server)
+            .ok_or(End::Unsafe("a prepared statement did not survive the move"))?;
+        let mut sent = Ok(());
+        if self.command.is_partial() {
+            sent = Box::pin(self.upload(|head| head.len < PART_MAX)).await;
+        }
+        if sent.is_ok() {
+            sent = self.server.flush().await.map_err(|_| End::ServerLeft);
+        }
+        // A server that rejects an oversized packet closes the connection, but sends its error first.
+        if self.reply.is_done() || self.command.is_partial() {
+            sent?;
+        }
+        while !self.reply.is_done() {
+            let head = match self.server.head() {
+                Some(head) => head,
+                None => self.wait_for_server().await?,
+            };
+            let is_first = !std::mem::replace(&mut self.has_reply, true);
+            if !self.reply.is_end(head) {
+                self.relay_data(head).await?;
+                continue;
+            }
+            let mut packet = self.server.take(PART_MAX).await.map_err(|_| End::ServerLeft)?;
+            if is_first && head.first == ERR && self.intercepts_refusal && is_refusal(&packet[HEADER..]) {
+                return Ok(Outcome::Refused(packet[HEADER..].to_vec()));
+            }
+            self.relay_status(head, &mut packet)?;
+        }
+        Ok(Outcome::Answered(self.reply.summary))
+    }
+
+    async fn wait_for_server(&mut self) -> Result<Head, End> {
+        self.client.flush().await.map_err(|_| End::ClientLeft)?;
+        tokio::select! {
+            biased;
+            head = self.server.next() => head.map_err(|_| End::ServerLeft),
+            // The server then drops a statement that still waits for a lock, as it would on a direct connection.
+            () = self.client.closed() => Err(End::ClientLeft),
+        }
+    }
+
+    async fn relay_data(&mut self, head: Head) -> Result<(), End> {
+        let mut column_count = &mut [][..];
+        if self.reply.is_first() {
+            column_count = self.server.front(9).await.map_err(|_| End::ServerLeft)?;
+        }
+        self.reply.on_passed(head, column_count);
+        relay(self.server, self.client, head).await.map_err(|broken| match broken {
+            Broken::From => End::ServerLeft,
+            Broken::To => End::ClientLeft,
+        })?;
+        if self.reply.takes_file() {
+            self.client.flush().await.map_err(|_| End::ClientLeft)?;
+            let mut previous = 0;
+            Box::pin(
+                self.upload(|head| std::mem::replace(&mut previous, head.len) < PART_MAX && head.len == 0),
+            )
+            .await?;
+            self.server.flush().await.map_err(|_| End::ServerLeft)?;
+            self.reply.file_sent();
+        }
+        Ok(())
+    }
+
+    fn relay_status(&mut self, head: Head, packet: &mut [u8]) -> Result<(), End> {
+        let content = &mut packet[HEADER..];
+        if self.command.shape() == Shape::Prepared
+            && let Some(ok) = reply::prepared(content)
+        {
+            content[1..5].copy_from_slice(&self.state.on_prepared(self.command, ok).to_le_bytes());
+        }
+        // Drivers skip COMMIT and ROLLBACK when the status shows no transaction, and would never learn of the loss.
+        let hides_loss = matches!(self.state.transaction, Transaction::Lost { .. })
+            && self.command.runs().is_none()
+            && self.command.code != RESET_CONNECTION;
+        match self.reply.on_end(content).map_err(|_| End::ServerLeft)? {
+            Some(mut ok) if hides_loss || ok.status.contains(StatusFlags::SERVER_SESSION_STATE_CHANGED) => {
+                if hides_loss {
+                    ok.status.insert(StatusFlags::SERVER_STATUS_IN_TRANS);
+                }
+                self.client.put_content(head.number, &ok.for_client(self.tracking));
+            }
+            _ => self.client.put(packet),
+        }
+        Ok(())
+    }
+
+    /// Streams the client's packets to the server, up to and including the last one.
+    async fn upload(&mut self, mut is_last: impl FnMut(Head) -> bool) -> Result<(), End> {
+        loop {
+            let head = self.client.next().await.map_err(|_| End::ClientLeft)?;
+            self.command.number = head.number;
+            relay(self.client, self.server, head).await.map_err(|broken| match broken {
+                Broken::From => End::ClientLeft,
+                Broken::To => End::ServerLeft,
+            })?;
+            if is_last(head) {
+                return Ok(());
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Starts a session: at the first login, and again after COM_CHANGE_USER or COM_RESET_CONNECTION.
+
+use super::context::Context;
+use super::{End, Session};
+use crate::command::Command;
+use crate::errors;
+use crate::link::Link;
+use crate::listener::Shared;
+use crate::login::{self, Origin};
+use crate::routes::Port;
+use crate::server::{Failure, MALFORMED, Server};
+use crate::state::State;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+/// The deadline for each half of a login. It is below the servers' default `connect_timeout`, so that the port can still
+/// complete the handshake of a silent client.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(9);
+const MUST_CHANGE_PASSWORD: u16 = 1820;
+
+fn error_packet(failure: &Failure) -> Vec<u8> {
+    match failure {
+        Failure::Refused(error) => error.clone(),
+        Failure::Unsupported(reason) => errors::error(1251, *b"08004", reason),
+        Failure::Broken(error) => {
+            errors::error(1043, *b"08S01", &format!("the login was interrupted: {error}"))
+        }
+    }
+}
+
+impl Session {
+    pub(super) async fn accept(
+        shared: Arc<Shared>,
+        port: Port,
+        stream: TcpStream,
+        stopping: watch::Receiver<bool>,
+    ) -> Result<Box<Session>, End> {
+        let (Ok(from), Ok(to)) = (stream.peer_addr(), stream.local_addr()) else {
+            return Err(End::ClientLeft);
+        };
+        let routes = shared.routes.clone();
+        let node_index = routes.borrow().node_index;
+        let registration = shared.sessions.register(node_index, from);
+        let mut context = Context {
+            shared,
+            port,
+            origin: Origin { client: from, port: to },
+            registration,
+            routes,
+            stopping,
+        };
+        let mut client = Link::new(Box::new(stream));
+        let server = match context.connect().await {
+            Ok(server) => server,
+            Err(failure) => {
+                client.put_content(0, &errors::before_greeting(&error_packet(&failure)));
+                client.close().await;
+                return Err(failure.into());
+            }
+        };
+        let tls = context.shared.options.tls.as_ref();
+        let greeting = login::greet(client, server.greeting.clone(), context.registration.id, tls);
+        let Ok(Ok((client, handshake))) = timeout(LOGIN_TIMEOUT, greeting).await else {
+            login::abandon(server).await;
+            return Err(End::ClientLeft);
+        };
+        let mut session = Box::new(Session {
+            context,
+            client,
+            handshake,
+            credential: None,
+            server: None,
+            state: State::default(),
+            is_started: false,
+            awaits_primary: false,
+            idle_since: Instant::now(),
+            unlisted_since: None,
+        });
+        let result = session.authenticate(server).await;
+        match session.answer_login(result).await {
+            Ok(()) => Ok(session),
+            Err(end) => {
+                session.close().await;
+                Err(end)
+            }
+        }
+    }
+
+    pub(super) async fn change_user(&mut self, command: &Command) -> Result<(), End> {
+        self.handshake = self
+            .handshake
+            .change_user(command.argument())
+            .ok_or(End::Unsafe("the client sent a malformed command"))?;
+        if let Some(server) = self.replace_server(None) {
+            server.quit().await;
+        }
+        (self.state, self.is_started) = (self.state.cleared(), false);
+        let result = match self.context.connect().await {
+            Ok(server) => self.authenticate(server).await,
+            Err(failure) => Err(failure),
+        };
+        self.answer_login(result).await
+    }
+
+    /// Returns the OK packet for the client.
+    async fn authenticate(&mut self, server: Server) -> Result<Vec<u8>, Failure> {
+        let relay = login::authenticate(&self.context.shared, &mut self.client, server, &self.handshake);
+        let mut login = timeout(LOGIN_TIMEOUT, Box::pin(relay)).await.map_err(io::Error::from)??;
+        if let id @ 256.. = self.handshake.collation {
+            let sql = format!(
+                "SET character_set_client = {id}, character_set_results = {id}, collation_connection = {id}"
+            );
+            login.server.query(&sql).await?;
+        }
+        self.credential = login.credential;
+        self.replace_server(Some(login.server));
+        self.start().await?;
+        self.context.registration.update(|entry| entry.user.clone_from(&self.handshake.user));
+        self.publish_pin();
+        Ok(login.ok)
+    }
+
+    async fn answer_login(&mut self, result: Result<Vec<u8>, Failure>) -> Result<(), End> {
+        let answer = result.as_ref().map_or_else(error_packet, Vec::clone);
+        self.client.send(&answer).await.map_err(|_| End::ClientLeft)?;
+        Ok(result.map(drop)?)
+    }
+
+    /// Begins to track the session's state, and checks its account.
+    pub(super) async fn start(&mut self) -> Result<(), Failure> {
+        let server = self.server.as_mut().ok_or(MALFORMED)?;
+        match self.state.start(server, self.context.port).await {
+            // The client is about to replace the password that the port knows.
+            Err(Failure::Refused(error)) if errors::code_of(&error) == MUST_CHANGE_PASSWORD => {
+                self.credential = None
+            }
+            account => {
+                self.context.check_account(&account?, server)?;
+                self.is_started = true;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,372 @@
+//! Finds the session state that a statement names.
+//!
+//! Servers report that a session has changed, but neither list its state nor report locks. The text supplies the names to
+//! ask for; values always come from the server. A reported change that the text does not explain pins the session.
+
+mod functions;
+mod lexer;
+mod set;
+#[cfg(test)]
+mod tests;
+
+use crate::sessions::PinReason;
+pub(crate) use lexer::Syntax;
+use lexer::{Lexer, Token};
+
+/// A text with more effects pins its session.
+const EFFECTS_MAX: usize = 1000;
+
+/// Bits for the values that a statement leaves for later ones.
+pub(crate) mod leftover {
+    pub(crate) const WARNINGS: u8 = 1;
+    pub(crate) const ROW_COUNT: u8 = 2;
+    pub(crate) const FOUND_ROWS: u8 = 4;
+    pub(crate) const INSERT_ID: u8 = 8;
+    pub(crate) const SEQUENCE: u8 = 16;
+    pub(crate) const DIAGNOSTICS: u8 = WARNINGS | ROW_COUNT | FOUND_ROWS;
+}
+
+/// How a text relates to transactions.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Reads rows, and never commits an open transaction.
+    Read,
+    /// Changes rows, and never commits an open transaction.
+    Write,
+    Set,
+    Begin,
+    Commit,
+    /// Rolls the whole transaction back.
+    Rollback,
+    /// Runs several statements, some of which may commit before another fails.
+    Compound,
+    /// Any other single statement. It may commit implicitly.
+    #[default]
+    Other,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TableName {
+    pub(crate) schema: Option<Vec<u8>>,
+    pub(crate) name: Vec<u8>,
+}
+
+/// A statement's effect on its session.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// Changes the schema, the role or one of the variables that the port always reads.
+    Settings,
+    SystemVariable(String),
+    UserVariable {
+        name: String,
+        access: Access,
+    },
+    /// Sets characteristics for the next transaction only.
+    NextTransaction,
+    CreateTemporary(TableName),
+    DropTable(TableName),
+    RenameTable,
+    GetLock,
+    ReleaseLock,
+    ReleaseAllLocks,
+    LockTables,
+    UnlockTables,
+    BeginXa,
+    EndXa,
+    Pin(PinReason),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    Write,
+    /// An argument of a procedure, in either direction.
+    Argument,
+}
+
+/// A `KILL` with a literal id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Kill {
+    pub(crate) id: u32,
+    /// The id's offset and length in the text.
+    pub(crate) at: usize,
+    pub(crate) len: usize,
+    pub(crate) query_only: bool,
+}
+
+/// The analysis of one command's text, which can have several statements.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Statement {
+    pub(crate) kind: Kind,
+    pub(crate) effects: Vec<Effect>,
+    pub(crate) kills: Vec<Kill>,
+    /// The [`leftover`] values of earlier commands that the text reads, and those that it replaces.
+    pub(crate) reads: u8,
+    pub(crate) renews: u8,
+    pub(crate) calls_procedure: bool,
+    pub(crate) may_call_function: bool,
+    /// The text accounts for a state change that the server reports.
+    pub(crate) explains_change: bool,
+    /// Every statement is a SET or a USE.
+    pub(crate) only_sets: bool,
+    pub(crate) calculates_found_rows: bool,
+    /// The text can make transactions READ WRITE.
+    pub(crate) allows_writes: bool,
+    /// The text begins with CREATE, so its semicolons may belong to the body of a stored program.
+    pub(crate) may_define_program: bool,
+}
+
+impl Statement {
+    /// Returns the analysis of a text that the port cannot read.
+    pub(crate) fn opaque() -> Statement {
+        let effects = vec![Effect::Pin(PinReason::UnknownState)];
+        Statement { kind: Kind::Compound, effects, ..Statement::default() }
+    }
+
+    pub(crate) fn parse(text: &[u8], syntax: Syntax) -> Statement {
+        let (mut statement, mut lexer, mut count) = (Statement::default(), Lexer::new(text, syntax), 0);
+        while !lexer.rest.is_empty() {
+            let mut first = lexer.next();
+            if first.is("set") && lexer.accept(&["statement"]) {
+                // MariaDB reports the variables of SET STATEMENT … FOR, although it restores them afterwards.
+                statement.explains_change = true;
+                statement.allows_writes |= lexer.has(&set::ACCESS_MODE);
+                lexer.skip_past(|token| token.is("for"));
+                first = lexer.next();
+            }
+            if first != Token::End {
+                count += 1;
+                statement.only_sets = (count == 1 || statement.only_sets) && first.is_any(&["set", "use"]);
+                statement.kind = statement.classify(first, lexer, text.len());
+                statement.may_define_program |=
+                    count == 1 && first.is("create") && statement.effects.is_empty();
+                statement.scan(first, &mut lexer);
+            }
+        }
+        if count > 1 || lexer.is_conditional {
+            statement.kind = Kind::Compound;
+        }
+        let is_ambiguous =
+            syntax.double_byte && text.windows(2).any(|pair| matches!(pair, [0x80..=0xFF, b'\\' | b'`']));
+        if is_ambiguous || statement.effects.len() >= EFFECTS_MAX {
+            statement.kind = Kind::Compound;
+            statement.effects = Statement::opaque().effects;
+        }
+        statement
+    }
+
+    pub(crate) fn runs_program(&self) -> bool {
+        self.calls_procedure || self.may_call_function
+    }
+
+    fn add(&mut self, effect: Effect) {
+        if self.effects.len() < EFFECTS_MAX {
+            self.effects.push(effect);
+        }
+    }
+
+    /// Adds an effect that servers report as a state change.
+    fn add_reported(&mut self, effect: Effect) {
+        self.explains_change = true;
+        self.add(effect);
+    }
+
+    fn read(&mut self, values: u8) {
+        self.reads |= values & !self.renews;
+    }
+
+    /// Interprets the first words of one statement.
+    fn classify(&mut self, first: Token<'_>, mut rest: Lexer<'_>, text_len: usize) -> Kind {
+        let mut buffer = [0; 12];
+        let keyword = match first {
+            Token::Symbol(b'(') => return Kind::Read,
+            Token::Word(word) if word.len() <= buffer.len() => {
+                buffer[..word.len()].copy_from_slice(word);
+                buffer.make_ascii_lowercase();
+                &buffer[..word.len()]
+            }
+            _ => &[],
+        };
+        // MySQL reports the variables of a SET_VAR hint, although it restores them afterwards.
+        self.explains_change |= rest.rest.trim_ascii_start().starts_with(b"/*+");
+        match keyword {
+            b"select" | b"with" | b"do" | b"savepoint" | b"release" => return Kind::Read,
+            b"insert" | b"update" | b"delete" | b"replace" => return Kind::Write,
+            b"set" => {
+                self.set(rest);
+                return Kind::Set;
+            }
+            b"start" if rest.accept(&["transaction"]) => {
+                self.allows_writes |= rest.has(&["write"]);
+                return Kind::Begin;
+            }
+            b"begin" if rest.peek() == Token::End || rest.accept(&["work"]) => return Kind::Begin,
+            b"commit" if !rest.has(&["chain"]) => return Kind::Commit,
+            b"rollback" if rest.has(&["to"]) => return Kind::Read,
+            b"rollback" => return Kind::Rollback,
+            b"call" => {
+                self.calls_procedure = true;
+                return Kind::Compound;
+            }
+            b"show" if rest.peek().is_any(&["warnings", "errors", "count"]) => self.read(leftover::WARNINGS),
+            b"get" => self.read(leftover::WARNINGS | leftover::ROW_COUNT),
+            b"use" => self.add_reported(Effect::Settings),
+            b"create" | b"drop" => self.definition(keyword == b"create", rest),
+            b"rename" => self.add(Effect::RenameTable),
+            b"alter" if rest.has(&["rename"]) => self.add(Effect::RenameTable),
+            b"lock" if rest.accept(&["table", "tables"]) => self.add(Effect::LockTables),
+            b"flush" if rest.has(&["lock", "export"]) => self.add(Effect::LockTables),
+            b"unlock" if rest.accept(&["table", "tables"]) => self.add(Effect::UnlockTables),
+            b"lock" | b"backup" => self.add(Effect::Pin(PinReason::TableLock)),
+            b"handler" => self.add(Effect::Pin(PinReason::Cursor)),
+            b"xa" if rest.accept(&["start", "begin"]) => self.add(Effect::BeginXa),
+            b"xa" if rest.accept(&["commit", "rollback"]) => self.add(Effect::EndXa),
+            b"kill" => self.kill(rest, text_len),
+            _ if first.is_any(&[
+                "prepare", "execute", "begin", "if", "case", "for", "while", "loop", "repeat", "declare",
+            ]) || rest.peek() == Token::Symbol(b':') =>
+            {
+                self.add(Effect::Pin(PinReason::StoredProgram));
+                self.calls_procedure = true;
+                return Kind::Compound;
+            }
+            _ => {}
+        }
+        Kind::Other
+    }
+
+    fn definition(&mut self, creates: bool, mut rest: Lexer<'_>) {
+        while rest.accept(&["or", "replace"]) {}
+        let is_temporary = rest.accept(&["temporary"]);
+        if !creates && rest.accept(&["database", "schema"]) {
+            return self.add_reported(Effect::Settings);
+        }
+        if creates && !is_temporary || !rest.accept(&["table", "tables", "sequence"]) {
+            return;
+        }
+        while rest.accept(&["if", "not", "exists"]) {}
+        while let Some(table) = table_name(&mut rest) {
+            self.add_reported(if creates {
+                Effect::CreateTemporary(table)
+            } else {
+                Effect::DropTable(table)
+            });
+            if rest.next() != Token::Symbol(b',') {
+                break;
+            }
+        }
+    }
+
+    fn kill(&mut self, mut rest: Lexer<'_>, text_len: usize) {
+        rest.accept(&["hard", "soft"]);
+        let query_only = rest.accept(&["query"]);
+        rest.accept(&["connection"]);
+        if let Token::Word(digits) = rest.next()
+            && let Some(id) = str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok())
+            && rest.peek() == Token::End
+            && self.kills.len() < EFFECTS_MAX
+        {
+            let len = digits.len();
+            self.kills.push(Kill { id, at: text_len - rest.rest.len() - len, len, query_only });
+        }
+    }
+
+    /// Consumes the rest of one statement and notes the variables and functions in it.
+    fn scan(&mut self, first: Token<'_>, lexer: &mut Lexer<'_>) {
+        let is_call = first.is("call");
+        // In these statements `@` introduces the host of an account, and functions are not called.
+        let is_definition = self.kind == Kind::Other
+            && first.is_any(&["create", "alter", "drop", "grant", "revoke", "rename", "show"])
+            && !lexer.peek().is_any(&["table", "temporary"]);
+        let mut expects_columns = first.is_any(&["insert", "replace", "create", "alter"]);
+        let (mut previous, mut in_targets) = (first, first.is_any(&["get", "load"]));
+        let mut uses_tables = self.kind == Kind::Write;
+        loop {
+            let token = lexer.next();
+            match token {
+                Token::End => break,
+                _ if is_definition => {}
+                Token::Symbol(b'(') if !expects_columns => self.function(previous),
+                Token::UserVariable(name) => {
+                    let next = lexer.peek();
+                    let is_assigned = first.is("set")
+                        && (previous == first || previous == Token::Symbol(b','))
+                        && next == Token::Symbol(b'=');
+                    let access = match () {
+                        () if in_targets || is_assigned || next == Token::Symbol(b':') => Access::Write,
+                        () if is_call => Access::Argument,
+                        () => Access::Read,
+                    };
+                    self.add(plain_name(name).map_or(Effect::Pin(PinReason::Variable), |name| {
+                        Effect::UserVariable { name, access }
+                    }));
+                }
+                Token::SystemVariable(name) => {
+                    let name = Token::Word(name.rsplit(|byte| *byte == b'.').next().unwrap_or(name));
+                    if name.is_any(&["warning_count", "error_count"]) {
+                        self.read(leftover::WARNINGS);
+                    } else if name.is_any(&["identity", "last_insert_id"]) {
+                        self.read(leftover::INSERT_ID);
+                    } else if name.is("last_gtid") {
+                        self.read(leftover::SEQUENCE);
+                    }
+                }
+                Token::Word(_) => {
+                    in_targets = token.is("into") || first.is_any(&["get", "load"]);
+                    expects_columns = expects_columns && !token.is_any(&["values", "value", "select", "set"]);
+                    uses_tables |= previous.is("from") && !token.is("dual");
+                    self.calculates_found_rows |= token.is("sql_calc_found_rows");
+                    if token.is("currval") || token.is("value") && previous.is("previous") {
+                        self.read(leftover::SEQUENCE);
+                    }
+                }
+                Token::Quoted(_) => uses_tables |= previous.is("from"),
+                Token::Symbol(_) => {}
+            }
+            previous = token;
+        }
+        self.renews |= leftover::ROW_COUNT;
+        if first.is("select") {
+            self.renews |= leftover::FOUND_ROWS;
+        }
+        if uses_tables {
+            self.renews |= leftover::WARNINGS;
+        }
+    }
+
+    fn function(&mut self, name: Token<'_>) {
+        let (Token::Word(text) | Token::Quoted(text)) = name else { return };
+        match Token::Word(text) {
+            name if name.is("row_count") => self.read(leftover::ROW_COUNT),
+            name if name.is("found_rows") => self.read(leftover::FOUND_ROWS),
+            name if name.is("last_insert_id") => self.read(leftover::INSERT_ID),
+            name if name.is("lastval") => self.read(leftover::SEQUENCE),
+            name if name.is("get_lock") => self.add(Effect::GetLock),
+            name if name.is("release_lock") => self.add(Effect::ReleaseLock),
+            name if name.is("release_all_locks") => self.add(Effect::ReleaseAllLocks),
+            name if name.is_any(&["service_get_read_locks", "service_get_write_locks"]) => {
+                self.add(Effect::Pin(PinReason::NamedLock))
+            }
+            _ => self.may_call_function = self.may_call_function || !functions::is_built_in(text),
+        }
+    }
+}
+
+fn table_name(rest: &mut Lexer<'_>) -> Option<TableName> {
+    let part = |token| match token {
+        Token::Word(name) | Token::Quoted(name) => Some(name.to_vec()),
+        _ => None,
+    };
+    let name = part(rest.next())?;
+    if rest.peek() != Token::Symbol(b'.') {
+        return Some(TableName { schema: None, name });
+    }
+    rest.next();
+    Some(TableName { schema: Some(name), name: part(rest.next())? })
+}
+
+/// Returns a variable's name in lower case, if it can be written into SQL without quotes in any character set.
+pub(crate) fn plain_name(name: &[u8]) -> Option<String> {
+    let is_plain = name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"_$.".contains(byte));
+    (is_plain && (1..=64).contains(&name.len())).then(|| String::from_utf8_lossy(name).to_ascii_lowercase())
+}

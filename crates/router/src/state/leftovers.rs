@@ -1,0 +1,53 @@
+//! The values that a statement leaves for later ones: warnings, row counts and generated ids.
+//!
+//! Most cannot be copied, and few clients read them. They do not pin a session: only a statement that reads a lost value
+//! fails.
+
+use crate::reply::Summary;
+use crate::sql::Statement;
+use crate::sql::leftover::{DIAGNOSTICS, FOUND_ROWS, ROW_COUNT, WARNINGS};
+
+#[derive(Debug, Default)]
+pub(crate) struct Leftovers {
+    /// The values that the server no longer has.
+    pub(super) lost: u8,
+    pub(crate) were_just_read: bool,
+    has_warnings: bool,
+    last_statement_warned: bool,
+    has_calculated_rows: bool,
+    client_reads_counts: bool,
+}
+
+impl Leftovers {
+    pub(super) fn on_reply(&mut self, statement: &Statement, summary: &Summary, is_mariadb: bool) {
+        self.were_just_read = statement.reads & DIAGNOSTICS != 0;
+        self.client_reads_counts |= statement.reads & (ROW_COUNT | FOUND_ROWS) != 0;
+        self.last_statement_warned = summary.failed || summary.has_warnings;
+        let mut renewed = if summary.failed { ROW_COUNT } else { statement.renews };
+        // MariaDB keeps old warnings until a statement uses a table or has warnings of its own.
+        if self.last_statement_warned || !is_mariadb && statement.reads & WARNINGS == 0 {
+            renewed |= WARNINGS;
+        }
+        if renewed & WARNINGS != 0 {
+            self.has_warnings = self.last_statement_warned;
+        }
+        if renewed & FOUND_ROWS != 0 {
+            self.has_calculated_rows = statement.calculates_found_rows;
+        }
+        self.lost &= !renewed;
+    }
+
+    /// Returns whether the client is likely to read the values next, so that the port should delay its own queries.
+    pub(crate) fn are_expected(&self) -> bool {
+        self.last_statement_warned || self.has_calculated_rows || self.client_reads_counts
+    }
+
+    pub(crate) fn are_missing_for(&self, statement: &Statement) -> bool {
+        statement.reads & self.lost & DIAGNOSTICS != 0
+    }
+
+    /// Notes that the server has overwritten these values. An empty list of warnings cannot be lost.
+    pub(super) fn lose(&mut self, values: u8) {
+        self.lost |= if self.has_warnings { values } else { values & !WARNINGS };
+    }
+}

@@ -1,0 +1,237 @@
+//! Prepared statements. A client keeps the ids that the port gave it, while each server has its own.
+
+use super::settings::Settings;
+use crate::command::{ARGUMENT, BULK_EXECUTE, CLOSE, Command, EXECUTE, FETCH, LONG_DATA, PREPARE, RESET};
+use crate::link::{HEADER, Link, PART_MAX};
+use crate::reply::{self, PreparedOk, Shape, Summary};
+use crate::server::{Failure, Server};
+use crate::sql::Statement;
+use mysql_common::constants::StatusFlags;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The limit for the texts of one session. Further statements work, but do not survive a move.
+const TEXT_BYTES_MAX: usize = 4 << 20;
+/// Statements are prepared again in batches of this size, which fits the socket buffers while no reply is read.
+const BATCH_BYTES: usize = 16 << 10;
+/// MariaDB's id for the statement that was prepared last.
+const LATEST: u32 = u32::MAX;
+
+#[derive(Debug)]
+struct Prepared {
+    /// Empty if it was not kept.
+    text: Box<[u8]>,
+    context: Arc<Settings>,
+    statement: Option<Arc<Statement>>,
+    parameters: u16,
+    /// The parameter types that the client sent last. It does not repeat them.
+    types: Vec<u8>,
+    server_has_types: bool,
+    has_moved: bool,
+    /// The server may have parsed the text again under other settings.
+    may_be_reparsed: bool,
+    /// `None` if the statement could not be prepared again.
+    server_id: Option<u32>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct PreparedStatements {
+    by_id: BTreeMap<u32, Box<Prepared>>,
+    /// The statements with an open cursor or with long data on the server.
+    open: BTreeSet<u32>,
+    counter: u32,
+    /// 0 if the last preparation failed.
+    latest: u32,
+    text_bytes: usize,
+}
+
+impl PreparedStatements {
+    pub(crate) fn has_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    pub(super) fn context(&self, command: &Command) -> Option<&Settings> {
+        Some(&self.by_id.get(&command.prepared?)?.context)
+    }
+
+    /// MySQL parses a statement again, under the current settings, when the type of a parameter changes. If these differ
+    /// from the original ones, the result depends on earlier executions that a new server has not seen.
+    pub(super) fn has_same_meaning(&mut self, id: u32, current: &Arc<Settings>) -> bool {
+        let Some(prepared) = self.by_id.get_mut(&id).filter(|prepared| prepared.parameters > 0) else {
+            return true;
+        };
+        prepared.may_be_reparsed |=
+            !Arc::ptr_eq(&prepared.context, current) && !prepared.context.parses_like(current);
+        !(prepared.may_be_reparsed && prepared.has_moved)
+    }
+
+    /// Forgets all statements without reusing their ids.
+    pub(super) fn cleared(&self) -> PreparedStatements {
+        PreparedStatements { counter: self.counter, ..PreparedStatements::default() }
+    }
+
+    /// Records a new statement and returns the client's id for it.
+    pub(super) fn add(&mut self, command: &Command, ok: PreparedOk, context: Arc<Settings>) -> u32 {
+        loop {
+            self.counter = self.counter % (LATEST / 2) + 1;
+            if !self.by_id.contains_key(&self.counter) {
+                break;
+            }
+        }
+        let text = Some(command.argument()).filter(|text| self.text_bytes + text.len() <= TEXT_BYTES_MAX);
+        let prepared = Prepared {
+            text: text.unwrap_or_default().into(),
+            context,
+            statement: command.statement.clone(),
+            parameters: ok.parameters,
+            types: Vec::new(),
+            server_has_types: false,
+            has_moved: false,
+            may_be_reparsed: false,
+            server_id: Some(ok.id),
+        };
+        self.text_bytes += prepared.text.len();
+        self.by_id.insert(self.counter, Box::new(prepared));
+        self.latest = self.counter;
+        self.counter
+    }
+
+    /// Finds a command's statement and notes its parameter types, whether or not the command will reach a server.
+    pub(super) fn resolve(&mut self, command: &mut Command) {
+        if command.code == PREPARE {
+            self.latest = 0;
+        }
+        if !matches!(command.code, EXECUTE | BULK_EXECUTE | LONG_DATA | CLOSE | RESET | FETCH) {
+            return;
+        }
+        command.prepared = command.id().map(|id| if id == LATEST { self.latest } else { id });
+        if matches!(command.code, EXECUTE | BULK_EXECUTE)
+            && let Some(prepared) = command.prepared.and_then(|id| self.by_id.get_mut(&id))
+        {
+            command.statement.clone_from(&prepared.statement);
+            if let Some(place) = TypesPlace::find(command, prepared.parameters)
+                && place.is_filled
+                && let Some(types) =
+                    command.packet.get(place.at..place.at + 2 * usize::from(prepared.parameters))
+            {
+                types.clone_into(&mut prepared.types);
+                prepared.server_has_types = false;
+            }
+        }
+    }
+
+    /// Queues a command for the server, with the server's statement id and any types that the server lacks. Returns `None`
+    /// if this server cannot run the command.
+    pub(crate) fn forward(&mut self, command: &mut Command, server: &mut Link) -> Option<()> {
+        if let Some(id) = command.prepared {
+            let Some(prepared) = self.by_id.get_mut(&id) else {
+                // No statement has the id 0, so the server gives its own error.
+                command.overwrite(0, &[0; 4]);
+                server.put(&command.packet);
+                return Some(());
+            };
+            command.overwrite(0, &prepared.server_id?.to_le_bytes());
+            if command.code == LONG_DATA {
+                self.open.insert(id);
+            }
+            if let Some(place) = TypesPlace::find(command, prepared.parameters)
+                && !std::mem::replace(&mut prepared.server_has_types, true)
+                && !place.is_filled
+                && !prepared.types.is_empty()
+            {
+                let (before, after) = command.packet.split_at_checked(place.at)?;
+                let mut content = [&before[HEADER..], &prepared.types, after].concat();
+                content[place.flag_at - HEADER] |= place.flag;
+                return (content.len() < PART_MAX).then(|| server.put_content(0, &content));
+            }
+        }
+        server.put(&command.packet);
+        Some(())
+    }
+
+    pub(super) fn on_reply(&mut self, command: &Command, summary: &Summary) {
+        let Some(id) = command.prepared else { return };
+        let has_cursor = summary.status.is_some_and(|status| {
+            status.contains(StatusFlags::SERVER_STATUS_CURSOR_EXISTS)
+                && !status.contains(StatusFlags::SERVER_STATUS_LAST_ROW_SENT)
+        });
+        if has_cursor && command.code == EXECUTE {
+            self.open.insert(id);
+        } else if command.code != FETCH || !has_cursor && !summary.failed {
+            self.open.remove(&id);
+        }
+    }
+
+    /// Drops the long data and the cursor of a statement whose execution the port rejects, as a failed execution would.
+    pub(crate) async fn reset(&mut self, id: u32, server: &mut Server) -> Result<(), Failure> {
+        if self.open.remove(&id)
+            && let Some(server_id) = self.by_id.get(&id).and_then(|prepared| prepared.server_id)
+        {
+            server.call(RESET, &server_id.to_le_bytes()).await?;
+        }
+        Ok(())
+    }
+
+    /// Forgets a statement and returns the server's id for it.
+    pub(crate) fn close(&mut self, id: u32) -> Option<u32> {
+        self.open.remove(&id);
+        let prepared = self.by_id.remove(&id)?;
+        self.text_bytes -= prepared.text.len();
+        prepared.server_id
+    }
+
+    /// Prepares all statements on a new server, each with the settings of its first preparation. A statement that fails,
+    /// for example because its table was dropped, closes the session only if the client uses it again.
+    pub(super) async fn restore(
+        &mut self,
+        server: &mut Server,
+        current: &mut Settings,
+    ) -> Result<(), Failure> {
+        let mut statements = self.by_id.values_mut().peekable();
+        while let Some(first) = statements.next() {
+            let (context, mut bytes) = (Arc::clone(&first.context), first.text.len());
+            let mut batch = vec![first];
+            while let Some(next) =
+                statements.next_if(|next| next.context == context && bytes + next.text.len() < BATCH_BYTES)
+            {
+                bytes += ARGUMENT + next.text.len();
+                batch.push(next);
+            }
+            current.change_to(&context, server).await?;
+            batch.iter().for_each(|prepared| server.queue(PREPARE, &prepared.text));
+            for prepared in batch {
+                let ok = match server.answer(Shape::Prepared).await {
+                    Err(Failure::Refused(_)) => None,
+                    answer => reply::prepared(&answer?.first),
+                };
+                prepared.server_id = ok
+                    .filter(|ok| ok.parameters == prepared.parameters && !prepared.text.is_empty())
+                    .map(|ok| ok.id);
+                prepared.has_moved = true;
+                prepared.server_has_types = false;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The place of the parameter types in an execution's packet, and the flag that announces them.
+struct TypesPlace {
+    at: usize,
+    flag_at: usize,
+    flag: u8,
+    is_filled: bool,
+}
+
+impl TypesPlace {
+    fn find(command: &Command, parameters: u16) -> Option<TypesPlace> {
+        let (flag_at, flag, flag_len) = match command.code {
+            // The id, the cursor type, the iteration count and the NULL bitmap come first.
+            EXECUTE if parameters > 0 => (ARGUMENT + 9 + usize::from(parameters).div_ceil(8), 1, 1),
+            BULK_EXECUTE => (ARGUMENT + 4, 0x80, 2),
+            _ => return None,
+        };
+        let is_filled = command.packet.get(flag_at)? & flag != 0;
+        Some(TypesPlace { at: flag_at + flag_len, flag_at, flag, is_filled })
+    }
+}

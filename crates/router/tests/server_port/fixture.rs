@@ -1,0 +1,218 @@
+//! A router whose "servers" are TCP relays to one real server. Cutting a relay looks like a crash.
+
+use crate::client::{Client, DEPRECATE_EOF, Login};
+use std::net::{SocketAddr, TcpStream};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, JoinSet};
+use xenon_router::{AgentAccount, Options, Port, Router, Routes, Target};
+use xenon_testkit::{Base, Family, PlainServer};
+
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const USER: Login<'static> =
+    Login { user: "shop", password: "for-tests", schema: "a", capabilities: DEPRECATE_EOF, driver: "test" };
+
+const SCHEMA: &str = "
+    CREATE DATABASE a; CREATE DATABASE b;
+    CREATE USER shop IDENTIFIED BY 'for-tests'; GRANT ALL ON a.* TO shop; GRANT ALL ON b.* TO shop;
+    CREATE TABLE a.t (id INT AUTO_INCREMENT PRIMARY KEY, v MEDIUMTEXT) CHARSET utf8mb4; CREATE TABLE b.t LIKE a.t;
+    CREATE PROCEDURE a.put() BEGIN INSERT INTO t (v) VALUES ('put'); SELECT 1; END;
+    CREATE PROCEDURE a.put_and_fail() BEGIN INSERT INTO t (v) VALUES ('half'); SIGNAL SQLSTATE '45000'; END;
+    CREATE PROCEDURE a.output(OUT x INT) SET x = 7;
+    CREATE PROCEDURE a.hidden_variable() SELECT 8 INTO @hidden;
+    CREATE PROCEDURE a.hidden_setting() SET time_zone = '+09:00';
+    CREATE PROCEDURE a.hidden_table() BEGIN CREATE TEMPORARY TABLE t (id INT, v TEXT); SIGNAL SQLSTATE '45000'; END;
+    CREATE FUNCTION a.hidden_lock() RETURNS INT RETURN GET_LOCK('job', 20)";
+
+pub(crate) type Case = (&'static str, fn(&mut Fixture<'_>));
+
+/// Runs each case with a new router and empty tables.
+pub(crate) fn run(family: Family, cases: &[Case]) {
+    let Some(base) = Base::from_environment(family).unwrap() else {
+        return eprintln!("SKIPPED: no {family}; set {}", family.variable());
+    };
+    let server = PlainServer::start(&base).unwrap();
+    Fixture::new(&server, &base).admin.run(SCHEMA);
+    let fails = |(name, case): &&Case| {
+        println!("case {name}");
+        let mut fixture = Fixture::new(&server, &base);
+        fixture.empty_tables();
+        catch_unwind(AssertUnwindSafe(|| case(&mut fixture))).is_err()
+    };
+    let failed: Vec<_> = cases.iter().filter(fails).map(|(name, _)| name).collect();
+    assert!(failed.is_empty(), "failed: {failed:?}");
+}
+
+#[track_caller]
+pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !condition() {
+        assert!(Instant::now() < deadline, "the condition did not come true");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+}
+
+pub(crate) fn connect(address: SocketAddr, login: Login<'_>) -> Result<Client, u16> {
+    Client::log_in(TcpStream::connect(address).unwrap(), login)
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Health {
+    Running,
+    Hung,
+    Crashed,
+}
+
+pub(crate) struct Relay {
+    pub(crate) target: Target,
+    pub(crate) health: watch::Sender<Health>,
+    task: JoinHandle<()>,
+}
+
+async fn relay(listener: TcpListener, server: SocketAddr, health: watch::Receiver<Health>) {
+    let (mut connections, mut own_health) = (JoinSet::new(), health.clone());
+    loop {
+        let mut client = tokio::select! {
+            accepted = listener.accept() => accepted.unwrap().0,
+            _ = own_health.wait_for(|health| *health == Health::Crashed) => break,
+        };
+        let mut health = health.clone();
+        connections.spawn(async move {
+            let mut server = tokio::net::TcpStream::connect(server).await.unwrap();
+            let _ = (client.set_nodelay(true), server.set_nodelay(true));
+            tokio::select! {
+                biased;
+                _ = health.wait_for(|health| *health == Health::Hung) => {}
+                _ = tokio::io::copy_bidirectional(&mut client, &mut server) => return,
+            }
+            std::future::pending().await
+        });
+    }
+    drop(listener);
+    connections.shutdown().await;
+}
+
+pub(crate) struct Fixture<'a> {
+    pub(crate) server: &'a PlainServer,
+    pub(crate) base: &'a Base,
+    pub(crate) admin: Client,
+    pub(crate) router: Router,
+    pub(crate) routes: watch::Sender<Routes>,
+    pub(crate) write_port: SocketAddr,
+    pub(crate) read_port: SocketAddr,
+    primary: Option<Relay>,
+    term: u64,
+    pub(crate) runtime: Runtime,
+}
+
+impl<'a> Fixture<'a> {
+    pub(crate) fn new(server: &'a PlainServer, base: &'a Base) -> Self {
+        Self::with_options(server, base, |_| {})
+    }
+
+    pub(crate) fn with_options(server: &'a PlainServer, base: &'a Base, change: fn(&mut Options)) -> Self {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let (address, user, password) = (server.address, &server.admin.user, &server.admin.password);
+        let mut options = Options {
+            wait: PATIENCE * 2,
+            sessions_max: 100,
+            tls: Some(xenon_router::tls_of_its_own("localhost").unwrap()),
+            proxy_protocol: false,
+            allow_node_accounts: false,
+            agent_account: Some(AgentAccount::new(
+                &address.ip().to_string(),
+                address.port(),
+                Some(server.socket()),
+                user,
+                password,
+            )),
+        };
+        change(&mut options);
+        let routes = watch::Sender::new(Routes::default());
+        let router = Router::new(options, routes.subscribe());
+        let [write_port, read_port] = [Port::Primary, Port::Replica].map(|port| {
+            let listener = runtime.block_on(TcpListener::bind((address.ip(), 0))).unwrap();
+            let (address, router) = (listener.local_addr().unwrap(), router.clone());
+            runtime.spawn(async move { router.serve(listener, port).await });
+            address
+        });
+        let admin = connect(address, Login { user, password, schema: "", ..USER }).unwrap();
+        let mut fixture = Fixture {
+            server,
+            base,
+            admin,
+            router,
+            routes,
+            write_port,
+            read_port,
+            primary: None,
+            term: 0,
+            runtime,
+        };
+        fixture.fail_over();
+        fixture
+    }
+
+    pub(crate) fn is_mariadb(&self) -> bool {
+        self.base.family == Family::MariaDb
+    }
+
+    pub(crate) fn client(&self) -> Client {
+        connect(self.write_port, USER).unwrap()
+    }
+
+    pub(crate) fn empty_tables(&mut self) {
+        self.admin.run("TRUNCATE a.t; TRUNCATE b.t");
+    }
+
+    /// Returns the committed values of `a.t`.
+    pub(crate) fn stored(&mut self) -> String {
+        self.admin.run("SELECT v FROM a.t ORDER BY id")
+    }
+
+    /// Waits until the server runs the statement this many times.
+    pub(crate) fn wait_until_running(&mut self, sql: &str, count: u32) {
+        let query = format!("SELECT COUNT(*) FROM information_schema.processlist WHERE info = '{sql}'");
+        wait_until(|| self.admin.run(&query) == count.to_string());
+    }
+
+    pub(crate) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
+        self.runtime.block_on(async { tokio::time::timeout(PATIENCE, future).await }).expect("timed out")
+    }
+
+    pub(crate) fn relay(&self, term: u64) -> Relay {
+        let listener = self.block_on(TcpListener::bind((self.server.address.ip(), 0))).unwrap();
+        let (address, health) = (listener.local_addr().unwrap(), watch::Sender::new(Health::Running));
+        let task = self.runtime.spawn(relay(listener, self.server.address, health.subscribe()));
+        Relay {
+            target: Target { host: address.ip().to_string(), port: address.port(), term, opens: false },
+            health,
+            task,
+        }
+    }
+
+    pub(crate) fn set_draining(&self, draining: bool) {
+        self.routes.send_modify(|routes| routes.draining = draining);
+    }
+
+    /// Cuts all connections to the primary and names a new one.
+    pub(crate) fn fail_over(&mut self) {
+        self.term += 1;
+        let next = self.relay(self.term);
+        let target = next.target.clone();
+        if let Some(old) = self.primary.replace(next) {
+            old.health.send_replace(Health::Crashed);
+            self.block_on(old.task).unwrap();
+        }
+        self.routes.send_modify(|routes| (routes.primary, routes.draining) = (Some(target), false));
+    }
+
+    pub(crate) fn switch_over(&mut self) {
+        self.set_draining(true);
+        self.block_on(self.router.drained());
+        self.fail_over();
+    }
+}

@@ -1,0 +1,28 @@
+//! The client port in front of one real server. The tests change the routes themselves, so they need no cluster.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod client;
+mod differential;
+mod endings;
+mod fixture;
+mod logins;
+mod moves;
+mod transactions;
+
+/// Declares one test for each server family, which runs the cases on a shared server.
+macro_rules! on_both_families {
+    ($($case:ident),+ $(,)?) => {
+        const CASES: &[$crate::fixture::Case] = &[$((stringify!($case), $case)),+];
+
+        #[test]
+        fn on_mysql() {
+            $crate::fixture::run(xenon_testkit::Family::MySql, CASES);
+        }
+
+        #[test]
+        fn on_mariadb() {
+            $crate::fixture::run(xenon_testkit::Family::MariaDb, CASES);
+        }
+    };
+}
+use on_both_families;
