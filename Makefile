@@ -38,6 +38,9 @@ WITH_BROWSER = XENON_BROWSER=$$(scripts/browser dir || true) && export XENON_BRO
 # Prometheus' checker of rules and metrics; without it the one test of that says that it is skipped.
 WITH_PROMTOOL = PROMTOOL=$$(scripts/promtool || true) && export PROMTOOL
 
+# Database drivers for the tests of the client port; without them those tests say that they are skipped.
+WITH_DRIVERS = XENON_DRIVERS=$$(scripts/drivers dir || true) && export XENON_DRIVERS
+
 # The programs as first released, beside which those of this source must work; without them the one test of that says that it is
 # skipped.
 WITH_RELEASED = XENON_RELEASED_BIN_DIR=$$(scripts/released || true) && export XENON_RELEASED_BIN_DIR
@@ -79,7 +82,7 @@ play: ## Start a cluster of three real servers here, to look at and to break
 	exec '$(BIN_DIR)/xenoncli' playground $(ARGS)
 
 test: setup ## Run the main test suite, real servers included (`make nightly` runs the rest)
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && \
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_DRIVERS) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	$(WITH_PREVIOUS) && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
@@ -122,13 +125,14 @@ api-fuzz: ## Throw generated requests at the HTTP API of a real agent, and check
 	@cargo build --profile $(PROFILE) -p xenon-agent && \
 	XENON_BIN_DIR='$(BIN_DIR)' scripts/schemathesis $(ARGS)
 
-lint: ## Check format, clippy's findings, the purity of the deciding crates, the scripts, and the dashboard
+lint: ## Check format, clippy's findings, the purity of the deciding crates, the scripts, the dashboard and the driver tests
 	@scripts/setup lint
 	cargo fmt --all --check
 	shellcheck $$(grep -slE '^#!.*(bash|/sh)' scripts/* tests/tools/* packaging/* packaging/debian/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
 	scripts/weblint
+	scripts/drivers lint
 	cargo clippy --workspace --all-targets -- -D warnings
 
 deb: ## Build the Debian package (PROFILE=dev: quickly, not optimised)
@@ -175,4 +179,5 @@ clean-cache: ## Remove the fetched MySQL server, the test runner and the linters
 	@scripts/mariadb clean
 	@scripts/browser clean
 	@scripts/weblint clean
+	@scripts/drivers clean
 	rm -rf '$(CACHE)/tools' '$(CACHE)'/released-*

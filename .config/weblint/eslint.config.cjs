@@ -67,4 +67,6 @@ module.exports = [
   },
   // The one script that runs before the page is painted.
   { files: ['**/theme.js'], languageOptions: { sourceType: 'script' } },
+  // The driver test runs in Node.
+  { files: ['**/*.cjs'], languageOptions: { sourceType: 'commonjs' } },
 ];

@@ -18,6 +18,7 @@ mod data_folder;
 mod disks;
 mod doctor;
 mod drain;
+mod drivers;
 mod dump_files;
 mod encrypted_logs;
 mod fencing;
