@@ -12,7 +12,7 @@ fn batch(from: u64, count: u64, subject: Subject) -> Batch {
 }
 
 #[test]
-fn i1_to_i7_hold_in_some_hundred_runs() {
+fn i1_to_i8_hold_in_some_hundred_runs() {
     let summary = batch(1, SEEDS, Subject::real()).run(&|line| println!("{line}"));
     assert_eq!(summary.failures, []);
     assert!(summary.elections > SEEDS && summary.acknowledged > SEEDS * 100, "{summary:?}");
@@ -111,6 +111,7 @@ fn what_is_rarely_met_is_found_by_its_schedule() {
         ("fourth-voter", FIVE_VOTE, "I2"),
         ("count-unacknowledged-marker", MARKER_COUNTS, "I6"),
         ("marker-waits-for-ever", COPY_BESIDE_A_MARKER, "I6"),
+        ("chosen-node-leads", include_str!("../schedules/all-may-lack-rows.txt"), "I8"),
         ("kill-hard", CUT_OFF, "I2"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),

@@ -22,9 +22,9 @@ pub struct SurvivorFacts {
     pub is_witness: bool,
     /// What its server has received; `None` while that does not answer.
     pub position: Option<Position>,
-    /// The `server_uuid` of its server; `None` from an older agent.
+    /// Its `server_uuid`, unless it was the primary of its last marker's term; `None` from an older agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub server_uuid: Option<Uuid>,
+    pub replica_uuid: Option<Uuid>,
     /// Its vote counts only together with all the others' (S3).
     pub is_in_doubt: bool,
     /// Why its data may be incomplete, whatever its GTID set says.

@@ -56,11 +56,10 @@ impl<'a> Survivors<'a> {
 
     /// Returns whether no member has a transaction of a primary that this position lacks.
     pub fn is_most_recent(&self, position: &Position) -> bool {
-        self.positions().all(|(id, facts, other)| {
+        self.positions().all(|(_, facts, other)| {
             // Writes on a replica are errant, even if no leader was left to notice them.
-            let was_replica = facts.primary.as_ref().is_some_and(|primary| primary.node != *id);
             let mut replicated = other.clone();
-            if let Some(own) = facts.server_uuid.filter(|_| was_replica) {
+            if let Some(own) = facts.replica_uuid {
                 replicated.data = other.data.without_uuid(&own);
             }
             position.at_least_as_recent_as(&replicated)

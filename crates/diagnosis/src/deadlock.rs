@@ -108,7 +108,8 @@ impl Cluster<'_> {
         Some(NoPrimary::because(match alive().all(|status| status.warns_of(&[Code::ApplierStopped])) {
             true => {
                 "no primary: no node may lead, because every applier has stopped on an error (see below). Correct its \
-                     cause on one node, with sql_log_bin=0, and do not skip the transaction"
+                     cause on one node, with sql_log_bin=0, and do not skip the transaction (\"Repair a stopped applier\" in \
+                 docs/node-not-back.md)"
             }
             false => "no primary: no node may lead; see below why, and what to do",
         }))

@@ -35,8 +35,8 @@ pub struct Election {
     pub(crate) role: Role,
     /// The leader of the current term, heard or not; forgotten when the term changes.
     pub(crate) leader: Option<KnownLeader>,
-    /// F2, MariaDB: the transactions of the last leader that this node followed, unless it has led since.
-    pub(crate) last_leader_had: Option<GtidSet>,
+    /// F2, MariaDB: the term and the transactions of the last leader that this node followed.
+    pub(crate) last_leader_had: Option<(Term, GtidSet)>,
     /// A leader was heard within T (V1).
     pub(crate) leader_fresh: bool,
     /// Pre-votes that get a yes as soon as the leader is no longer fresh.

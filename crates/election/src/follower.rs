@@ -7,7 +7,7 @@ use crate::group::{ConfigId, GroupConfig};
 use crate::ids::{NodeId, Term};
 use crate::message::{LeaderInfo, Message};
 use crate::rules::Rule;
-use xenon_gtid::GtidSet;
+use xenon_gtid::{GtidSet, mariadb};
 
 impl Election {
     #[expect(clippy::too_many_arguments, reason = "the fields of one message")]
@@ -155,7 +155,7 @@ impl Election {
         if leader.info.observation == 0 {
             return;
         }
-        let leader_had = server.waits_for_one.then(|| leader.info.received.clone());
+        let leader_had = server.waits_for_one.then(|| (self.record.term, leader.info.received.clone()));
         let mut extra = server.received.subtract(&leader.info.received).without_uuid(&config.cluster);
         if let Some(own) = &leader.info.server_uuid {
             // A follower may hold what its leader has written and not yet marked executed.
@@ -206,10 +206,13 @@ impl Election {
     /// F2, MariaDB: a write on a replica stops its applier. If the leader is lost before it confirms that write as errant,
     /// this node could neither lead nor vote for another. By I2, no client was promised what that leader lacked.
     fn declare_own_writes_errant(&mut self, out: &mut Out) {
-        let (Some(had), Some(server)) = (&self.last_leader_had, &self.local.server) else { return };
-        if server.cannot_apply && !self.leader_fresh {
-            let own =
-                server.received.only_uuid(&server.server_uuid).subtract(had).subtract(&self.local.harmless);
+        let (Some((term, had)), Some(server)) = (&self.last_leader_had, &self.local.server) else { return };
+        if self.leader_fresh || !server.cannot_apply || self.role != Role::Follower {
+            return;
+        }
+        let own = server.received.only_uuid(&server.server_uuid).subtract(had).subtract(&self.local.harmless);
+        // Writes of a later term are this node's as a primary.
+        if mariadb::last_term(&own).is_some_and(|written_in| written_in <= *term) {
             self.set_errant(self.record.errant.union(&own), out);
         }
     }

@@ -171,7 +171,6 @@ impl Election {
         self.leader = None;
         self.leader_fresh = false;
         self.just_started = false;
-        self.last_leader_had = None;
         self.patient.clear();
         let server = self.local.server.as_ref().map(|server| server.server_uuid);
         self.led = server.map(|server| Led { term: self.record.term, server });

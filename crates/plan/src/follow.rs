@@ -25,6 +25,8 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
     }
     let own = seen.harmless_here.intersect(&server.executed);
     if server.takes_in_order && !own.is_empty() && seen.binlog_reset == BinlogReset::Allowed {
+        // On a former primary they may still wait for an acknowledgement, and must commit before the log is reset.
+        semi_sync_source_off(server, seen, plan);
         plan.push(
             Step::ForgetOwn { gtids: own },
             "they change no rows, and the source gives out the same numbers (FLUSH and the like)",

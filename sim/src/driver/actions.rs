@@ -8,7 +8,7 @@ use crate::world::queue::{Happening, MS};
 use std::net::{IpAddr, Ipv4Addr};
 use xenon_api::{Envelope, Reply, Request};
 use xenon_election::NodeId;
-use xenon_node::{Action, DutiesOutcome, FollowUp, Input, Known, Note, SurvivorAnswer, purge_answer};
+use xenon_node::{Action, FollowUp, Input, Note, SurvivorAnswer, purge_answer};
 
 impl World {
     pub(super) fn carry_out(&mut self, at: usize, action: Action) {
@@ -83,14 +83,7 @@ impl World {
                 self.tell_agent(at, 3 * MS, Input::Sources { own, servers });
             }
             Action::ObserveDuties { .. } => {
-                // A fake primary has no duties, but their note is how a restarted agent knows the last primary.
-                let leader = self.nodes[at].agent.as_ref().and_then(|agent| agent.core().leader().cloned());
-                let known = leader.map(|of| Known { of, duties: Default::default() });
-                self.tell_agent(
-                    at,
-                    2 * MS,
-                    Input::Duties(Box::new(DutiesOutcome { known, ..Default::default() })),
-                );
+                self.tell_agent(at, 2 * MS, Input::Duties(Box::default()));
             }
             Action::AskSurvivors { others, question } => {
                 let answers = others.into_iter().map(|id| {

@@ -31,6 +31,14 @@ impl World {
         }
     }
 
+    /// The exception to I8: on MariaDB, a row written on a replica takes a sequence number of the primary, and strict mode
+    /// then refuses the relay log. If that has happened on every remaining voter, only a repair in SQL helps.
+    fn is_blocked_by_errant_write(&self, node: &Node) -> bool {
+        let server = &node.mysqld;
+        server.in_binlog.intersects(&self.history.errant_writes)
+            && server.relay.iter().any(|tx| !server.in_binlog.contains(&tx.gtid) && server.refuses(&tx.gtid))
+    }
+
     /// Returns whether the premise holds. A lost leader may have changed the members without telling the survivors, so
     /// it must hold for the newest config and for the newest one that a survivor has.
     fn survivors_suffice(&self) -> bool {
@@ -39,7 +47,11 @@ impl World {
             let members = survivors().filter(|node| config.members.contains_key(&node.id));
             let missing = members
                 .fold(self.history.all_acknowledged(), |rest, node| rest.subtract(&node.mysqld.on_disk()));
+            let can_apply = |node: &Node| {
+                config.is_voter(&node.id) && !node.witness && !self.is_blocked_by_errant_write(node)
+            };
             missing.is_empty()
+                && survivors().any(can_apply)
                 && survivors().filter(|node| config.is_voter(&node.id)).count() >= config.majority()
         };
         newest_config(self.nodes.iter()).is_some_and(suffice)

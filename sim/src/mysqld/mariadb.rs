@@ -54,7 +54,7 @@ impl Mysqld {
     }
 
     /// Strict mode: the transaction comes too late for the binlog.
-    pub(super) fn refuses(&self, gtid: &Gtid) -> bool {
+    pub(crate) fn refuses(&self, gtid: &Gtid) -> bool {
         self.is_mariadb && self.last().is_some_and(|last| last.number >= gtid.number)
     }
 

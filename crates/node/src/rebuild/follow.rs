@@ -107,7 +107,11 @@ fn stuck(cx: &Context) -> Option<Stuck> {
     // F2: until a leader is compared with what the copy has, this is still said of the data before it.
     let errant = cx.core.record().errant.clone();
     let errant = if server.is_some() && cx.core.leader().is_some() { errant } else { Default::default() };
-    if let Some(need) = Need::of(&cx.server.faults().folder, server, &errant, None) {
+    // The host may have lost power since the copy was proved.
+    let loss = cx.core.record().possible_loss.as_ref().filter(|loss| loss.rows);
+    if let Some(need) =
+        Need::of(&cx.server.faults().folder, server, &errant, loss.map(|loss| loss.reason.as_str()))
+    {
         return Some(Stuck::Needs(need));
     }
     let replication = server?.replication.as_ref()?;

@@ -25,7 +25,7 @@ struct Note {
     start: String,
     #[serde(rename = "life")]
     history: RunHistory,
-    /// The term whose marker was acknowledged here last.
+    /// The term whose marker was acknowledged here last, in this run or an earlier one.
     #[serde(default)]
     promoted_in: u64,
     /// An agent has started the server read-only, or has seen it so.
@@ -78,6 +78,11 @@ impl HistoryNote {
         (!self.note.start.is_empty()).then_some(&self.note.history)
     }
 
+    /// Returns the last term in which this server opened as the primary; 0 if none is known.
+    pub(crate) fn promoted_in(&self) -> u64 {
+        self.note.promoted_in
+    }
+
     pub(crate) fn primary_in(&self) -> Option<u64> {
         self.known().and_then(|history| history.primary_in)
     }
@@ -107,13 +112,26 @@ impl HistoryNote {
             let history = RunHistory { boot, ..RunHistory::default() };
             let before = self.run_before();
             let holes = self.note.holes.take();
-            self.note = Note { start, history, kept_closed: is_ours, before, holes, ..Note::default() };
+            self.note = Note {
+                start,
+                history,
+                kept_closed: is_ours,
+                before,
+                holes,
+                promoted_in: self.note.promoted_in,
+                ..Note::default()
+            };
         }
     }
 
     /// The server is being started, or others may have started it: the history of its last run is over.
     pub(super) fn is_over(&mut self) {
-        self.note = Note { before: self.run_before(), holes: self.note.holes.take(), ..Note::default() };
+        self.note = Note {
+            before: self.run_before(),
+            holes: self.note.holes.take(),
+            promoted_in: self.note.promoted_in,
+            ..Note::default()
+        };
     }
 
     /// The run of mysqld that was observed last.

@@ -98,6 +98,8 @@ impl Members {
         let me = cx.core.id();
         let loss = record.possible_loss.as_ref();
         let ago_ms = |at: &Instant| u64::try_from(cx.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX);
+        let position = cx.core.position_hint();
+        let was_replica = position.as_ref().is_some_and(|it| it.marker > cx.server.history().promoted_in());
         SurvivorFacts {
             cluster: config.map(|config| config.cluster),
             config: config.map(|config| config.id).unwrap_or_default(),
@@ -105,8 +107,8 @@ impl Members {
             leader: cx.core.leader().cloned(),
             is_disabled: cx.core.state() == xenon_election::State::Stopped,
             is_witness: config.is_some_and(|config| config.is_witness(me)) || cx.config.raft.witness,
-            position: cx.core.position_hint(),
-            server_uuid: record.server_uuid,
+            position,
+            replica_uuid: record.server_uuid.filter(|_| was_replica),
             is_in_doubt: loss.is_some(),
             incomplete: loss.filter(|loss| loss.rows || loss.holes).map(|loss| loss.reason.clone()),
             unfit: cx.core.unfit_server(),
