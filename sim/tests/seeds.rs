@@ -79,18 +79,19 @@ const RELAY_LOGS_COUNT: &str = "seed 1 nodes 3 mariadb 1 length 20000
 const FIVE_VOTE: &str = "seed 84 nodes 5 mariadb 1 length 20072
     9486 split n2+n4+n5 all 11934";
 
-/// MariaDB: a leader writes its marker while nobody hears it.
-const MARKER_COUNTS: &str = "seed 3635 nodes 5 spares 1 mariadb 1 length 14795
-    5165 split n1 all 1325
-    7594 split n2+n4+n6 all 3120";
+/// MariaDB: the only node that could acknowledge the new leader's marker needs a copy first.
+const COPY_BESIDE_A_MARKER: &str = "seed 2 nodes 3 mariadb 1 length 45000
+    6000 power-loss n3 36000
+    40000 host-lost n1";
 
-/// MariaDB: those that would acknowledge a marker need a copy first.
-const COPY_BESIDE_A_MARKER: &str = "seed 1095 nodes 5 mariadb 1 length 20413
-    7280 split n2+n3+n4+n5+n6 all 2331
-    10138 split n2+n5+n6 all 7162";
+/// n3 has to fetch transactions from n2, which cannot apply them.
+const RESCUE: &str = "seed 2 nodes 3 length 20000
+    5000 applier-broken n2 15000
+    6000 cut n1 n3 servers 14000
+    7500 leader-lost";
 
 /// MariaDB: a primary's commits wait when it is deposed, and it is rewound.
-const CUT_OFF: &str = "seed 2 nodes 3 mariadb 1 length 15000
+const CUT_OFF: &str = "seed 3 nodes 3 mariadb 1 length 15000
     6000 split n1 all 5000";
 
 /// It breaks no invariant, since a leader whose commits are stuck gives way in the end.
@@ -109,9 +110,10 @@ fn what_is_rarely_met_is_found_by_its_schedule() {
     for (name, text, invariant) in [
         ("forget-relay-files", RELAY_LOGS_COUNT, "I2"),
         ("fourth-voter", FIVE_VOTE, "I2"),
-        ("count-unacknowledged-marker", MARKER_COUNTS, "I6"),
-        ("marker-waits-for-ever", COPY_BESIDE_A_MARKER, "I6"),
+        ("count-unacknowledged-marker", COPY_BESIDE_A_MARKER, "L2"),
+        ("marker-waits-for-ever", COPY_BESIDE_A_MARKER, "I8"),
         ("chosen-node-leads", include_str!("../schedules/all-may-lack-rows.txt"), "I8"),
+        ("rescue-with-a-hole", RESCUE, "W2"),
         ("kill-hard", CUT_OFF, "I2"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),

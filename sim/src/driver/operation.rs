@@ -514,6 +514,7 @@ impl World {
         }
         self.nodes[at].mysqld.applier = false;
         let server = &self.nodes[at].mysqld;
+        let fetched = gtids;
         let leaves_out = usize::from(self.setup.mutant == Some(Mutant::RescueWithAHole));
         let tail = &tail[leaves_out.min(tail.len())..];
         let gtids: GtidSet = tail.iter().map(|tx| tx.gtid).collect();
@@ -524,6 +525,7 @@ impl World {
         if !server.executed.contains_set(&gtids) {
             return false;
         }
+        self.check_rescued(at, &fetched);
         if let Some(operation) = self.nodes[at].operation.as_mut() {
             operation.outcome =
                 Some(OperationOutcome::Rescued { ticket, result: Ok((tail.len() as u64, 100)) });

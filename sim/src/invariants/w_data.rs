@@ -25,6 +25,14 @@ impl World {
         self.check_last_copy("W4", at, gtids);
     }
 
+    /// W2: a rescue that reports success has executed every fetched transaction.
+    pub(crate) fn check_rescued(&mut self, at: usize, fetched: &GtidSet) {
+        let hole = fetched.subtract(&self.nodes[at].mysqld.executed);
+        if !hole.is_empty() {
+            self.history.broken("W2", format!("{} finishes a rescue without {hole}", self.nodes[at].id));
+        }
+    }
+
     /// Binary logs go while a member that replicates steadily still needs them. One whose agent cannot be asked may be
     /// given up all the same.
     pub(crate) fn check_purge(&mut self, at: usize, gtids: &GtidSet) {

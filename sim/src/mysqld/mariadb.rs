@@ -284,7 +284,11 @@ impl World {
             && is_first
             && self.setup.mutant != Some(Mutant::MarkerWaitsForEver)
         {
-            let until = server.committed + 1;
+            let (gtid, until) = (server.binlog[server.committed].gtid, server.committed + 1);
+            // L2: a marker that is committed without an acknowledgement does not allow the server to open.
+            if server.read_only {
+                self.nodes[at].mysqld.marker.take_if(|marker| *marker == gtid);
+            }
             self.commit_until(at, until);
         }
     }

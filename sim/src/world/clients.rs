@@ -4,6 +4,7 @@ use super::World;
 use super::queue::{Happening, MS, SECOND, Us};
 use crate::mysqld::Tx;
 use crate::mysqld::commit::Write;
+use crate::schedule::Fault;
 
 /// How long a client waits for its OK before it goes elsewhere; the commit knows nothing of it.
 const PATIENCE: Us = 4 * SECOND;
@@ -25,6 +26,9 @@ impl World {
         if self.clients[client].turn != turn || is_over {
             return;
         }
+        if self.clients[client].waiting && self.awaits_release() {
+            return self.plan(SECOND, Happening::Client { client, turn });
+        }
         let turn = turn + 1;
         self.clients[client] = Client { turn, waiting: true };
         let Some(at) = self.where_to() else { return self.next_turn(client, 50 * MS) };
@@ -36,6 +40,12 @@ impl World {
                 self.plan(patience, Happening::Client { client, turn });
             }
         }
+    }
+
+    /// A new commit would release those whose acknowledgements were lost, and hide an agent that fails to do so.
+    fn awaits_release(&self) -> bool {
+        self.healed.is_some_and(|at| self.now < at + 30 * SECOND)
+            && self.schedule.entries.iter().any(|entry| matches!(entry.fault, Fault::LostAcks { .. }))
     }
 
     /// Mostly by the address; now and then straight to some node, as one does who knows no address.

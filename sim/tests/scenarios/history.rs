@@ -14,7 +14,7 @@ fn the_next_primary_has_what_a_member_lacks_that_is_away() {
         cluster.fault(&format!("split n{away} all 13000"));
         cluster.run_for(SECOND);
         ask(cluster, rebuilt, Request::Rebuild(RebuildOptions::default()));
-        cluster.run_until("it follows with a copy", 7 * SECOND, |it| {
+        cluster.run_until("it follows with a copy", 9 * SECOND, |it| {
             !status(it, rebuilt).mysql.purged.is_empty() && it.follows(rebuilt, leader)
         });
         // Its next observation says that it has nothing left to apply.

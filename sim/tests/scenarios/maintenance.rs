@@ -148,7 +148,10 @@ fn a_pause_ends_at_its_time_while_a_leader_serves() {
         cluster.run_for(8 * SECOND);
         let (one, other) = others(leader);
         assert!(paused(cluster, one).is_some() && !cluster.is_open(one) && !cluster.is_open(other));
-        ask(cluster, one, Request::Resume);
+        // T4: only the node that is resumed campaigns, so it must not be behind.
+        let most_recent =
+            std::cmp::max_by_key(one, other, |node| status(cluster, *node).mysql.executed.count());
+        ask(cluster, most_recent, Request::Resume);
         another_serves(cluster, leader, 20 * SECOND);
     });
 }
