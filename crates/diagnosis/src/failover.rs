@@ -52,7 +52,7 @@ impl Cluster<'_> {
         if standbys.iter().all(|it| it.member.witness) {
             let text = match others().all(|it| it.witness) {
                 true => {
-                    "only one copy of the data exists, and no other node can take over; to add some: xenoncli cluster add NODE,NODE"
+                    "this is the only copy, and no node can take over; to add some: xenoncli cluster add NODE,NODE"
                 }
                 false => "no other node can take over, because idle nodes are never elected",
             };

@@ -50,6 +50,8 @@ impl Cluster<'_> {
         let warning = match silence {
             _ if has_moved => Code::NodeDown.warning("no answer at this endpoint from the member list"),
             Silence::Unreachable(reason) => {
+                // Without the endpoint, several nodes share one line.
+                let reason = reason.replace(&format!(" by {id}"), "");
                 Code::NodeDown.warning(format!("no answer ({reason})")).with_command(Command::StartAgent)
             }
             Silence::Timeout(after) => Code::NodeDown.warning(format!(
