@@ -11,6 +11,7 @@ mod client_port;
 mod closed_start;
 mod commits_wait;
 mod connections;
+mod corrupt_data;
 mod cut_off;
 mod cut_short;
 mod dashboard;

@@ -122,6 +122,10 @@ impl Rebuild {
             .as_ref()
             .filter(|possible_loss| possible_loss.rows)
             .map(|possible_loss| possible_loss.reason.as_str());
+        let lost_rows = lost_rows.or(cx
+            .server
+            .is_data_corrupt()
+            .then_some("InnoDB finds its files corrupt, and mysqld does not start"));
         let need = Need::of(&cx.server.faults().folder, cx.server.observed(), &record.errant, lost_rows);
         need.or_else(|| self.gaps.need()).or_else(|| self.gaps.unlogged.need())
     }

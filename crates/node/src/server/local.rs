@@ -73,6 +73,8 @@ pub(crate) struct Local {
     pub(super) mysqld_error: String,
     /// How often mysqld has exited, within how many milliseconds, without an answer since.
     pub(super) crash_loop: Option<(usize, u64)>,
+    /// The number of consecutive starts that InnoDB aborted because its files are corrupt.
+    pub(super) corrupt_starts: u32,
     pub(super) op: Option<Running>,
     pub(super) last_op: u64,
     pub(super) account: AccountWatch,
@@ -229,6 +231,7 @@ impl Local {
             restarts: RestartPolicy::default(),
             mysqld_error: String::new(),
             crash_loop: None,
+            corrupt_starts: 0,
             op: None,
             last_op: 0,
             account: AccountWatch::default(),

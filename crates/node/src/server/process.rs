@@ -28,6 +28,10 @@ const FIND_INTERVAL: Duration = Duration::from_secs(60);
 const START_AFTER_ELECTION_DELAY: Duration = Duration::from_millis(300);
 /// No server waits longer than this for its next start while nobody takes writes: a majority may need it.
 const NEEDED_START_DELAY: Duration = Duration::from_secs(5);
+/// The server's error log has this text when InnoDB cannot recover its files. The exit code is that of any failed start.
+const INNODB_CORRUPTION: &str = "with error Data structure corruption";
+/// The data counts as corrupt after this many such starts in a row.
+const CORRUPT_STARTS: u32 = 2;
 
 impl Server {
     pub(crate) fn start_mysqld(&mut self, cx: &ServerContext, out: &mut Out) {
@@ -160,9 +164,20 @@ impl Server {
             let what = format!("mysqld of {} had ended: {text}", cx.core.id());
             out.tell_leader(FollowUp { what, ..FollowUp::default() });
         }
+        let is_corrupt = !self.local.has_answered && text.contains(INNODB_CORRUPTION);
+        self.local.corrupt_starts = if is_corrupt { self.local.corrupt_starts.saturating_add(1) } else { 0 };
+        if self.local.corrupt_starts == 1 {
+            // The back-off of earlier crashes must not delay the start that confirms the corruption.
+            self.local.restarts.reset();
+        }
         self.local.mysqld_error = text;
         self.local.hold_until = Some(cx.now + tail::HOLD_WINDOW);
         self.schedule_start(cx, u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX));
+    }
+
+    /// Returns whether mysqld cannot start because InnoDB finds its files corrupt.
+    pub(crate) fn is_data_corrupt(&self) -> bool {
+        self.local.corrupt_starts >= CORRUPT_STARTS
     }
 
     /// The warning about a crash loop, with the time of the next start.
@@ -285,6 +300,7 @@ impl Server {
             (Verdict::Starting, Verdict::Serving) => {
                 out.log(EventKind::Mysqld, "mysqld answers");
                 self.local.crash_loop = None;
+                self.local.corrupt_starts = 0;
                 ask_paths(out);
                 self.local.observe_soon = true;
             }
