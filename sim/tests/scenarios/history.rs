@@ -11,10 +11,14 @@ fn the_next_primary_has_what_a_member_lacks_that_is_away() {
         let others: Vec<usize> = (1..=5).filter(|node| *node != leader).collect();
         // Of equals the first one would lead.
         let (rebuilt, away) = (others[0], others[3]);
-        cluster.fault(&format!("split n{away} all 13000"));
+        // The slowest copy takes longer than binary logs are kept for an absent member.
+        for node in 1..=5 {
+            ask(cluster, node, Request::PurgeBinlog { on: false });
+        }
+        cluster.fault(&format!("split n{away} all 20000"));
         cluster.run_for(SECOND);
         ask(cluster, rebuilt, Request::Rebuild(RebuildOptions::default()));
-        cluster.run_until("it follows with a copy", 9 * SECOND, |it| {
+        cluster.run_until("it follows with a copy", 14 * SECOND, |it| {
             !status(it, rebuilt).mysql.purged.is_empty() && it.follows(rebuilt, leader)
         });
         // Its next observation says that it has nothing left to apply.
@@ -23,7 +27,7 @@ fn the_next_primary_has_what_a_member_lacks_that_is_away() {
         cluster.run_until("another primary", 3 * SECOND, |it| others.iter().any(|node| it.is_open(*node)));
         let new = cluster.leader();
         assert!(!cluster.follows(away, new), "it is back too soon");
-        cluster.run_until("who was away follows", 10 * SECOND, |it| it.follows(away, new));
+        cluster.run_until("who was away follows", 20 * SECOND, |it| it.follows(away, new));
         assert_eq!(cluster.logged(away, "rebuild"), 0);
         cluster.heal();
     });

@@ -421,6 +421,7 @@ impl Rebuild {
         let Some(job) = &mut self.job else { return };
         job.journal.phase = phase;
         job.obstacle.clear();
+        job.proof_is_told = false;
         job.attempt = Attempt::NotYet;
         (job.killed, job.may_stop, job.applied, job.core_is_told) = (None, false, None, false);
         job.line(line.clone());
