@@ -155,6 +155,7 @@ client.listen=
 client.read-listen=
 client.read-lag=5000
 client.wait=10000
+client.drain=2000
 client.max-connections=2000
 client.tls-cert=
 client.tls-key=
