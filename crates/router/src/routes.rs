@@ -10,7 +10,7 @@ pub struct Target {
     /// The term in which the server became the primary; 0 for a replica. A server that is elected again is a new target,
     /// because it may have ended its sessions in between.
     pub term: u64,
-    /// The server is being promoted and may not have applied every transaction yet. Sessions log in and wait there.
+    /// The server is being promoted and may not have applied every transaction yet. Moving sessions wait there.
     pub opens: bool,
 }
 

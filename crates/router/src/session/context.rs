@@ -32,7 +32,7 @@ pub(super) struct Context {
 pub(super) struct Retry {
     until: Instant,
     attempts: u32,
-    /// The primary has refused a write, so the routes may be outdated.
+    /// A primary has refused the command before.
     pub(super) was_refused: bool,
 }
 
@@ -138,7 +138,8 @@ impl Context {
     pub(super) async fn connect(&mut self) -> Result<Server, Failure> {
         let mut retry = Retry::new(self);
         loop {
-            if let Some(target) = self.claim_target(&retry) {
+            // A relayed login cannot be retried, and a server that is not open may be offline or lack the account.
+            if let Some(target) = self.claim_target(&retry).filter(|target| !target.opens) {
                 let connected = self.unless_replaced(&target, login::connect(&target, self.proxied())).await;
                 if let Some(server) = unless_temporary(connected)? {
                     return Ok(server);

@@ -327,3 +327,18 @@ impl Session {
         self.client.flush().await.map_err(|_| End::ClientLeft)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An idle connection may take 16 KiB. Its buffers and settings need the rest.
+    #[test]
+    fn idle_session_is_small() {
+        fn result_size<A, B, C, D, R>(_: impl Fn(A, B, C, D) -> R) -> usize {
+            size_of::<R>()
+        }
+        let bytes = result_size(serve) + size_of::<Session>();
+        assert!(bytes < 4 << 10, "{bytes}");
+    }
+}

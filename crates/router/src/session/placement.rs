@@ -23,7 +23,7 @@ impl Session {
     /// Returns whether commands can go to the current server without further checks.
     pub(super) fn is_in_place(&mut self) -> bool {
         let (port, routes) = (self.context.port, self.context.routes.borrow());
-        let is_right = |server: &Server| !server.target.opens && !port.has_replaced(&routes, &server.target);
+        let is_right = |server: &Server| !port.has_replaced(&routes, &server.target);
         // A drain ends when the election begins, which is before the routes name the new primary.
         let has_open_primary = routes.primary.as_ref().is_some_and(|primary| !primary.opens);
         self.awaits_primary = port.is_draining(&routes) || self.awaits_primary && !has_open_primary;
@@ -163,8 +163,6 @@ impl Session {
             }
             if self.server.is_none() {
                 self.try_move(&mut next, retry).await?;
-            } else if !self.context.is_draining() {
-                self.check_opened().await?;
             }
             self.context.set_busy(true);
             if self.is_in_place() {
@@ -191,17 +189,6 @@ impl Session {
         }
     }
 
-    /// Checks whether the server at which the client logged in has finished its promotion.
-    async fn check_opened(&mut self) -> Result<(), End> {
-        let Some(server) = self.server.as_mut().filter(|server| server.target.opens) else { return Ok(()) };
-        match server.is_writable().await {
-            Ok(is_writable) => server.target.opens = !is_writable,
-            Err(Failure::Refused(_)) if !self.is_started => server.target.opens = false,
-            Err(_) => self.drop_server()?,
-        }
-        Ok(())
-    }
-
     /// Makes one attempt to continue the session on the server that the routes name.
     async fn try_move(&mut self, next: &mut Option<Server>, retry: &Retry) -> Result<(), End> {
         let Some(target) = self.context.claim_target(retry) else { return Ok(()) };
@@ -212,12 +199,12 @@ impl Session {
                 Some(server) => server,
                 None => login::log_in(&target, context.proxied(), handshake, credential).await?,
             };
-            // Until the promotion is over, the server may lack the session's schema and tables.
-            if (target.opens || retry.was_refused) && !server.is_writable().await? {
+            // Until the promotion is over, the server may lack the session's schema and tables. The routes can also
+            // still name a primary that has been fenced.
+            if (target.opens || context.port == Port::Primary) && !server.is_writable().await? {
                 *next = Some(server);
                 return Ok(None);
             }
-            server.target.opens = false;
             let account = state.restore(&mut server).await?;
             context.check_account(&account, &server)?;
             Ok(Some(server))

@@ -263,6 +263,16 @@ impl Client {
         self.command(&command)
     }
 
+    pub(crate) fn open_cursor(&mut self, statement: usize) -> Reply {
+        self.command(&[&[0x17][..], &self.statements[statement], &[1, 1, 0, 0, 0]].concat())
+    }
+
+    /// Fetches up to 100 rows and returns their number.
+    pub(crate) fn fetch(&mut self, statement: usize) -> usize {
+        self.send(&[&[0x1C][..], &self.statements[statement], &[100, 0, 0, 0]].concat());
+        std::iter::repeat_with(|| self.read().unwrap()).take_while(|packet| packet[0] == 0).count()
+    }
+
     pub(crate) fn send_long_data(&mut self, statement: usize, data: &str) {
         self.send(&[&[0x18][..], &self.statements[statement], &[0, 0], data.as_bytes()].concat());
     }

@@ -9,6 +9,7 @@ use mysql_common::constants::CapabilityFlags;
 crate::on_both_families!(
     greeting_is_the_servers,
     tls_works_without_a_schema,
+    command_line_client_connects_and_uploads,
     wrong_logins_get_the_servers_error,
     native_password_moves_without_another_method,
     drivers_without_key_retrieval_connect,
@@ -70,6 +71,27 @@ fn tls_works_without_a_schema(fixture: &mut Fixture<'_>) {
         fixture.block_on(conn.query_first("SHOW STATUS LIKE 'Ssl_cipher'")).unwrap().unwrap();
     assert_ne!(cipher, "");
     fixture.block_on(conn.disconnect()).unwrap();
+}
+
+/// From MariaDB 11.4 on, the client checks a self-signed certificate against the password.
+fn command_line_client_connects_and_uploads(fixture: &mut Fixture<'_>) {
+    fixture.admin.run("SET GLOBAL local_infile = 1");
+    let file = fixture.server.socket().with_file_name("rows");
+    std::fs::write(&file, "one\ntwo\n").unwrap();
+    let output = std::process::Command::new(fixture.base.client("mysql"))
+        .args(["--no-defaults", "--local-infile", "--user", USER.user])
+        .arg(format!("--host={}", fixture.write_port.ip()))
+        .arg(format!("--port={}", fixture.write_port.port()))
+        .arg(format!("--execute=LOAD DATA LOCAL INFILE '{}' INTO TABLE a.t (v)", file.display()))
+        .args(
+            (fixture.is_mariadb()
+                && fixture.admin.greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL))
+            .then_some("--ssl-verify-server-cert"),
+        )
+        .env("MYSQL_PWD", USER.password)
+        .output()
+        .unwrap();
+    assert_eq!(fixture.stored(), "one;two", "{output:?}");
 }
 
 fn wrong_logins_get_the_servers_error(fixture: &mut Fixture<'_>) {

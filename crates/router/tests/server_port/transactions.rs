@@ -6,6 +6,7 @@ use std::task::{Context, Waker};
 
 crate::on_both_families!(
     drain_finishes_open_transactions_and_holds_new_ones,
+    drain_waits_for_a_cursor,
     held_commands_time_out_unexecuted,
     swallowed_errors_commit_nothing,
     rollback_and_reset_end_a_lost_transaction,
@@ -45,6 +46,18 @@ fn drain_finishes_open_transactions_and_holds_new_ones(fixture: &mut Fixture<'_>
     fixture.fail_over();
     assert_eq!(client.reply().error, None);
     assert_eq!((fixture.stored().as_str(), fixture.router.counts().moved), ("open;put", 1));
+}
+
+fn drain_waits_for_a_cursor(fixture: &mut Fixture<'_>) {
+    let mut client = fixture.client();
+    client.run("INSERT INTO t () VALUES (), ()");
+    client.prepare("SELECT id FROM t");
+    for _ in 0..2 {
+        assert_eq!(client.open_cursor(0).error, None);
+        fixture.set_draining(true);
+        assert_eq!(client.fetch(0), 2);
+        fixture.switch_over();
+    }
 }
 
 fn held_commands_time_out_unexecuted(fixture: &mut Fixture<'_>) {
