@@ -105,6 +105,8 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) rebuild_holds_role: bool,
     /// W4: the progress of the copy that a member takes from this server, if one does.
     pub(crate) served_copy_bytes: Option<u64>,
+    /// The number of members that still replicate from this server although their agent is down.
+    pub(crate) replicas_without_agent: usize,
     /// W1: a dead mysqld may be started.
     pub(crate) is_recovered: bool,
     /// W1: the server's files are being changed, and nobody may read them.
@@ -136,6 +138,7 @@ macro_rules! server_context {
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
             rebuild_holds_role: $node.rebuild.holds_role(),
             served_copy_bytes: $node.rebuild.gives($node.now).map(|copy| copy.bytes_done),
+            replicas_without_agent: $node.members.agents_down().iter().filter(|it| it.replicating).count(),
             is_recovered: $node.recovery.is_cleared(),
             is_cutting: $node.recovery.is_cutting(),
         }

@@ -39,11 +39,23 @@ fn lacks_replicas(local: &Local) -> bool {
     source.map_or(0, |source| source.clients) < acknowledgements
 }
 
+/// As [`lacks_replicas`], but also by the members' reports: the server counts the connection of a lost host until TCP
+/// times out.
+fn lacks_live_replicas(cx: &ServerContext, local: &Local) -> bool {
+    let DesiredRole::Primary { acknowledgements, only_while_connected: false, .. } = local.role else {
+        return false;
+    };
+    let reporting = cx.core.heard_reports().filter(|it| it.acknowledging && it.receives_from.is_some());
+    lacks_replicas(local) || reporting.count() + cx.replicas_without_agent < acknowledgements as usize
+}
+
 /// Returns whether this leader serves a copy and cannot commit for lack of replicas. Ending the copy, by killing its
 /// session or by stepping down, would only delay the promotion. A learner's copy counts too: voters queue behind it.
 pub(super) fn depends_on_copy(cx: &ServerContext, local: &Local) -> bool {
     let source = local.server().and_then(|server| server.semi_sync_source);
-    cx.served_copy_bytes.is_some() && source.is_some_and(|source| source.enabled) && lacks_replicas(local)
+    cx.served_copy_bytes.is_some()
+        && source.is_some_and(|source| source.enabled)
+        && lacks_live_replicas(cx, local)
 }
 
 impl Server {
@@ -85,14 +97,15 @@ impl Server {
             DonorState::Copying { bytes, had_replicas, unblocked_at } => (bytes, had_replicas, unblocked_at),
             _ => (bytes, false, cx.now),
         };
-        let lacks_replicas = lacks_replicas(&self.local);
+        let had_replicas = had_replicas || !lacks_replicas(&self.local);
         let clients_wait = self.local.server().is_some_and(|server| {
             server.is_writable() && server.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0)
         });
         // A replica that left during the copy may return before the copy stalls.
-        let is_blocked = lacks_replicas && clients_wait && (!had_replicas || bytes == before);
+        let is_blocked =
+            lacks_live_replicas(cx, &self.local) && clients_wait && (!had_replicas || bytes == before);
         let unblocked_at = if is_blocked { unblocked_at } else { cx.now };
-        DonorState::Copying { bytes, had_replicas: had_replicas || !lacks_replicas, unblocked_at }
+        DonorState::Copying { bytes, had_replicas, unblocked_at }
     }
 
     fn is_copy_blocked(&self, cx: &ServerContext) -> bool {
