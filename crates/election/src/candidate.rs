@@ -255,6 +255,11 @@ impl Election {
         unfrozen: Option<OldPrimary>,
         out: &mut Out,
     ) {
+        if let Some(why) = self.local.unfit.clone().filter(|_| position.is_ok()) {
+            // The freeze has observed the server again, and may have found a setting that costs rows.
+            self.role = Role::Follower;
+            return out.note(Note::MayNotCampaign { why });
+        }
         let position = match position {
             Ok(position) => position,
             Err(reason) => {

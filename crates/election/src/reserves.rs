@@ -51,7 +51,8 @@ impl Election {
     pub(crate) fn note_rest(&mut self, server: &ServerView) {
         let rests = matches!(self.directive, Directive::Follow { acknowledge: false, .. });
         match &mut self.rest {
-            _ if server.acknowledging => self.rest = None,
+            // S3: a node in doubt may be fetching again what it had acknowledged before its rest.
+            _ if server.acknowledging || self.record.possible_loss.is_some() => self.rest = None,
             None if rests && !self.record.errant.is_empty() => {
                 self.rest = Some(Rest { received: server.received.clone(), is_certain: false });
             }

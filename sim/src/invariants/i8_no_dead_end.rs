@@ -32,11 +32,18 @@ impl World {
     }
 
     /// The exception to I8: on MariaDB, a row written on a replica takes a sequence number of the primary, and strict mode
-    /// then refuses the relay log. If that has happened on every remaining voter, only a repair in SQL helps.
-    fn is_blocked_by_errant_write(&self, node: &Node) -> bool {
-        let server = &node.mysqld;
-        server.in_binlog.intersects(&self.history.errant_writes)
-            && server.relay.iter().any(|tx| !server.in_binlog.contains(&tx.gtid) && server.refuses(&tx.gtid))
+    /// then refuses the relay log. Only a voter without such a row can rescue that log, and only if no vote is in doubt.
+    fn is_blocked_by_errant_writes(&self, config: &GroupConfig) -> bool {
+        let survivors = || self.nodes.iter().filter(|node| !node.is_lost && !node.witness);
+        let voters = || survivors().filter(|node| config.is_voter(&node.id));
+        let has_row = |node: &Node| {
+            node.mysqld.is_mariadb && node.mysqld.in_binlog.intersects(&self.history.errant_writes)
+        };
+        let is_in_doubt =
+            |node: &Node| node.record.as_ref().is_some_and(|record| record.possible_loss.is_some());
+        self.leader().is_none()
+            && survivors().any(has_row)
+            && (voters().all(has_row) || voters().any(is_in_doubt))
     }
 
     /// Returns whether the premise holds. A lost leader may have changed the members without telling the survivors, so
@@ -47,11 +54,8 @@ impl World {
             let members = survivors().filter(|node| config.members.contains_key(&node.id));
             let missing = members
                 .fold(self.history.all_acknowledged(), |rest, node| rest.subtract(&node.mysqld.on_disk()));
-            let can_apply = |node: &Node| {
-                config.is_voter(&node.id) && !node.witness && !self.is_blocked_by_errant_write(node)
-            };
             missing.is_empty()
-                && survivors().any(can_apply)
+                && !self.is_blocked_by_errant_writes(config)
                 && survivors().filter(|node| config.is_voter(&node.id)).count() >= config.majority()
         };
         newest_config(self.nodes.iter()).is_some_and(suffice)

@@ -253,6 +253,14 @@ impl Server {
             let (server_uuid, folder) = (state.server_uuid, state.folder);
             self.history.note.holes = Some(Holes { server_uuid, folder, why: danger.what });
         }
+        // W1: such a transaction is committed, and is in the tail if this node is elected and crashes before it opens.
+        let own = |server: &ServerState| server.executed.last_number(&server.server_uuid);
+        let waits = |server: &ServerState| server.semi_sync_source.is_some_and(|source| source.enabled);
+        if before.is_some_and(|before| {
+            before.read_only && !waits(before) && !waits(state) && own(before) < own(state)
+        }) {
+            self.history.degrade("it committed a transaction of its own as a replica");
+        }
         match &self.local.role {
             DesiredRole::Primary { .. } if state.is_writable() => {
                 let strict = state.semi_sync_source.is_some_and(|source| {
