@@ -76,7 +76,12 @@ impl<'a> Survivors<'a> {
     }
 
     fn positions(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts, &'a Position)> {
-        let with_data = self.facts.iter().filter(|(_, facts)| !facts.is_witness);
+        // While a majority answers, a member that neither votes nor can lead, such as an idle node, must not block the choice.
+        let has_majority = self.answering_voters().count() > self.voters.len() / 2;
+        let with_data = self.facts.iter().filter(move |(id, facts)| {
+            let is_bystander = has_majority && facts.unfit.is_some() && !self.voters.contains_key(*id);
+            !facts.is_witness && !is_bystander
+        });
         with_data.filter_map(|(id, facts)| Some((*id, *facts, facts.position.as_ref()?)))
     }
 }

@@ -306,7 +306,7 @@ pub(crate) fn retry_applier_without_leader(seen: &Seen, plan: &mut Plan) {
     let Some(server) = seen.server.as_ref().filter(|server| server.super_read_only) else { return };
     let Some(replication) = server.replication.as_ref().filter(|it| !it.applier_running) else { return };
     let is_idle = !seen.led_by_another && plan.steps.is_empty() && seen.health == Verdict::Serving;
-    if is_idle && !replication.applier_error.is_empty() && cannot_apply(seen) {
+    if is_idle && broken_applier(seen).is_some() && cannot_apply(seen) {
         start_applier(replication, server, seen, plan);
     }
 }

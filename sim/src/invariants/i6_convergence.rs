@@ -78,8 +78,12 @@ impl World {
             let directive = agent.core().directive();
             return Some(format!("{} does not follow {}: it has {directive:?}", node.id, source.id));
         }
-        if !server.executed.contains_set(&source.mysqld.executed) {
-            let behind = source.mysqld.executed.subtract(&server.executed);
+        let mut behind = source.mysqld.executed.subtract(&server.executed);
+        if server.is_mariadb {
+            // A known limit: a replica that is already past a new leader's errant row never receives it.
+            behind = behind.subtract(&self.history.errant_writes);
+        }
+        if !behind.is_empty() {
             return Some(format!("{} lacks {behind} of its leader {}", node.id, source.id));
         }
         // F2: a marker of a failed term is no history.

@@ -31,7 +31,7 @@ impl World {
         }
     }
 
-    /// The exception to I8: on MariaDB, a row written on a replica takes a sequence number of the primary, and strict mode
+    /// An exception to I8: on MariaDB, a row written on a replica takes a sequence number of the primary, and strict mode
     /// then refuses the relay log. Only a voter without such a row can rescue that log, and only if no vote is in doubt.
     fn is_blocked_by_errant_writes(&self, config: &GroupConfig) -> bool {
         let survivors = || self.nodes.iter().filter(|node| !node.is_lost && !node.witness);
@@ -54,7 +54,11 @@ impl World {
             let members = survivors().filter(|node| config.members.contains_key(&node.id));
             let missing = members
                 .fold(self.history.all_acknowledged(), |rest, node| rest.subtract(&node.mysqld.on_disk()));
+            // An exception: with three servers and a witness, a commit needs all three servers (L4).
+            let servers = survivors().filter(|node| config.is_voter(&node.id) && !node.witness).count();
+            let can_commit = config.voters().count() <= 3 || servers > config.acknowledgements() as usize;
             missing.is_empty()
+                && can_commit
                 && !self.is_blocked_by_errant_writes(config)
                 && survivors().filter(|node| config.is_voter(&node.id)).count() >= config.majority()
         };

@@ -202,6 +202,9 @@ impl<'a> Left<'a> {
             }
             Some(0) => format!("has the same as {keep}"),
             Some(lacks) => format!("lacks {lacks} transaction(s), and gets them from {keep}"),
+            None if facts.unfit.is_some() && !self.config.is_voter(id) => {
+                format!("has transactions that {keep} lacks")
+            }
             None => format!(
                 "was written to as a replica, and {keep} lacks those transactions. To have it rebuilt afterwards: \
                  xenoncli cluster add {id}"
@@ -218,7 +221,7 @@ impl<'a> Left<'a> {
         if self.lost.is_empty() {
             return vec![match incomplete {
                 Some(why) => format!("rows of {keep}, whose data may be incomplete ({why})"),
-                None => format!("nothing that a member has received from a primary: {keep} has all of it"),
+                None => format!("nothing that a voter has received from a primary: {keep} has all of it"),
             }];
         }
         if let Some(why) = incomplete {
