@@ -306,7 +306,9 @@ pub(crate) fn retry_applier_without_leader(seen: &Seen, plan: &mut Plan) {
     let Some(server) = seen.server.as_ref().filter(|server| server.super_read_only) else { return };
     let Some(replication) = server.replication.as_ref().filter(|it| !it.applier_running) else { return };
     let is_idle = !seen.led_by_another && plan.steps.is_empty() && seen.health == Verdict::Serving;
-    if is_idle && broken_applier(seen).is_some() && cannot_apply(seen) {
+    // Semi-sync is switched off only to follow a leader (D2).
+    let commits_wait = server.semi_sync_source.is_some_and(|source| source.enabled);
+    if is_idle && !commits_wait && broken_applier(seen).is_some() && cannot_apply(seen) {
         start_applier(replication, server, seen, plan);
     }
 }

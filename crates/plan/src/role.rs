@@ -11,7 +11,7 @@ use xenon_gtid::{GtidSet, Uuid};
 pub enum DesiredRole {
     /// No member of any cluster: leave it alone.
     Unmanaged,
-    /// Change nothing now.
+    /// Change nothing now, except that a failed applier is retried.
     Hold,
     /// L2: the primary of a term.
     Primary {

@@ -262,7 +262,9 @@ proptest! {
         role in prop_oneof![Just(DesiredRole::Hold), Just(DesiredRole::Unmanaged), Just(DesiredRole::Stopped)],
         seen in any_seen(),
     ) {
-        prop_assert!(plan(&role, &seen).is_empty());
+        let may_retry = role == DesiredRole::Hold && xenon_plan::cannot_apply(&seen);
+        let steps = plan(&role, &seen).steps;
+        prop_assert!(steps.iter().all(|planned| may_retry && planned.step == xenon_plan::Step::StartApplier));
     }
 
     #[test]

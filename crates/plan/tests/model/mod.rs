@@ -425,6 +425,7 @@ impl World {
                     self.broken("I5: the address comes to a server that is not open");
                 }
             }
+            DesiredRole::Hold if *step == Step::StartApplier && server.super_read_only => {}
             DesiredRole::Unmanaged | DesiredRole::Hold | DesiredRole::Stopped
                 if *step != Step::StartMysqld =>
             {
