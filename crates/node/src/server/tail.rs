@@ -78,6 +78,11 @@ impl Server {
             // MariaDB's logs have no GTIDs of the cluster's UUID: the agent derives these from sequence numbers.
             required = required.without_uuid(&config.cluster);
         }
+        let own = required.only_uuid(&server.server_uuid);
+        if !own.is_empty() {
+            // Such a write may be what stopped this applier, and it would stop the candidate's in the same way.
+            return Err(format!("its logs contain transactions that were written on this replica: {own}"));
+        }
         Ok(TailOrder { places, skipped, bytes_max, source: TailSource::Replica { required } })
     }
 
