@@ -15,6 +15,7 @@ final class ConnectorJ {
     private static final String CA = System.getenv("DB_CA");
 
     private final String options;
+    private boolean allowsKey;
     private Connection connection;
 
     private ConnectorJ(String options) {
@@ -38,6 +39,7 @@ final class ConnectorJ {
             case "probe" -> {
                 return probe(words[1], words[2]);
             }
+            case "allow-key" -> allowsKey = Boolean.parseBoolean(words[1]);
             case "connect" -> {
                 if (connection != null) {
                     connection.close();
@@ -70,6 +72,9 @@ final class ConnectorJ {
         Properties properties = new Properties();
         properties.setProperty("user", USER);
         properties.setProperty("password", System.getenv("DB_PASSWORD"));
+        if (allowsKey) {
+            properties.setProperty("allowPublicKeyRetrieval", "true");
+        }
         if (CA != null) {
             properties.setProperty("useSsl", "true");
             properties.setProperty("serverSslCert", CA);

@@ -6,13 +6,18 @@ const { createInterface } = require('node:readline');
 const { setTimeout } = require('node:timers/promises');
 const mysql = require('mysql2/promise');
 
+let db;
+let allowPublicKeyRetrieval;
+
 const ssl = env.DB_CA && { ca: readFileSync(env.DB_CA) };
 const open = (host, port, database) =>
-  mysql.createConnection({ host, port, database, ssl, user: env.DB_USER, password: env.DB_PASSWORD });
-
-let db;
+  mysql.createConnection({ host, port, database, ssl, allowPublicKeyRetrieval, user: env.DB_USER, password: env.DB_PASSWORD });
 
 const commands = {
+  'allow-key'(value) {
+    allowPublicKeyRetrieval = value === 'true' || undefined;
+  },
+
   async probe(host, port) {
     const probed = await open(host, port);
     const select = 'SELECT ? AS text, @@collation_connection AS collation, body FROM app.documents';

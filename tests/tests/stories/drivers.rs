@@ -58,9 +58,10 @@ async fn run_drivers(family: Family) -> Result<()> {
     }
 
     let mut test = DriverTest { story: Story::of(cluster).await?, primary, clients, failures: Vec::new() };
-    test.compare_connections("first login").await?;
+    test.compare_connections("first login", 0, true).await?;
+    test.compare_connections("login cached by the server", 1, false).await?;
     admin.run("SET GLOBAL sql_mode = 'NO_BACKSLASH_ESCAPES'", HEALS).await?;
-    test.compare_connections("NO_BACKSLASH_ESCAPES").await?;
+    test.compare_connections("NO_BACKSLASH_ESCAPES", 0, true).await?;
     admin.run("SET GLOBAL sql_mode = DEFAULT", HEALS).await?;
     test.transfer_across_switchovers().await?;
     test.compare_interruptions().await?;
@@ -105,26 +106,27 @@ impl DriverTest {
         self.story.cluster.node(self.primary).map(|node| format!("{}:{}", node.address, node.mysql_port))
     }
 
-    async fn compare_connections(&mut self, phase: &str) -> Result<()> {
-        let (direct, port) = (self.direct_address()?, self.story.cluster.node(0)?.clients());
+    async fn compare_connections(&mut self, phase: &str, node: usize, allows_key: bool) -> Result<()> {
+        let (direct, port) = (self.direct_address()?, self.story.cluster.node(node)?.clients());
         let compare = async |client: &mut Client| {
+            client.allow_key(allows_key).await?;
             let routed = client.run_at("probe", &port).await;
             let (direct, routed) = (client.run_at("probe", &direct).await?, routed?);
             ensure!(routed == direct, "the port gave {routed}, the server {direct}");
             let start = format!("{TEXT};{}", if client.requires_tls { "tls;" } else { "" });
             ensure!(routed.starts_with(&start), "{routed} does not start with {start}");
-            println!("{}: {routed}", client.user);
             Ok(())
         };
         self.failures.extend(on_each(&mut self.clients, phase, compare).await);
         Ok(())
     }
 
-    /// Every node becomes the primary once. The port is one that has not seen the accounts, while the server has cached them.
+    /// Every node becomes the primary once.
     async fn transfer_across_switchovers(&mut self) -> Result<()> {
-        let port = self.story.cluster.node(1)?.clients();
+        let (first, second) = (self.story.cluster.node(0)?.clients(), self.story.cluster.node(1)?.clients());
         let connect = async |client: &mut Client| {
-            client.run_at("connect", &port).await?;
+            // Only the port of the first login has the password of a driver that may refuse the key.
+            client.run_at("connect", if client.needs_key { &first } else { &second }).await?;
             transfer(client).await
         };
         self.failures.extend(on_each(&mut self.clients, "connect", connect).await);
@@ -168,7 +170,8 @@ impl DriverTest {
         Ok(())
     }
 
-    /// Transactions outlast the drain. The connections are new, so that Connector/J has yet to prepare the credit.
+    /// A handover, which skips the checks of a switchover, cuts open transactions.
+    /// The connections are new, so that Connector/J has yet to prepare the credit.
     async fn retry_lost_transfers(&mut self) -> Result<()> {
         let port = self.story.cluster.node(2)?.clients();
         let begin = async |client: &mut Client| {
@@ -176,7 +179,9 @@ impl DriverTest {
             client.run("debit").await.map(drop)
         };
         self.failures.extend(on_each(&mut self.clients, "open transaction", begin).await);
-        self.primary = switch_over(&self.story, self.primary).await?;
+        let target = (self.primary + 1) % 3;
+        self.story.hand_over(self.primary, target).await?;
+        self.primary = wait_for_primary(&self.story.cluster, target).await?;
         let retry = async |client: &mut Client| {
             ensure!(client.attempt("credit").await?.is_err(), "half a transfer was committed");
             // A pool discards a connection that cannot roll back.
@@ -241,6 +246,10 @@ async fn switch_over(story: &Story, primary: usize) -> Result<usize> {
         Request::Switchover { target: Some(cluster.node(target)?.id()), dry_run: false, wait_ms: 20_000 };
     let reply = cluster.caller().call(&cluster.node(primary)?.endpoint, request, HEALS).await?;
     ensure!(matches!(reply, Reply::Ok(_)), "the switchover failed: {reply:?}");
+    wait_for_primary(cluster, target).await
+}
+
+async fn wait_for_primary(cluster: &LocalCluster, target: usize) -> Result<usize> {
     let leads = async || cluster.followed_by(2).await.filter(|leader| *leader == target);
     Ok(cluster.wait_until(HEALS, "both replicas follow the target", leads).await?.value)
 }

@@ -195,9 +195,19 @@ impl Handshake {
     }
 
     pub(crate) fn driver(&self) -> Option<&[u8]> {
+        self.attribute(b"_client_name")
+    }
+
+    /// Returns the driver's major and minor version.
+    pub(super) fn driver_version(&self) -> Option<(u32, u32)> {
+        let mut parts = str::from_utf8(self.attribute(b"_client_version")?).ok()?.split('.');
+        Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+    }
+
+    fn attribute(&self, wanted: &[u8]) -> Option<&[u8]> {
         let mut rest = ParseBuf(&self.attributes);
         std::iter::from_fn(|| Some((rest.checked_eat_lenenc_str()?, rest.checked_eat_lenenc_str()?)))
-            .find_map(|(name, value)| (name == b"_client_name").then_some(value))
+            .find_map(|(name, value)| (name == wanted).then_some(value))
     }
 }
 

@@ -30,6 +30,16 @@ const DRIVERS_WITHOUT_KEY_RETRIEVAL: [&str; 7] = [
     "mysql-connector-net",
 ];
 
+fn refuses_key_retrieval(handshake: &Handshake) -> bool {
+    match handshake.driver().unwrap_or_default() {
+        // Older versions of mysql2 fetch the key.
+        b"Node-MySQL-2" => handshake.driver_version().is_none_or(|version| version >= (3, 26)),
+        driver => {
+            DRIVERS_WITHOUT_KEY_RETRIEVAL.iter().any(|name| driver.eq_ignore_ascii_case(name.as_bytes()))
+        }
+    }
+}
+
 /// Sends the server's greeting with the port's connection id, and reads the client's response.
 pub(crate) async fn greet(
     mut client: Link,
@@ -163,9 +173,7 @@ async fn caching_sha2(
     handshake: &Handshake,
     challenge: &Challenge,
 ) -> Result<Option<Secret>, Failure> {
-    let driver = handshake.driver().unwrap_or_default();
-    let may_fail = !handshake.is_encrypted()
-        && DRIVERS_WITHOUT_KEY_RETRIEVAL.iter().any(|name| driver.eq_ignore_ascii_case(name.as_bytes()));
+    let may_fail = !handshake.is_encrypted() && refuses_key_retrieval(handshake);
     let mut secret = shared.credentials.find(&handshake.user, challenge);
     let mut answer = Zeroizing::default();
     if secret.is_some() || asking.is_none() && may_fail {

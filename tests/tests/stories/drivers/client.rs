@@ -78,9 +78,7 @@ impl Programs {
             Driver::ConnectorJ | Driver::ConnectorJPrepared => command
                 .env("CLASSPATH", std::env::join_paths([&jar, &self.classes])?)
                 .args(["-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "ConnectorJ"])
-                .args((driver == Driver::ConnectorJPrepared).then_some("useServerPrepStmts=true"))
-                // A direct connection to MySQL needs this option as well.
-                .args((is_mysql && ca.is_none()).then_some("allowPublicKeyRetrieval=true")),
+                .args((driver == Driver::ConnectorJPrepared).then_some("useServerPrepStmts=true")),
             Driver::Pdo => command.args(["client.php", "pdo"]),
             Driver::Mysqli => command.args(["client.php", "mysqli"]),
             Driver::Mysql2 => command.env("NODE_PATH", self.installed.join("node_modules")).arg("client.cjs"),
@@ -103,7 +101,10 @@ impl Programs {
             .spawn()
             .with_context(|| format!("cannot start the program of {driver:?}"))?;
         let answers = BufReader::new(process.stdout.take().context("a pipe")?).lines();
-        Ok(Client { driver, user, requires_tls: ca.is_some(), commits: 0, process, answers })
+        let needs_key = is_mysql
+            && ca.is_none()
+            && matches!(driver, Driver::ConnectorJ | Driver::ConnectorJPrepared | Driver::Mysql2);
+        Ok(Client { driver, user, needs_key, requires_tls: ca.is_some(), commits: 0, process, answers })
     }
 }
 
@@ -113,6 +114,8 @@ pub(super) struct Client {
     /// Each program has its own account, so that it cannot profit from another driver's cached login.
     pub(super) user: String,
     pub(super) requires_tls: bool,
+    /// The account's first login needs `allowPublicKeyRetrieval`, on a direct connection too.
+    pub(super) needs_key: bool,
     /// The number of transfers that the driver reported as committed.
     pub(super) commits: u64,
     process: Child,
@@ -135,6 +138,13 @@ impl Client {
     /// Runs a command that takes a `host:port`.
     pub(super) async fn run_at(&mut self, command: &str, address: &str) -> Result<String> {
         self.run(&format!("{command} {}", address.replace(':', " "))).await
+    }
+
+    pub(super) async fn allow_key(&mut self, is_allowed: bool) -> Result<()> {
+        if self.needs_key {
+            self.run(&format!("allow-key {is_allowed}")).await?;
+        }
+        Ok(())
     }
 
     /// Closes the program's input and waits for its exit.
