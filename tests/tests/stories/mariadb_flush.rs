@@ -31,6 +31,9 @@ async fn lagging_member_catches_up_from_a_flushed_replica_after_the_primary_is_l
     story.warning(flushed, "another member lacks transactions", Instant::now(), HEALS).await?;
 
     story.cluster.switch_off(leader)?;
+    let has_no_leader =
+        async || story.cluster.status(flushed).await.ok().filter(|status| status.leader.is_none());
+    story.cluster.wait_until(HEALS, "the replica has lost its leader", has_no_leader).await?;
     story.cluster.start_agent(behind)?;
     story.wait_for_count(behind, "app.t", 40).await?;
     let primary = story.cluster.wait_all_following(1, HEALS).await?.value;

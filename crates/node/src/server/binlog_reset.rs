@@ -13,8 +13,6 @@ use xenon_plan::{BinlogReset, DesiredRole};
 const FOLLOWER_WAIT: Duration = Duration::from_secs(60);
 /// Shorter than the time after which a promotion counts as stuck.
 const LEADER_WAIT: Duration = Duration::from_secs(20);
-/// The source cannot serve the replica's position (`ER_MASTER_FATAL_ERROR_READING_BINLOG`).
-const POSITION_REFUSED: u32 = 1236;
 
 /// A reset that is due.
 pub(super) struct PendingReset {
@@ -71,7 +69,8 @@ impl Server {
             return waited < LEADER_WAIT && !cx.core.held_by_enough().contains_set(&pending.logged);
         }
         let (Some((_, leader)), Some(replication)) = (cx.core.followed(), &server.replication) else {
-            return false;
+            // No leader is heard. This node may be elected next, and then the others need its log.
+            return !self.local.role_is_primary() && waited < FOLLOWER_WAIT;
         };
         // A stopped receiver restarts only when the relay logs are applied, and the primary may need its acknowledgements.
         replication.receiver != ReceiverState::Stopped
@@ -79,23 +78,22 @@ impl Server {
             && leader.received_by_all.as_ref().is_some_and(|received| !received.contains_set(&pending.logged))
     }
 
-    /// Returns the end of the binary log, if the leader wrote it in another primary's term and now refuses it as a
-    /// position. This happens to a replica that fetched the leader's log before the leader reset it.
+    /// Returns the end of the binary log, if the leader wrote it as a replica under numbers that its primary used, too.
+    /// The leader removes such transactions before it opens. It may then accept this position and send nothing, so the
+    /// GTID sets decide and not a receiver error.
     pub(super) fn refused_tail(&self, cx: &ServerContext) -> Option<GtidSet> {
-        let server = self.local.server().filter(|server| server.takes_in_order)?;
-        let replication = server.replication.as_ref()?;
-        if replication.receiver_errno != POSITION_REFUSED
-            || replication.receiver != ReceiverState::Stopped
-            || !server.unapplied().is_empty()
-        {
-            return None;
-        }
-        let leader = cx.core.followed()?.1.server_uuid?;
-        let others = mariadb::last_of_domains(&server.executed.without_uuid(&leader));
-        let before = others.iter().map(|last| last.number).max()?;
+        let server =
+            self.local.server().filter(|server| server.takes_in_order && server.unapplied().is_empty())?;
+        let (_, leader) = cx.core.followed()?;
+        let leader_uuid = leader.server_uuid?;
+        let others = mariadb::last_of_domains(&server.executed.without_uuid(&leader_uuid));
+        let before = others.into_iter().max_by_key(|last| last.number)?;
+        let at_leader = leader.received.last_number(&mariadb::uuid_of(before.domain, before.server_id))?;
         let mut later = GtidSet::new();
-        later.insert_range(leader, None, before + 1, NUMBER_MAX);
+        later.insert_range(leader_uuid, None, before.number + 1, NUMBER_MAX);
         let tail = later.intersect(&server.executed);
-        (mariadb::last_term(&tail)? == mariadb::term_of(before)).then_some(tail)
+        let term = mariadb::term_of(before.number);
+        let collides = at_leader > before.number && mariadb::term_of(at_leader) == term;
+        (collides && mariadb::last_term(&tail)? == term).then_some(tail)
     }
 }
