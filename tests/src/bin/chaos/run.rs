@@ -182,7 +182,10 @@ impl Chaos<'_> {
         }
         if matches!(fault, Fault::DataDeleted(_)) {
             // Its agent rebuilds it. An empty server in its place would replay all that the run has written.
-            return Ok(());
+            // The node looks healthy until its agent notices, and the next round must not take a second copy away.
+            let tablespace = self.cluster.node(fault.node())?.data().join("ibdata1");
+            let is_back = async || tablespace.exists().then_some(());
+            return self.cluster.wait_until(WHOLE, "the agent restores the data", is_back).await.map(drop);
         }
         let lasted = struck.at.elapsed();
         self.cluster.heal(struck).await.with_context(|| format!("taking back: {fault}"))?;
