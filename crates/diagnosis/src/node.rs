@@ -75,6 +75,11 @@ impl Cluster<'_> {
             found.extend(self.unlogged_gap(status).map(|it| finding(State::Weakened, it)));
             found.extend(self.receiver_lag(status).map(|it| finding(State::Attention, it)));
             found.extend(misplaced_addresses(status).map(|it| finding(State::Attention, it)));
+            if status.mysql.alive && !status.mysqld.monitor {
+                let text =
+                    "its monitor is off, so the agent would not restart mysqld (xenoncli mysql startmonitor)";
+                found.push(finding(State::Healthy, Code::MonitorOff.warning(text)));
+            }
             let is_unexplained = found.iter().all(|it| it.state.is_ok());
             if is_unexplained && self.condition(status) == State::Weakened && self.leader().is_some() {
                 let text = "does not replicate yet; if it stays so: xenoncli events --since 5m";

@@ -47,6 +47,8 @@ codes! {
     DiskPressure "disk-pressure" Warning;
     /// mysqld does not run.
     ServerDown "server-down" Critical;
+    /// The agent would not restart mysqld after a crash.
+    MonitorOff "monitor-off" Note;
     /// mysqld runs and does not answer.
     ServerUnresponsive "server-unresponsive" Critical;
     /// mysqld has been starting for a long time.
