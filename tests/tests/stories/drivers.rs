@@ -108,7 +108,10 @@ impl DriverTest {
 
     async fn compare_connections(&mut self, phase: &str, node: usize, allows_key: bool) -> Result<()> {
         let (direct, port) = (self.direct_address()?, self.story.cluster.node(node)?.clients());
+        // Runtimes load much code during their first login, which has a deadline.
+        let turns = tokio::sync::Semaphore::new(2);
         let compare = async |client: &mut Client| {
+            let _turn = turns.acquire().await?;
             client.allow_key(allows_key).await?;
             let routed = client.run_at("probe", &port).await;
             let (direct, routed) = (client.run_at("probe", &direct).await?, routed?);

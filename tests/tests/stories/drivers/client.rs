@@ -29,14 +29,14 @@ pub(super) enum Driver {
 
 impl Driver {
     pub(super) const ALL: [Self; 8] = [
-        Self::ConnectorJ,
-        Self::ConnectorJPrepared,
         Self::Pdo,
         Self::Mysqli,
         Self::ConnectorPython,
         Self::SqlAlchemy,
         Self::Mysql2,
         Self::CommandLine,
+        Self::ConnectorJ,
+        Self::ConnectorJPrepared,
     ];
 
     /// Returns the commands with which the driver interrupts a query.
