@@ -15,6 +15,7 @@ mod phases;
 mod picture;
 mod pressure;
 mod rejoin;
+mod sysbench;
 mod system;
 mod through;
 mod waits;
@@ -27,7 +28,8 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Base, Bins, Family, Options};
 
 /// What is measured beside the faults, in the order of the page.
-const SECTIONS: [&str; 7] = ["pressure", "mariadb", "cost", "growth", "client-port", "rejoin", "status"];
+const SECTIONS: [&str; 8] =
+    ["pressure", "mariadb", "cost", "growth", "client-port", "sysbench", "rejoin", "status"];
 
 /// Measures failover, switchover and running cost of real servers on this machine.
 #[derive(Parser)]
@@ -48,6 +50,9 @@ struct Arguments {
     /// Milliseconds between two rows of each of the 64 clients of `switchover-64`.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     crowd_pause: u64,
+    /// Planned switchovers of `sysbench`, through the client port and again through HAProxy.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    switchovers: u32,
     /// So many threads a core that only compute, beside everything that is measured.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=64))]
     busy: u32,
@@ -116,6 +121,7 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "cost" => cost::measure(&mut page, options).await,
             "growth" => growth::measure(&mut page, arguments, options).await,
             "client-port" => through::measure(&mut page, arguments.runs, options).await,
+            "sysbench" => sysbench::measure(&mut page, arguments.switchovers, options).await,
             "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
             _ => latency::measure(&mut page, options).await,
         };

@@ -1,7 +1,6 @@
 //! Through the client port: what it costs, beside HAProxy and MySQL Router, and what a client meets when the primary changes.
 
 use crate::gaps::heal;
-use crate::growth::resident_kib;
 use crate::load::{ANSWER_TIMEOUT, INSERT, Served, TABLE, applied, connect, server};
 use crate::numbers::Numbers;
 use crate::page::{Page, judged};
@@ -24,8 +23,6 @@ const BY_KEY: &str = "SELECT text FROM notes WHERE id = 1";
 const LOADS: [(usize, &str); 4] =
     [(1, BY_KEY), (16, BY_KEY), (16, "SELECT MAX(text) FROM notes WHERE id <= 1000"), (16, INSERT)];
 const FILL: &str = "INSERT INTO app.notes (text) SELECT 'one' FROM information_schema.columns LIMIT 1000";
-/// Idle clients for the memory of one.
-const IDLE: usize = 400;
 /// Of each run on the command line so many switchovers and kills.
 const SWITCHOVERS: u32 = 20;
 const KILLS: u32 = 4;
@@ -70,9 +67,9 @@ pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Re
 }
 
 /// A program between client and server, ended with this value.
-struct Peer {
+pub(crate) struct Peer {
     name: &'static str,
-    address: String,
+    pub(crate) address: String,
     process: Child,
 }
 
@@ -83,7 +80,7 @@ impl Drop for Peer {
     }
 }
 
-fn free_port() -> Result<u16> {
+pub(crate) fn free_port() -> Result<u16> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
 }
 
@@ -121,7 +118,18 @@ fn haproxy(folder: &Path, server: &str) -> Result<Option<Peer>> {
         "defaults\n  mode tcp\n  timeout connect 5s\n  timeout client 1h\n  timeout server 1h\n\
          listen primary\n  bind 127.0.0.1:{port}\n  server one {server}\n"
     );
-    start("HAProxy", Path::new("/usr/sbin/haproxy"), &["-db", "-f"], &folder.join("haproxy.cfg"), &text, port)
+    start_haproxy(folder, &text, port)
+}
+
+pub(crate) fn start_haproxy(folder: &Path, config: &str, port: u16) -> Result<Option<Peer>> {
+    start(
+        "HAProxy",
+        Path::new("/usr/sbin/haproxy"),
+        &["-db", "-f"],
+        &folder.join("haproxy.cfg"),
+        config,
+        port,
+    )
 }
 
 fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Peer>> {
@@ -147,7 +155,6 @@ fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Peer>> {
 }
 
 async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<()> {
-    let memory = memory(cluster, leader).await?;
     let direct = server(cluster, leader)?;
     let peers = [haproxy(cluster.folder(), &direct)?, router(cluster.folder(), cluster.base(), &direct)?];
     let mut addresses = vec![("direct", direct), (OURS, cluster.node(leader)?.clients())];
@@ -183,27 +190,11 @@ async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<
     }
     page.section(
         "Through the client port",
-        &format!(
-            "Each way to the same primary in turns, five rounds of a second, without TLS: one client's read, then statements a second of 16\n\
-             clients. The targets are 0.1 ms more, and 95 %. Reads take all cores, so whatever stands between takes its time from the server's.\n\
-             An idle client takes {memory:.0} KiB of the agent's memory."
-        ),
+        "Each way to the same primary in turns, five rounds of a second, without TLS: one client's read, then statements a second of 16\n\
+         clients. The targets are 0.1 ms more, and 95 %. Reads take all cores, so whatever stands between takes its time from the server's.",
     );
     page.table(&["", "a read", "reads of one row", "reads over 1,000 rows", "inserts"], &rows);
     Ok(())
-}
-
-/// KiB a client, of the agent.
-async fn memory(cluster: &LocalCluster, leader: usize) -> Result<f64> {
-    let node = cluster.node(leader)?;
-    let (address, agent) = (node.clients(), node.agent().context("the agent")?);
-    // The first ones pay for what all of them share.
-    let mut clients = vec![connect(cluster, &address).await?, connect(cluster, &address).await?];
-    let before = resident_kib(&agent)?;
-    for _ in 0..IDLE {
-        clients.push(connect(cluster, &address).await?);
-    }
-    Ok((resident_kib(&agent)? - before) / IDLE as f64)
 }
 
 impl Met {
