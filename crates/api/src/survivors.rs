@@ -42,7 +42,8 @@ impl<'a> Survivors<'a> {
 
     /// Returns the soundest of the most recent nodes, and `preferred` among equals.
     pub fn best(&self, preferred: Option<&NodeId>) -> Option<&'a NodeId> {
-        let most_recent = || self.positions().filter(|(.., position)| self.is_most_recent(position));
+        let most_recent =
+            || self.positions().filter(|(_, facts, position)| self.is_most_recent(facts, position));
         let has_diverged = most_recent().any(|(.., position)| self.diverged_from(position).next().is_some());
         let best = most_recent().max_by_key(|(id, facts, position)| {
             // A replica whose own writes have stopped its applier does not recover, so it is better to remove it.
@@ -55,12 +56,18 @@ impl<'a> Survivors<'a> {
     }
 
     /// Returns whether no member has a transaction of a primary that this position lacks.
-    pub fn is_most_recent(&self, position: &Position) -> bool {
+    pub fn is_most_recent(&self, candidate: &SurvivorFacts, position: &Position) -> bool {
         self.positions().all(|(_, facts, other)| {
             // Writes on a replica are errant, even if no leader was left to notice them.
             let mut replicated = other.clone();
             if let Some(own) = facts.replica_uuid {
                 replicated.data = other.data.without_uuid(&own);
+            }
+            // S3: the marker of a node with holes proves nothing, so only the transactions are compared.
+            if candidate.has_holes && position.marker > other.marker
+                || facts.has_holes && position.marker < other.marker
+            {
+                return position.lacks(&replicated).is_empty();
             }
             position.at_least_as_recent_as(&replicated)
         })

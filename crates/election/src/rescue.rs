@@ -88,6 +88,11 @@ impl Election {
             return;
         };
         let Some(Donor { id: from, position: theirs, is_dead }) = &rescue.donor else { return };
+        // MariaDB resumes by position, so the other node would never receive what precedes the rescued transactions here.
+        let is_mariadb = self.local.server.as_ref().is_some_and(|server| server.waits_for_one);
+        if is_mariadb && !theirs.lacks(position).is_empty() {
+            return;
+        }
         // T1: with a receiver that still runs it freezes first, and asks again.
         if unfrozen.is_some() || rescue.ticket.is_some() || *is_dead && !worth_a_rescue(config) {
             return;

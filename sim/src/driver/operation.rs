@@ -485,9 +485,6 @@ impl World {
         if let Err(why) = self.server_answers(at) {
             return self.failed(at, why);
         }
-        if self.nodes[at].mysqld.is_mariadb {
-            return self.failed(at, "applying rescued transactions: not on MariaDB".to_owned());
-        }
         let late = self.nodes[at].operation.as_ref().is_some_and(|operation| self.now >= operation.until_us);
         if late {
             return self.failed(at, "it was not applied in time".to_owned());
@@ -503,12 +500,12 @@ impl World {
             Some(Ok(tail)) => tail.clone(),
         };
         let gtids: GtidSet = tail.iter().map(|tx| tx.gtid).collect();
-        let (ticket, received, has_all) = (*ticket, order.received.clone(), gtids.contains_set(&order.lacks));
-        if !has_all {
+        let (ticket, received, lacks) = (*ticket, order.received.clone(), order.lacks.clone());
+        if !self.shown(at, &gtids).contains_set(&lacks) {
             return self.failed(at, "its binary log does not hold all that it has".to_owned());
         }
         let server = &self.nodes[at].mysqld;
-        if !server.executed.contains_set(&received) {
+        if !self.shown(at, &server.executed).contains_set(&received) {
             self.start_applier(at);
             return false;
         }
@@ -519,6 +516,10 @@ impl World {
         let tail = &tail[leaves_out.min(tail.len())..];
         let gtids: GtidSet = tail.iter().map(|tx| tx.gtid).collect();
         if let Some(tx) = tail.iter().find(|tx| !server.in_binlog.contains(&tx.gtid)) {
+            if server.refuses(&tx.gtid) {
+                return self.failed(at, "its sequence number is out of order".to_owned());
+            }
+            self.nodes[at].mysqld.slave_pos = Some(tx.gtid);
             self.append(at, *tx, Waiter::Marker);
             return true;
         }

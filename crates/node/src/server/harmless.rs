@@ -180,6 +180,11 @@ impl Server {
         server.executed.intersect(&since)
     }
 
+    /// MariaDB: returns whether a row written here will stop the applier, which may not have run since a restart.
+    pub(crate) fn own_write_blocks_relay_log(&self) -> bool {
+        !self.harmless.known().contains_set(&self.written_as_replica())
+    }
+
     /// Notes from whom the server replicates before its cluster has a leader.
     pub(crate) fn note_source(&mut self, cx: &ServerContext, state: &ServerState) {
         if cx.core.record().config.as_ref().is_none_or(|config| config.id.term == 0) {

@@ -28,6 +28,9 @@ struct Note {
     /// The term whose marker was acknowledged here last, in this run or an earlier one.
     #[serde(default)]
     promoted_in: u64,
+    /// The first term in which this server is known to have followed. `promoted_in` is reliable from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_followed: Option<u64>,
     /// An agent has started the server read-only, or has seen it so.
     #[serde(default)]
     kept_closed: bool,
@@ -78,9 +81,9 @@ impl HistoryNote {
         (!self.note.start.is_empty()).then_some(&self.note.history)
     }
 
-    /// Returns the last term in which this server opened as the primary; 0 if none is known.
-    pub(crate) fn promoted_in(&self) -> u64 {
-        self.note.promoted_in
+    /// Returns whether this server is known not to have opened as the primary of this term, or of a later one.
+    pub(crate) fn was_replica_in(&self, term: u64) -> bool {
+        self.note.first_followed.is_some_and(|first| first <= term) && self.note.promoted_in < term
     }
 
     pub(crate) fn primary_in(&self) -> Option<u64> {
@@ -119,6 +122,7 @@ impl HistoryNote {
                 before,
                 holes,
                 promoted_in: self.note.promoted_in,
+                first_followed: self.note.first_followed,
                 ..Note::default()
             };
         }
@@ -130,6 +134,7 @@ impl HistoryNote {
             before: self.run_before(),
             holes: self.note.holes.take(),
             promoted_in: self.note.promoted_in,
+            first_followed: self.note.first_followed,
             ..Note::default()
         };
     }
@@ -225,7 +230,10 @@ impl Server {
     }
 
     /// The role has changed: called before anything is done for it.
-    pub(super) fn note_role(&mut self) {
+    pub(super) fn note_role(&mut self, current_term: u64) {
+        if matches!(self.local.role, DesiredRole::Replica { .. }) {
+            self.history.note.first_followed.get_or_insert(current_term);
+        }
         if let DesiredRole::Primary { term, acknowledgements, only_while_connected, .. } = self.local.role {
             self.history.leads(term);
             if only_while_connected || acknowledgements == 0 {
@@ -314,6 +322,18 @@ impl Server {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_counts_as_a_replica_only_with_evidence() {
+        let mut history = HistoryNote::new(None);
+        assert!(!history.was_replica_in(3));
+        history.note.first_followed = Some(4);
+        history.is_over();
+        assert_eq!([3, 4].map(|term| history.was_replica_in(term)), [false, true]);
+        history.note.promoted_in = 5;
+        history.begins("2".to_owned(), None, true);
+        assert_eq!([5, 6].map(|term| history.was_replica_in(term)), [false, true]);
+    }
 
     #[test]
     fn another_process_is_another_life_and_a_damaged_note_tells_nothing() {

@@ -155,7 +155,7 @@ impl Server {
         }
         local.role = role;
         self.watch_process(out);
-        self.note_role();
+        self.note_role(cx.core.record().term);
         let now = cx.now;
         let clients_first = self.local.clients_first.filter(|until| *until > now);
         if matches!(self.local.role, DesiredRole::Primary { .. } | DesiredRole::Fenced { .. })

@@ -99,7 +99,7 @@ impl Members {
         let loss = record.possible_loss.as_ref();
         let ago_ms = |at: &Instant| u64::try_from(cx.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX);
         let position = cx.core.position_hint();
-        let was_replica = position.as_ref().is_some_and(|it| it.marker > cx.server.history().promoted_in());
+        let was_replica = position.as_ref().is_some_and(|it| cx.server.history().was_replica_in(it.marker));
         SurvivorFacts {
             cluster: config.map(|config| config.cluster),
             config: config.map(|config| config.id).unwrap_or_default(),
@@ -109,9 +109,14 @@ impl Members {
             is_witness: config.is_some_and(|config| config.is_witness(me)) || cx.config.raft.witness,
             position,
             replica_uuid: record.server_uuid.filter(|_| was_replica),
+            has_holes: loss.is_some_and(|loss| loss.holes),
             is_in_doubt: loss.is_some(),
             incomplete: loss.filter(|loss| loss.rows || loss.holes).map(|loss| loss.reason.clone()),
-            unfit: cx.core.unfit_server(),
+            unfit: cx.core.unfit_server().or_else(|| {
+                cx.server
+                    .own_write_blocks_relay_log()
+                    .then(|| "a write on this replica blocks its relay log".to_owned())
+            }),
             primary: primary.map(|node| self.last_primary(cx, node.clone())),
             heard_ms_ago: cx.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }

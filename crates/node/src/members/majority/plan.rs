@@ -160,7 +160,7 @@ impl<'a> Left<'a> {
         let Some((id, facts, position)) = chosen else {
             return Err(Refusal::new(format!("{id} has no data"), format!("go on with {best}")));
         };
-        if !survivors.is_most_recent(position) {
+        if !survivors.is_most_recent(facts, position) {
             let more = self.facts.get(best).and_then(|facts| facts.position.as_ref());
             let lacks = more.map_or(0, |more| position.lacks(more).count());
             let what = format!("{best} has more than {id}, which lacks {lacks} of its transaction(s)");
@@ -206,7 +206,7 @@ impl<'a> Left<'a> {
                 format!("has transactions that {keep} lacks")
             }
             None => format!(
-                "was written to as a replica, and {keep} lacks those transactions. To have it rebuilt afterwards: \
+                "has errant transactions or a term marker that {keep} lacks. To have it rebuilt afterwards: \
                  xenoncli cluster add {id}"
             ),
         }
@@ -443,6 +443,20 @@ mod tests {
         assert_eq!((plan.lost(), plan.keep), (Vec::new(), node(2)));
         let refused = told(&asked(3, 2, &[(2, torn(7)), (3, replica(7))], true));
         assert!(refused.ends_with("go on with n3"), "{refused}");
+    }
+
+    #[test]
+    fn a_later_marker_does_not_make_up_for_holes() {
+        let mut holed = SurvivorFacts {
+            is_in_doubt: true,
+            has_holes: true,
+            incomplete: Some("another data directory".to_owned()),
+            ..replica(5)
+        };
+        holed.position.as_mut().unwrap().marker = 4;
+        let left = [(2, holed), (3, replica(7))];
+        assert_eq!(asked(3, 2, &left, false).unwrap().keep, node(3));
+        assert!(asked(3, 2, &left, true).is_err());
     }
 
     #[test]
