@@ -105,6 +105,18 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
         return Ok(());
     }
     let (story, leader, [empty, lost]) = begin(Family::MariaDb).await?;
+    // This branch is in InnoDB but not in the binary log, as after a crash during XA PREPARE.
+    let mut session = story.cluster.admin(leader).await?;
+    for sql in [
+        "CREATE TABLE app.xa (id INT PRIMARY KEY)",
+        "SET sql_log_bin = 0",
+        "XA START 'a'",
+        "INSERT INTO app.xa VALUES (1)",
+        "XA END 'a'",
+        "XA PREPARE 'a'",
+    ] {
+        session.run(sql, SHORT).await?;
+    }
     story.cluster.switch_off(empty)?;
     std::fs::remove_dir_all(story.cluster.node(empty)?.data())?;
     story.cluster.start_agent(empty)?;
@@ -114,6 +126,9 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     story.cluster.switch_off(lost)?;
     story.rebuilt(empty, REBUILT).await?;
     ensure!(story.cluster.status(leader).await?.mysqld.starts == 2, "expected one restart of the primary");
+    let branches: Vec<mysql_async::Row> =
+        story.cluster.admin(leader).await?.rows("XA RECOVER", SHORT).await?;
+    ensure!(branches.is_empty(), "the restart skipped XA recovery");
     story.end(1, vec![lost]).await.map(drop)
 }
 

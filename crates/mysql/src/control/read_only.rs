@@ -47,6 +47,8 @@ impl Control {
     ///
     /// `read_only` is set first, so that the server is open at no moment.
     pub async fn allow_own_writes(&mut self, deadline: Duration) -> Result<(), SqlError> {
+        // A primary that restarts within its term writes no new marker, which would do this.
+        self.finish_crash_recovery("finishing crash recovery", until(deadline)).await?;
         let link = self.link()?;
         // MariaDB has one such variable, which does not bind the agent's account.
         let sql = if link.dialect().is_mariadb() {

@@ -125,7 +125,7 @@ async fn remove_torn_event(path: &Path, offset: u64, until: Instant) {
 
 impl Control {
     /// Repairs what a crash of a MariaDB server has left half done. Call this before anything changes its binary log.
-    pub(super) async fn finish_crash_recovery(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
+    pub(crate) async fn finish_crash_recovery(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
         if !self.dialect()?.is_mariadb() {
             return Ok(());
         }

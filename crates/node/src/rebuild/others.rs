@@ -41,7 +41,9 @@ pub(super) fn being_rebuilt(statuses: &[Polled]) -> Option<&NodeId> {
 /// Returns whether a member still receives, and has received all of `gtids`. It may be unable to apply them.
 fn has_received(status: &NodeStatus, gtids: &GtidSet) -> bool {
     let receiving = status.mysql.replication.as_ref().filter(|it| status.mysql.alive && it.io_running);
-    receiving.is_some_and(|it| it.retrieved.union(&status.mysql.executed).contains_set(gtids))
+    // The set is empty if the position of this node is unknown, which proves nothing.
+    !gtids.is_empty()
+        && receiving.is_some_and(|it| it.retrieved.union(&status.mysql.executed).contains_set(gtids))
 }
 
 /// Returns the part of the leader's `gtid_purged` that `member` has not executed.

@@ -113,11 +113,14 @@ impl Server {
     }
 
     fn restart_obstacle(&self, cx: &ServerContext) -> Option<&'static str> {
-        let is_restarted = self.local.monitor || cx.config.mysql.monitor_disabled;
+        let is_restarted = self.local.monitor && !cx.config.mysql.monitor_disabled;
         if cx.core.is_paused() || cx.in_maintenance {
             Some("the cluster is paused, or this node is in maintenance")
         } else if self.local.mysqld.is_none() || !is_restarted {
-            Some("the agent does not monitor the process")
+            Some(
+                "the agent does not start it. Stop all writers, run xenoncli cluster pause, kill -9 and start mysqld, \
+                 then run xenoncli cluster resume",
+            )
         } else if self.history.known().is_none_or(|run| lost_rows(run, cx.agent.boot.as_deref()).is_some()) {
             Some("a crash could lose commits; set innodb_flush_log_at_trx_commit=1")
         } else {
