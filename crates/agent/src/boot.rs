@@ -152,7 +152,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let options = ClientOptions { max_idle_per_peer: 1, ..ClientOptions::default() };
     let http = http::start(&config, inputs.clone(), Client::new(identity, options), events.clone());
     // The agent goes on without them: it must not leave its server alone for a certificate.
-    let clients = clients::start(&config, &events).unwrap_or_else(|error| {
+    let clients = clients::start(&context, &events).unwrap_or_else(|error| {
         events.push(EventKind::Warning, clients::not_served(&error));
         None
     });

@@ -2,8 +2,11 @@
 //! disk. The node says where they are led.
 
 use crate::http::bind;
+use crate::io::Context;
+use crate::io::sessions::{Members, agent_account};
 use crate::storage::events::Events;
 use anyhow::Context as _;
+use std::sync::Arc;
 use std::time::Duration;
 use std::{num, thread};
 use tokio::runtime;
@@ -11,8 +14,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use xenon_api::EventKind;
 use xenon_config::{Config, ListenAddress};
+use xenon_election::NodeId;
 use xenon_node::{ClientRoutes, ClientServer};
-use xenon_router::{AgentAccount, Counts, Options, Port, Router, Routes, Target};
+use xenon_router::{Counts, Options, Port, Router, Routes, Target};
 
 /// Threads that serve clients.
 const THREADS_MAX: usize = 4;
@@ -23,6 +27,7 @@ const BIND_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// The loop's end of it.
 pub(crate) struct ClientPorts {
     routes: watch::Sender<Routes>,
+    members: watch::Sender<Vec<NodeId>>,
     router: Router,
 }
 
@@ -37,7 +42,7 @@ pub(crate) fn not_served(error: &anyhow::Error) -> String {
 }
 
 fn options(config: &Config) -> anyhow::Result<Options> {
-    let (client, mysql) = (&config.client, &config.mysql);
+    let client = &config.client;
     let tls = match (&client.tls_cert, &client.tls_key) {
         (Some(certificate), Some(key)) => {
             xenon_router::tls_from_files(certificate, key).context("client.tls-cert and client.tls-key")?
@@ -51,18 +56,14 @@ fn options(config: &Config) -> anyhow::Result<Options> {
         tls: Some(tls),
         proxy_protocol: client.proxy_protocol,
         allow_node_accounts: client.allow_node_accounts,
-        agent_account: Some(AgentAccount::new(
-            &mysql.host,
-            mysql.port,
-            mysql.socket.clone(),
-            &mysql.admin,
-            mysql.passwd.expose(),
-        )),
+        agent_account: Some(agent_account(config)),
+        peers: None,
     })
 }
 
 /// Serves clients where the configuration asks for it.
-pub(crate) fn start(config: &Config, events: &Events) -> anyhow::Result<Option<ClientPorts>> {
+pub(crate) fn start(context: &Arc<Context>, events: &Events) -> anyhow::Result<Option<ClientPorts>> {
+    let config = &context.config;
     let client = &config.client;
     let ports: Vec<(ListenAddress, Port)> =
         [(&client.listen, Port::Primary), (&client.read_listen, Port::Replica)]
@@ -73,7 +74,9 @@ pub(crate) fn start(config: &Config, events: &Events) -> anyhow::Result<Option<C
         return Ok(None);
     }
     let (routes, followed) = watch::channel(Routes::default());
-    let router = Router::new(options(config)?, followed);
+    let (members, ids) = watch::channel(Vec::new());
+    let peers = Members { context: Arc::clone(context), ids };
+    let router = Router::new(Options { peers: Some(Arc::new(peers)), ..options(config)? }, followed);
     let threads = thread::available_parallelism().map_or(1, num::NonZero::get).min(THREADS_MAX);
     let runtime = runtime::Builder::new_multi_thread()
         .worker_threads(threads)
@@ -87,7 +90,7 @@ pub(crate) fn start(config: &Config, events: &Events) -> anyhow::Result<Option<C
     }
     // It ends with the process: a session that lasts must not keep the agent from ending.
     std::mem::forget(runtime);
-    Ok(Some(ClientPorts { routes, router }))
+    Ok(Some(ClientPorts { routes, members, router }))
 }
 
 async fn serve(address: ListenAddress, port: Port, router: Router, events: Events) {
@@ -119,6 +122,7 @@ async fn serve(address: ListenAddress, port: Port, router: Router, events: Event
 impl ClientPorts {
     /// At the end of every turn of the loop.
     pub(crate) fn publish(&self, routes: ClientRoutes) {
+        self.members.send_replace(routes.members);
         let target = |server: ClientServer| Target {
             host: server.host,
             port: server.port,

@@ -6,7 +6,7 @@ use crate::callers::Callers;
 use crate::clients::ClientPorts;
 use crate::http::Outlet;
 use crate::input::Input;
-use crate::io::{Io, drain};
+use crate::io::{Io, drain, sessions};
 use crate::metrics::Measured;
 use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::Notes;
@@ -206,6 +206,9 @@ impl Driver {
                 }
                 Action::AwaitDrain { caller, timeout } => {
                     tokio::spawn(drain::await_drain(self.io.context.clone(), self.router(), caller, timeout));
+                }
+                Action::DescribeSession { caller, question } => {
+                    tokio::spawn(sessions::answer(self.io.context.clone(), self.router(), caller, question));
                 }
                 Action::ListPinned { caller } => {
                     tokio::spawn(drain::list_pinned(self.io.context.clone(), self.router(), caller));

@@ -1,7 +1,7 @@
 //! Requests of the command line to an agent, and of agents to each other.
 
 use crate::account::{NewAccount, Password};
-use crate::client_port::DrainId;
+use crate::client_port::{DrainId, SessionQuestion};
 use crate::event::EventQuery;
 use crate::job::{BackupOptions, GivenCopy, JobKind, RebuildOptions, RestoreOptions};
 use crate::maintenance::Maintenance;
@@ -108,6 +108,11 @@ pub enum Request {
     },
     /// Between agents: list the sessions at the client port that cannot move.
     PinnedSessions,
+    /// Between agents: a question about one client session.
+    Session {
+        /// The question.
+        question: SessionQuestion,
+    },
     /// T4: no node campaigns, and no leader steps down for a lost lease (leader only).
     Pause,
     /// T4: the same until a time, at which the leader ends it. Not a part of [`Request::Pause`]: an older agent would
@@ -295,6 +300,7 @@ impl Request {
             Request::DrainClients { .. } => "drain clients",
             Request::ReleaseClients { .. } => "release clients",
             Request::PinnedSessions => "pinned sessions",
+            Request::Session { .. } => "session",
             Request::Switchover { dry_run: true, .. } => "cluster switchover --dry-run",
             Request::Switchover { dry_run: false, .. } => "cluster switchover",
             Request::PlanSwitchover { .. } => "cluster switchover",
@@ -431,6 +437,7 @@ impl Request {
                 | Request::DrainClients { .. }
                 | Request::ReleaseClients { .. }
                 | Request::PinnedSessions
+                | Request::Session { .. }
                 | Request::CheckGlobals { .. }
                 | Request::Switchover { dry_run: true, .. }
                 | Request::Rebuild(RebuildOptions { dry_run: true, .. })

@@ -1,4 +1,4 @@
-//! Requests of the leader to the client ports of all members, for a planned switchover.
+//! Requests between agents about their client ports.
 
 use serde::{Deserialize, Serialize};
 use xenon_election::Term;
@@ -23,4 +23,25 @@ pub struct PinnedSession {
     pub client: String,
     /// The reason, for display.
     pub reason: String,
+}
+
+/// A thread on a member's server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerThread {
+    /// The server's host, as replicas reach it.
+    pub host: String,
+    /// The server's port.
+    pub port: u16,
+    /// The server's connection ID.
+    pub thread: u32,
+}
+
+/// A client port's question to all agents. An agent that it does not concern refuses it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SessionQuestion {
+    /// Asks for the thread behind a connection ID of the agent's client port.
+    Locate(u32),
+    /// Asks for the names of the user variables of a thread on the agent's server.
+    UserVariables(ServerThread),
 }

@@ -32,7 +32,7 @@ mod together;
 
 pub use account::{Account, NewAccount, Password, Rights};
 pub use call::{Call, Request};
-pub use client_port::{DrainId, PinnedSession};
+pub use client_port::{DrainId, PinnedSession, ServerThread, SessionQuestion};
 pub use data::{DataSummary, FormationFacts, ServerData};
 pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compare_nodes};
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};

@@ -3,7 +3,7 @@
 #[cfg(doc)]
 use crate::Request;
 use crate::account::Account;
-use crate::client_port::PinnedSession;
+use crate::client_port::{PinnedSession, ServerThread};
 use crate::data::FormationFacts;
 use crate::doctor::CheckUp;
 use crate::event::EventPage;
@@ -80,6 +80,13 @@ pub enum Response {
     Formation(Box<FormationFacts>),
     /// To [`Request::Switchover`] with `dry_run`.
     Switchover(SwitchoverPlan),
+    /// To [`Request::Session`], for a connection ID.
+    SessionThread(ServerThread),
+    /// To [`Request::Session`], for a thread.
+    UserVariables {
+        /// The names, without `@`.
+        names: Vec<String>,
+    },
     /// To [`Request::PinnedSessions`].
     PinnedSessions {
         /// The sessions, in no particular order.

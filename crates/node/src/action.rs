@@ -253,6 +253,13 @@ pub enum Action {
         /// The longest wait.
         timeout: Duration,
     },
+    /// Answer a client port's question about a session.
+    DescribeSession {
+        /// The other agent's call.
+        caller: Caller,
+        /// The question.
+        question: xenon_api::SessionQuestion,
+    },
     /// Answer the caller with the sessions at this node's client port that cannot move.
     ListPinned {
         /// The leader's call.

@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `listener`, `sessions`, `routes` | accept clients, list their sessions, choose servers |
+//! | `peers` | ask other agents about sessions |
 //! | `login` | relay a client's login, and repeat it on another server |
 //! | `session` | relay commands; drain, move or close one session |
 //! | `state` | read session state from one server and restore it on another |
@@ -20,6 +21,7 @@ pub mod fuzz;
 mod link;
 mod listener;
 mod login;
+mod peers;
 mod reply;
 mod routes;
 mod server;
@@ -31,6 +33,7 @@ mod tls;
 
 pub use listener::{Counts, Options, Router};
 pub use login::AgentAccount;
+pub use peers::{PeerAnswer, Peers};
 pub use routes::{Port, Routes, Target};
 pub use sessions::{PinReason, PinnedSession};
 pub use tls::{Tls, TlsError, tls_from_files, tls_of_its_own};

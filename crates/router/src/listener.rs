@@ -3,7 +3,8 @@
 use crate::errors::{before_greeting, error};
 use crate::link::Link;
 use crate::login::{AgentAccount, Credentials, Key};
-use crate::routes::{Port, Routes};
+use crate::peers::Peers;
+use crate::routes::{Port, Routes, Target};
 use crate::session;
 use crate::sessions::{PinnedSession, Sessions};
 use crate::tls::Tls;
@@ -37,6 +38,8 @@ pub struct Options {
     pub allow_node_accounts: bool,
     /// The account with which password hashes are read where a server hides them from their own user.
     pub agent_account: Option<AgentAccount>,
+    /// The other agents.
+    pub peers: Option<Arc<dyn Peers>>,
 }
 
 /// Counts since the start, and sessions at present.
@@ -139,6 +142,11 @@ impl Router {
     /// The sessions of the write port that a switchover would close.
     pub fn pinned_sessions(&self) -> Vec<PinnedSession> {
         self.shared.sessions.pinned()
+    }
+
+    /// Returns the server and thread id of one of this router's sessions.
+    pub fn locate(&self, id: u32) -> Option<(Target, u32)> {
+        self.shared.sessions.find(id)?.thread
     }
 
     /// Stops accepting clients and closes each session at its next transaction boundary. Resolves when none is left.

@@ -98,6 +98,15 @@ impl Answer {
         self.columns.iter().map(value).collect::<Option<_>>().ok_or(MALFORMED)
     }
 
+    /// Returns the values of the first column that are not NULL.
+    pub(crate) fn names(&self) -> Result<Vec<String>, Failure> {
+        let rows = (0..self.rows.len()).map(|index| self.row(index)).collect::<Result<Vec<_>, _>>()?;
+        Ok(rows
+            .iter()
+            .filter_map(|row| Some(String::from_utf8_lossy(row.first()?.bytes?).into_owned()))
+            .collect())
+    }
+
     /// Returns the first row, which must have `N` values.
     pub(crate) fn values<const N: usize>(&self) -> Result<[Value<'_>; N], Failure> {
         self.row(0)?.try_into().map_err(|_| MALFORMED)

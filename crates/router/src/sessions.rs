@@ -74,6 +74,14 @@ pub(crate) struct Entry {
     pin: Option<PinReason>,
 }
 
+impl Entry {
+    /// Describes a session of another agent, which can be ended through its server only.
+    pub(crate) fn remote(thread: (Target, u32)) -> Entry {
+        let client = SocketAddr::from(([0; 4], 0));
+        Entry { user: Vec::new(), thread: Some(thread), killed: Arc::default(), client, pin: None }
+    }
+}
+
 struct Table {
     entries: HashMap<u32, Entry>,
     counter: u32,

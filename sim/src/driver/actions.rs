@@ -71,7 +71,7 @@ impl World {
                 let delay = if drain.term % 5 == 0 { timeout_ms * MS } else { 0 };
                 self.tell_agent(at, delay, Input::PortsDrained { drain, late: Vec::new() });
             }
-            Action::AwaitDrain { .. } | Action::ListPinned { .. } => {}
+            Action::AwaitDrain { .. } | Action::ListPinned { .. } | Action::DescribeSession { .. } => {}
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {
                     let server = &self.nodes[node_of(id.as_str())?];

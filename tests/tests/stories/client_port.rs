@@ -173,11 +173,14 @@ async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
         _ => "SET time_zone = '+03:00'; INSERT INTO once VALUES ()",
     };
     run(&mut conn, insert).await?;
+    // Only the primary's agent can list this variable on MySQL.
+    run(&mut conn, "CREATE PROCEDURE hide() SELECT 8 INTO @hidden").await?;
+    run(&mut conn, "CALL hide()").await?;
     let target = (leader + 1) % 3;
     story.hand_over(leader, target).await?;
     let led = async || cluster.followed_by(2).await.filter(|leader| *leader == target);
     cluster.wait_until(HEALS, "the target leads", led).await?;
-    run(&mut conn, "DO 1").await?;
+    ensure!(value::<Option<u8>>(&mut conn, "SELECT @hidden").await? == Some(8));
     let rows: u64 = cluster.admin(target).await?.row("SELECT COUNT(*) FROM app.once", ANSWER).await?;
     ensure!(rows == 1, "{rows} rows");
     drop(conn);
@@ -292,7 +295,8 @@ async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
         // A client that gives up a statement names its session as this port has greeted it.
         let id = writer.id();
         let sleeper = tokio::spawn(async move { value::<u8>(&mut writer, "SELECT SLEEP(30)").await });
-        let mut other = connect(cluster, &cluster.node(node)?.clients(), true).await?;
+        // Behind a load balancer the cancellation arrives at another agent.
+        let mut other = connect(cluster, &cluster.node((node + 1) % 3)?.clients(), true).await?;
         let asleep = async || {
             value::<u64>(
                 &mut other,

@@ -19,6 +19,7 @@ mod questions;
 pub(crate) mod rebuild;
 mod rescue;
 mod rescue_server;
+pub(crate) mod sessions;
 
 pub(crate) use context::Context;
 
@@ -207,6 +208,7 @@ impl Io {
             | Action::Amend { .. }
             | Action::AwaitDrain { .. }
             | Action::ListPinned { .. }
+            | Action::DescribeSession { .. }
             | Action::Stream { .. } => {}
         }
     }

@@ -89,6 +89,9 @@ impl Node {
                 self.drain.release(drain);
                 done("clients are released")
             }
+            Request::Session { question } => {
+                return out.act(Action::DescribeSession { caller: reply, question });
+            }
             Request::PinnedSessions => return out.act(Action::ListPinned { caller: reply }),
             Request::CancelSwitchover => match cx.must_lead() {
                 Some(refused) => refused,

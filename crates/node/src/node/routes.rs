@@ -2,7 +2,7 @@
 
 use super::Node;
 use std::time::Duration;
-use xenon_election::{Report, Term};
+use xenon_election::{NodeId, Report, Term};
 
 /// A server that clients may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub struct ClientRoutes {
     pub replicas: Vec<ClientServer>,
     /// This node's position in the member list, which keeps its connection ids apart from those of other nodes.
     pub node_index: usize,
+    /// The agents that the port can ask about sessions.
+    pub members: Vec<NodeId>,
 }
 
 impl Node {
@@ -54,6 +56,7 @@ impl Node {
             replicas: if self.reads_are_fresh() { vec![own(0, false)] } else { self.fresh_members() },
             primary,
             draining: self.drain.holds_until().is_some(),
+            members: members.clone().cloned().collect(),
             node_index: members.take_while(|id| *id != self.core.id()).count(),
         }
     }

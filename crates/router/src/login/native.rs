@@ -36,7 +36,22 @@ impl AgentAccount {
         AgentAccount { target, socket, user: user.to_owned(), secret: Secret::password(password.as_bytes()) }
     }
 
+    /// Lists the user variables of a thread on the agent's own MySQL server. Returns `None` if it cannot.
+    pub async fn user_variables(&self, thread: u32) -> Option<Vec<String>> {
+        let sql = format!(
+            "SELECT variable_name FROM performance_schema.threads LEFT JOIN performance_schema.user_variables_by_thread \
+             USING (thread_id) WHERE processlist_id = {thread} LIMIT 1000"
+        );
+        let answer = timeout(LOOKUP_TIMEOUT, Box::pin(self.query(&sql))).await.ok()?.ok()?;
+        answer.names().ok().filter(|_| !answer.rows.is_empty())
+    }
+
     async fn stored_hashes(&self, user: &[u8]) -> Result<Answer, Failure> {
+        self.query(&format!("SELECT authentication_string FROM mysql.user WHERE user = X'{}'", hex(user)))
+            .await
+    }
+
+    async fn query(&self, sql: &str) -> Result<Answer, Failure> {
         let mut handshake = Handshake::own(&self.user);
         handshake.capabilities |= CapabilityFlags::CLIENT_SSL;
         let server = match &self.socket {
@@ -47,9 +62,7 @@ impl AgentAccount {
             None => connect(&self.target, None).await?,
         };
         let mut server = prove(server, handshake, &self.secret).await?;
-        let answer = server
-            .query(&format!("SELECT authentication_string FROM mysql.user WHERE user = X'{}'", hex(user)))
-            .await;
+        let answer = server.query(sql).await;
         server.quit().await;
         answer
     }

@@ -27,8 +27,12 @@ impl Session {
         kills: &[Kill],
     ) -> Result<Option<Vec<u8>>, End> {
         for kill in kills {
+            let mut victim = self.context.shared.sessions.find(kill.id);
+            if let (None, Some(peers)) = (&victim, &self.context.shared.options.peers) {
+                victim = peers.locate(kill.id).await.map(Entry::remote);
+            }
             let here = &self.server.as_ref().ok_or(End::ServerLeft)?.target;
-            match self.context.shared.sessions.find(kill.id) {
+            match victim {
                 Some(Entry { thread: Some((target, thread)), .. }) if target.is_same_server(here) => {
                     match command.code {
                         PROCESS_KILL => command.overwrite(0, &thread.to_le_bytes()),

@@ -101,12 +101,13 @@ impl Session {
         let is_movable = self.pin().is_none();
         let is_optional = self.is_replaced() && self.state.survives_server();
         let (state, Some(server)) = (&mut self.state, &mut self.server) else { return Ok(()) };
+        let peers = self.context.shared.options.peers.as_deref();
         let capture = async {
             if state.is_transaction_in_doubt() {
                 state.refresh_status(server).await?;
             }
             if is_movable && !state.has_open_work() {
-                state.capture(server).await?;
+                state.capture(server, peers).await?;
             }
             Ok(())
         };

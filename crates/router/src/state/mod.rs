@@ -65,8 +65,8 @@ pub(crate) struct State {
     variables: UserVariables,
     /// Stored programs may have set user variables whose names are unknown: on this server, and on an earlier one.
     has_unlisted_variables: bool,
-    lost_unlisted_variables: Option<LostVariables>,
-    has_called_procedure: bool,
+    lost_unlisted_variables: bool,
+    has_run_program: bool,
     last_insert_id: u64,
     uncaptured: Uncaptured,
     /// A pin that lasts until the session is reset.
@@ -77,13 +77,6 @@ pub(crate) struct State {
     has_table_locks: bool,
     in_xa: bool,
     has_next_transaction_settings: bool,
-}
-
-/// The stored programs that could have set the unlisted variables of an earlier server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum LostVariables {
-    OfFunctionsAndTriggers,
-    OfProcedures,
 }
 
 impl State {
@@ -156,12 +149,7 @@ impl State {
             self.last_insert_id = 0;
             self.leftovers.lose(leftover::INSERT_ID);
         }
-        if std::mem::take(&mut self.has_unlisted_variables) {
-            self.lost_unlisted_variables = Some(match self.has_called_procedure {
-                true => LostVariables::OfProcedures,
-                false => LostVariables::OfFunctionsAndTriggers,
-            });
-        }
+        self.lost_unlisted_variables |= std::mem::take(&mut self.has_unlisted_variables);
     }
 
     /// Attaches the statement to a command that has just been read.
@@ -285,7 +273,7 @@ impl State {
         self.uncaptured = self.uncaptured.max(uncaptured);
         self.has_unlisted_variables |=
             runs_program || matches!(statement.kind, Kind::Write | Kind::Compound | Kind::Other);
-        self.has_called_procedure |= statement.calls_procedure;
+        self.has_run_program |= runs_program;
     }
 
     /// Applies an effect. One that is not certain to have happened can pin the session, but cannot release it.

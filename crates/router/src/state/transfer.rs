@@ -1,8 +1,9 @@
 //! Reads a session's state from one server and recreates it on another.
 
 use super::settings::{STATE_TRACKER, Settings};
-use super::{LostVariables, State, Uncaptured};
+use super::{State, Uncaptured};
 use crate::command::PING;
+use crate::peers::Peers;
 use crate::routes::Port;
 use crate::server::{Failure, MALFORMED, Server};
 use crate::sessions::PinReason;
@@ -72,13 +73,17 @@ impl State {
     }
 
     /// Reads everything that a move needs, or pins the session. After [`Failure::Unsupported`] the session must close.
-    pub(crate) async fn capture(&mut self, server: &mut Server) -> Result<(), Failure> {
+    pub(crate) async fn capture(
+        &mut self,
+        server: &mut Server,
+        peers: Option<&dyn Peers>,
+    ) -> Result<(), Failure> {
         self.refresh_settings(server).await?;
         if self.uncaptured == Uncaptured::Nothing {
             return Ok(());
         }
         self.leftovers.lose(DIAGNOSTICS);
-        match self.capture_variables(server).await {
+        match self.capture_variables(server, peers).await {
             Ok(()) => {}
             Err(broken @ Failure::Broken(_)) => return Err(broken),
             Err(_) => self.set_pin(PinReason::Variable),
@@ -97,9 +102,19 @@ impl State {
         Ok(())
     }
 
-    async fn capture_variables(&mut self, server: &mut Server) -> Result<(), Failure> {
+    async fn capture_variables(
+        &mut self,
+        server: &mut Server,
+        peers: Option<&dyn Peers>,
+    ) -> Result<(), Failure> {
         if self.has_unlisted_variables {
-            self.has_unlisted_variables = !self.variables.discover(server).await?;
+            // A question to another agent is too slow to ask for every session that has written a row.
+            let ran_program = std::mem::take(&mut self.has_run_program);
+            self.has_unlisted_variables =
+                !self.variables.discover(server, peers.filter(|_| ran_program)).await?;
+            if self.has_unlisted_variables && ran_program {
+                self.set_pin(PinReason::StoredProgram);
+            }
         }
         self.variables.capture(server).await
     }
@@ -127,15 +142,10 @@ impl State {
     /// Returns whether the statement reads a value that stayed behind on an earlier server and will not be replaced soon.
     pub(crate) fn lacks_value_for(&self, statement: &Statement) -> bool {
         let is_lost = |(index, effect): (usize, &Effect)| {
-            let (Effect::UserVariable { name, access }, Some(lost)) = (effect, self.lost_unlisted_variables)
-            else {
-                return false;
-            };
-            let is_read =
-                *access == Access::Read || *access == Access::Argument && lost == LostVariables::OfProcedures;
+            let Effect::UserVariable { name, access: Access::Read } = effect else { return false };
             // `CALL p(@out); SELECT @out` reads what the same text has written.
             let is_output = |earlier: &Effect| matches!(earlier, Effect::UserVariable { name: other, access: Access::Argument } if other == name);
-            is_read
+            self.lost_unlisted_variables
                 && !self.variables.names.contains(name)
                 && !statement.effects[..index].iter().any(is_output)
         };

@@ -1,5 +1,6 @@
 //! Copies user variables with their types and collations.
 
+use crate::peers::Peers;
 use crate::server::{Failure, MALFORMED, Server, Value, ValueKind, hex};
 use crate::sql::plain_name;
 use std::collections::BTreeSet;
@@ -22,21 +23,28 @@ impl UserVariables {
         self.names.contains(name) || self.names.len() < COUNT_MAX && self.names.insert(name.to_owned())
     }
 
-    /// Adds the variables that only stored programs have named. Returns false if the server does not list them: MySQL
-    /// does so only for accounts that may read the table.
-    pub(super) async fn discover(&mut self, server: &mut Server) -> Result<bool, Failure> {
-        let source = match server.greeting.is_mariadb() {
-            true => "information_schema.user_variables",
-            false => "performance_schema.user_variables_by_thread WHERE thread_id = PS_CURRENT_THREAD_ID()",
+    /// Adds the variables that only stored programs have named. Returns false if they cannot be listed. MySQL lists them
+    /// for privileged accounts only, so its agent is asked.
+    pub(super) async fn discover(
+        &mut self,
+        server: &mut Server,
+        peers: Option<&dyn Peers>,
+    ) -> Result<bool, Failure> {
+        let names = if server.greeting.is_mariadb() {
+            let sql =
+                "SELECT CAST(variable_name AS BINARY) FROM information_schema.user_variables LIMIT 1000";
+            match server.query(sql).await {
+                Err(Failure::Refused(_)) => None,
+                answer => Some(answer?.names()?),
+            }
+        } else if let Some(peers) = peers {
+            peers.user_variables(&server.target, server.greeting.id).await
+        } else {
+            None
         };
-        let sql = format!("SELECT CAST(variable_name AS BINARY) FROM {source} LIMIT {}", COUNT_MAX + 1);
-        let answer = match server.query(&sql).await {
-            Err(Failure::Refused(_)) => return Ok(false),
-            answer => answer?,
-        };
-        for index in 0..answer.rows.len() {
-            let name = answer.row(index)?.first().and_then(|name| plain_name(name.bytes?));
-            if !name.is_some_and(|name| self.add(&name)) {
+        let Some(names) = names else { return Ok(false) };
+        for name in names {
+            if !plain_name(name.as_bytes()).is_some_and(|name| self.add(&name)) {
                 return Err(NOT_COPYABLE);
             }
         }

@@ -3,12 +3,13 @@
 use crate::client::{Client, DEPRECATE_EOF, Login};
 use std::net::{SocketAddr, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
-use xenon_router::{AgentAccount, Options, Port, Router, Routes, Target};
+use xenon_router::{AgentAccount, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
 use xenon_testkit::{Base, Family, PlainServer};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
@@ -95,6 +96,18 @@ async fn relay(listener: TcpListener, server: SocketAddr, health: watch::Receive
     connections.shutdown().await;
 }
 
+struct OnlyAgent(AgentAccount);
+
+impl Peers for OnlyAgent {
+    fn locate(&self, _: u32) -> PeerAnswer<'_, (Target, u32)> {
+        Box::pin(async { None })
+    }
+
+    fn user_variables(&self, _: &Target, thread: u32) -> PeerAnswer<'_, Vec<String>> {
+        Box::pin(self.0.user_variables(thread))
+    }
+}
+
 pub(crate) struct Fixture<'a> {
     pub(crate) server: &'a PlainServer,
     pub(crate) base: &'a Base,
@@ -121,6 +134,7 @@ impl<'a> Fixture<'a> {
             sessions_max: 100,
             tls: Some(xenon_router::tls_of_its_own("localhost").unwrap()),
             proxy_protocol: false,
+            peers: None,
             allow_node_accounts: false,
             agent_account: Some(AgentAccount::new(
                 &address.ip().to_string(),
@@ -130,6 +144,7 @@ impl<'a> Fixture<'a> {
                 password,
             )),
         };
+        options.peers = Some(Arc::new(OnlyAgent(options.agent_account.clone().unwrap())));
         change(&mut options);
         let routes = watch::Sender::new(Routes::default());
         let router = Router::new(options, routes.subscribe());

@@ -21,6 +21,7 @@ fn values_move(fixture: &mut Fixture<'_>) {
         ("INSERT INTO t () VALUES (); INSERT INTO t VALUES (900, '')", "LAST_INSERT_ID()", "1"),
         ("CALL put()", "LAST_INSERT_ID()", "901"),
         ("UPDATE t SET v = (@x := id) WHERE id = 900", "@x", "900"),
+        ("CALL hidden_variable()", "@hidden", "8"),
         ("CALL output(@x)", "@x", "7"),
         ("SET @x = REPEAT('x', 300000)", "LENGTH(@x)", "300000"),
         (
@@ -44,7 +45,6 @@ fn values_move(fixture: &mut Fixture<'_>) {
     if fixture.is_mariadb() {
         cases.push(("INSERT INTO t () VALUES () RETURNING id", "LAST_INSERT_ID()", "902"));
         cases.push(("SET STATEMENT max_statement_time = 20 FOR DO 1", "@@max_statement_time", "0.000000"));
-        cases.push(("CALL hidden_variable()", "@hidden", "8"));
     }
     for (statement, expression, expected) in cases {
         let mut client = fixture.client();
@@ -109,6 +109,7 @@ fn pinned_sessions_are_listed_and_closed(fixture: &mut Fixture<'_>) {
 }
 
 fn lost_values_give_an_error(fixture: &mut Fixture<'_>) {
+    let mut fixture = Fixture::with_options(fixture.server, fixture.base, |options| options.peers = None);
     let mut cases = vec![
         ("DO hidden_lock()", "DO 1", CLOSED),
         ("INSERT INTO t () VALUES ()", "SELECT ROW_COUNT()", 1105),
@@ -117,7 +118,7 @@ fn lost_values_give_an_error(fixture: &mut Fixture<'_>) {
     ];
     cases.push(match fixture.is_mariadb() {
         true => ("CREATE SEQUENCE s; DO NEXTVAL(s)", "SELECT LASTVAL(s)", CLOSED),
-        false => ("CALL hidden_variable()", "SELECT @hidden", CLOSED),
+        false => ("CALL hidden_variable()", "DO 1", CLOSED),
     });
     for (before, after, error) in cases {
         let mut client = fixture.client();
