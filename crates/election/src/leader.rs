@@ -216,7 +216,8 @@ impl Election {
         leader.round += 1;
         for peer in leader.peers.values_mut() {
             peer.rounds_without_server += 1;
-            if peer.report.position.is_some() {
+            // The last report of a silent peer says nothing about its server now.
+            if peer.report.position.is_some() && peer.round + 3 > leader.round {
                 peer.rounds_without_server = 0;
             }
         }
