@@ -264,6 +264,7 @@ fn server_state(state: &State, node: &Node) -> ServerState {
         unacknowledged_marker: None,
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },
         unlogged: String::new(),
+        undecided_xa: Default::default(),
         passes_over: String::new(),
         connections: None,
         binlog_file: String::new(),

@@ -140,6 +140,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         unacknowledged_commits: 0,
         unacknowledged_marker: None,
         unlogged,
+        undecided_xa: Default::default(),
         passes_over: passes_over(&column(17), &column(18)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file,

@@ -6,6 +6,7 @@ use crate::observation::ServerState;
 use crate::role::{Process, Seen};
 use crate::step::Plan;
 use crate::warning::Code;
+use crate::xa::undecided_reason;
 
 /// Why the local server could not be a primary; `None` when it could.
 pub fn unfit(seen: &Seen) -> Option<String> {
@@ -31,7 +32,7 @@ pub fn unfit(seen: &Seen) -> Option<String> {
             _ => "its mysqld has not answered yet".to_owned(),
         });
     };
-    if let Some(why) = never_follows(server) {
+    if let Some(why) = never_follows(server).or_else(|| undecided_reason(&server.undecided_xa)) {
         return Some(why);
     }
     if !server.log_bin {
@@ -55,10 +56,11 @@ pub fn unfit(seen: &Seen) -> Option<String> {
         .map(|error| format!("its applier has stopped: {error}"))
 }
 
-/// Returns whether the applier has failed or is delayed on purpose, so that waiting for it does not help.
+/// Returns whether the applier has failed, must not start or is delayed on purpose, so that waiting for it does not help.
 pub fn cannot_apply(seen: &Seen) -> bool {
     let replication = seen.server.as_ref().and_then(|server| server.replication.as_ref());
     replication.is_some_and(|replication| replication.delay_s > 0)
+        || seen.server.as_ref().is_some_and(|server| !server.undecided_xa.is_empty())
         || broken_applier(seen).is_some() && seen.in_the_way().is_empty()
 }
 

@@ -1,6 +1,7 @@
 //! What was observed of a mysqld, as plain values.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use xenon_gtid::mariadb::applicable;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -76,6 +77,9 @@ pub struct ServerState {
     pub unlogged: String,
     /// Errors that its applier passes over, as `name=value`; empty when none.
     pub passes_over: String,
+    /// MariaDB: prepared XA branches that may or may not be logged one-phase commits, as SQL literals.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub undecided_xa: BTreeSet<String>,
     /// `Threads_connected`: sessions of whomever, the agent's own among them; `None` = not known.
     #[serde(default)]
     pub connections: Option<u32>,

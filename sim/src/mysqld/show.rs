@@ -53,6 +53,7 @@ impl World {
                 binlog: true,
                 redo: if self.nodes[at].relaxed { RedoSync::Written } else { RedoSync::Synced },
             },
+            undecided_xa: Default::default(),
             passes_over: if self.nodes[at].skips_errors { "replica_exec_mode=IDEMPOTENT" } else { "" }
                 .to_owned(),
             binlog_file: "binlog.000001".to_owned(),

@@ -58,6 +58,30 @@ async fn expect_everywhere(cluster: &LocalCluster, ids: &[u32], prepared: usize)
     Ok(())
 }
 
+/// MariaDB logs a one-phase commit without its XID, and a crash can leave it prepared. The test builds that state: the
+/// row is in the binary log and on the replicas, and the primary has it only in an unlogged branch.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_possible_one_phase_commit_is_not_rolled_back_on_mariadb() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
+    let primary = cluster.serve(COMES_UP).await?;
+    let mut admin = cluster.admin(primary).await?;
+    let insert = "INSERT INTO app.t VALUES (1)";
+    for statement in ["CREATE TABLE app.t (id INT PRIMARY KEY)", insert] {
+        admin.run(statement, HEALS).await?;
+    }
+    expect_everywhere(&cluster, &[1], 0).await?;
+    cluster.wait_for_successor(HEALS).await?;
+    for statement in
+        ["SET sql_log_bin = 0", "DELETE FROM app.t", "XA START 'x'", insert, "XA END 'x'", "XA PREPARE 'x'"]
+    {
+        admin.run(statement, HEALS).await?;
+    }
+    cluster.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
+    expect_everywhere(&cluster, &[1], 0).await?;
+    cluster.wait_all_following(2, HEALS).await?;
+    cluster.end()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_xa_statements_are_completed_on_mariadb() -> Result<()> {
     let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;

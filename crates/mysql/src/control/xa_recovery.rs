@@ -4,6 +4,8 @@
 //! them. After a crash in between, a finished branch is still prepared, a logged branch is missing, or a branch that was
 //! never logged holds locks. The binary log is what the other nodes have, so the agent makes InnoDB match it.
 
+use std::collections::BTreeSet;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use tokio::sync::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -48,9 +50,20 @@ pub(crate) struct XaRecovery {
     scan: Mutex<Option<(XaState, ScanTask)>>,
     /// The binary log file and position of the last observation.
     observed: Mutex<(String, u64)>,
+    /// The branches that recovery could not decide.
+    undecided: Mutex<BTreeSet<String>>,
 }
 
 impl XaRecovery {
+    /// Returns the undecided branches that are still prepared. A rebuild or an operator ends them.
+    pub(crate) async fn undecided(link: &mut Link, until: Instant) -> Result<BTreeSet<String>, SqlError> {
+        let is_empty = link.notes.xa.undecided.lock().await.is_empty();
+        if !is_empty && let Some((state, _)) = read_state(link, until).await? {
+            link.notes.xa.undecided.lock().await.retain(|xid| state.prepared.contains(xid));
+        }
+        Ok(link.notes.xa.undecided.lock().await.clone())
+    }
+
     /// Saves a checkpoint in the background when a server that commits has begun another binary log file.
     pub(crate) async fn on_observation(
         link: &mut Link,
@@ -91,6 +104,7 @@ impl Control {
         if link.is_xa_recovered {
             return Ok(());
         }
+        require_decided(&XaRecovery::undecided(link, until).await?)?;
         if let Some((state, false)) = read_state(link, until).await? {
             let repairs = timeout_at(until, link.notes.xa.repairs(&state)).await.map_err(failure)??;
             if !repairs.is_empty() && read_state(link, until).await? == Some((state, false)) {
@@ -105,11 +119,16 @@ impl Control {
     }
 
     async fn repair_branches(&mut self, repairs: XaRepairs, until: Instant) -> Result<(), SqlError> {
+        let undecided = repairs.iter().filter(|(_, repair)| matches!(repair, XaRepair::Undecided));
+        let undecided: BTreeSet<String> = undecided.map(|(xid, _)| xid.clone()).collect();
+        self.link()?.notes.xa.undecided.lock().await.clone_from(&undecided);
+        require_decided(&undecided)?;
         let mut repairs = Vec::from_iter(repairs);
         // Finished branches release their locks first.
         repairs.sort_by_key(|(_, repair)| matches!(repair, XaRepair::Prepare(_)));
         for (xid, repair) in repairs {
             let (done, statements) = match repair {
+                XaRepair::Undecided => continue,
                 XaRepair::Commit => ("committed", vec![format!("XA COMMIT {xid}")]),
                 XaRepair::Rollback => ("rolled back", vec![format!("XA ROLLBACK {xid}")]),
                 XaRepair::Prepare(logged) => ("prepared", prepare_statements(&xid, logged, until).await?),
@@ -139,6 +158,11 @@ async fn prepare_statements(
     statements.extend(binlog);
     statements.extend([format!("XA END {xid}"), format!("XA PREPARE {xid}")]);
     Ok(statements)
+}
+
+fn require_decided(undecided: &BTreeSet<String>) -> Result<(), SqlError> {
+    xenon_plan::xa::undecided_reason(undecided)
+        .map_or(Ok(()), |reason| Err(SqlError::unsupported(WHAT, reason)))
 }
 
 fn failure(error: impl std::fmt::Display) -> SqlError {

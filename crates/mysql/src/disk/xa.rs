@@ -54,6 +54,9 @@ pub(crate) enum XaRepair {
     Commit,
     Rollback,
     Prepare(LoggedPrepare),
+    /// The XID is not in the log of a former primary. Either its `XA PREPARE` was not logged yet, or it is an
+    /// `XA COMMIT … ONE PHASE`, which MariaDB logs without the XID and leaves prepared. No action is safe for both.
+    Undecided,
 }
 
 /// Repairs by XID.
@@ -108,13 +111,20 @@ impl XaState {
         let Some(files) = files_around_crash(files, checkpoint.as_ref())? else {
             return Ok(XaRepairs::new());
         };
-        // A branch that is newer than the checkpoint is rolled back, unless the scan finds it in the log.
+        // A branch that is newer than the checkpoint is undecided until the scan finds it in the log.
         let newer = checkpoint.iter().flat_map(|checkpoint| self.prepared.difference(&checkpoint.prepared));
-        let mut repairs = newer.map(|xid| (xid.clone(), XaRepair::Rollback)).collect();
+        let mut repairs: XaRepairs = newer.map(|xid| (xid.clone(), XaRepair::Undecided)).collect();
         let mut budget = Budget::new(LIMITS);
+        let mut was_primary = false;
         for file in files {
+            let head = read_at(&file, 0, HEAD_BYTES)
+                .map_err(|source| DiskError::Io { path: file.clone(), source })?;
+            let own_id = xenon_binlog::written_by(&head);
             let mut failure = None;
             let scanned = read(LogKind::Binlog, &file, &mut budget, |transaction| {
+                if transaction.kind == TransactionKind::Dml {
+                    was_primary = own_id.is_none_or(|id| id == transaction.server_id);
+                }
                 if let Err(source) = self.compare(&file, transaction, &mut repairs) {
                     failure = Some(DiskError::Io { path: file.clone(), source });
                 }
@@ -123,6 +133,12 @@ impl XaState {
                 // MariaDB's recovery marks a file as closed and leaves its torn end in place.
                 None | Some(DiskError::ClosedAndTorn { .. }) => {}
                 Some(error) => return Err(error),
+            }
+        }
+        if !was_primary {
+            // An applier never commits an XA branch in one phase.
+            for repair in repairs.values_mut().filter(|repair| matches!(repair, XaRepair::Undecided)) {
+                *repair = XaRepair::Rollback;
             }
         }
         Ok(repairs)

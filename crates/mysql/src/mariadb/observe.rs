@@ -95,6 +95,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         synced: (11..=13).all(|index| column(index) == "1"),
         commits: commit_sync(&column(11), &column(12)),
         unlogged: String::new(),
+        undecided_xa: Default::default(),
         passes_over: passes_over(&column(14), &column(15)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file: status.get("binlog_snapshot_file").cloned().unwrap_or_default(),
@@ -121,6 +122,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         replication.retrieved = link.notes.with_terms(retrieved);
     }
     state.leave_out_refused();
+    state.undecided_xa = XaRecovery::undecided(link, until).await?;
     if !short {
         XaRecovery::on_observation(link, &state.binlog_file, state.binlog_position, until).await?;
     }

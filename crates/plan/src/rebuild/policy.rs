@@ -85,6 +85,9 @@ impl Need {
         if !errant.is_empty() {
             return Some(Need::Invalid { errant: errant.clone() });
         }
+        if let Some(why) = server.and_then(|server| crate::xa::undecided_reason(&server.undecided_xa)) {
+            return Some(Need::RowsLost { why });
+        }
         if let Some(why) = lost_rows {
             return Some(Need::RowsLost { why: why.to_owned() });
         }

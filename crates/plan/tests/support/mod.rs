@@ -76,6 +76,7 @@ pub(crate) fn fresh_server() -> ServerState {
         synced: true,
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },
         unlogged: String::new(),
+        undecided_xa: Default::default(),
         passes_over: String::new(),
         connections: None,
         binlog_file: "binlog.000001".to_owned(),

@@ -133,8 +133,9 @@ impl Chaos<'_> {
         self.serves(begun).await?;
         self.workload.wait_for_progress(self.cluster, WHOLE).await?;
         let statuses = self.cluster.statuses().await;
-        let invalid = statuses.iter().flatten().any(is_invalid);
-        if round.settle == Settle::Whole || invalid {
+        let is_damaged =
+            statuses.iter().flatten().any(|status| is_invalid(status) || status.repair.is_some());
+        if round.settle == Settle::Whole || is_damaged {
             self.whole().await?;
         }
         if self.round.is_multiple_of(CHECK_EVERY) {
