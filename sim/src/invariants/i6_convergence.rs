@@ -2,6 +2,7 @@
 //! in no doubt.
 
 use super::BOUND;
+use crate::mysqld::MARKER;
 use crate::world::World;
 use crate::world::queue::{Happening, MS, SECOND, Us};
 use xenon_election::{Directive, Standing};
@@ -89,6 +90,11 @@ impl World {
         // F2: a marker of a failed term is no history.
         let more = server.executed.subtract(&source.mysqld.executed);
         let more = self.history.clusters.iter().fold(more, |more, cluster| more.without_uuid(cluster));
+        // A MariaDB rescue may skip a marker. It changes no rows, and the leader's position covers it.
+        let covered = self.shown(leader, &source.mysqld.executed);
+        let skipped =
+            server.binlog.iter().filter(|tx| tx.content & MARKER != 0 && covered.contains(&tx.gtid));
+        let more = more.subtract(&skipped.map(|tx| tx.gtid).collect());
         if !more.is_empty() {
             return Some(format!("{} has {more}, which its leader {} never took over", node.id, source.id));
         }
