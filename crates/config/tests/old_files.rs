@@ -173,7 +173,7 @@ fn every_key_can_be_given() {
             'monitor-disabled': true},
         replication: {user: 'r', passwd: 'p', 'gtid-purged': 'x:1', ssl: false, host: '10.0.0.9'},
         client: {listen: ':6446', 'read-listen': '0.0.0.0:6447', 'read-lag': 1000, wait: 5000, 'max-connections': 100,
-            'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true},
+            'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true, drain: 500, 'allow-node-accounts': true},
         backup: {backupdir: '/d', 'xtrabackup-bindir': '/x', 'backup-iops-limits': 1, 'backup-use-memory': '1M',
             'backup-parallel': 1, 'throttle-mib-s': 50, 'mysqld-monitor-interval': 1, 'max-allowed-local-trx-count': 0},
         rpc: {'request-timeout': 1}, log: {level: 'warning', format: 'JSON'},

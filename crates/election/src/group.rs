@@ -166,6 +166,11 @@ impl GroupConfig {
         self.voters().any(|id| self.is_witness(id))
     }
 
+    /// C5: beside three or more servers, a witness's vote would raise W although the witness cannot acknowledge.
+    pub(crate) fn needs_witness(&self) -> bool {
+        self.data_voters().count() < 3
+    }
+
     /// C5: no majority is without any one voter, so none is without the leader: whatever only the leader has is seen
     /// by every election. True of one and two voters.
     pub fn needs_every_voter(&self) -> bool {

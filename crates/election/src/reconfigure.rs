@@ -408,9 +408,22 @@ impl Election {
                     return Some((next, format!("{id} becomes {what}, as its config says"), Vec::new()));
                 }
                 // More than one would make majorities without data.
-                Standing::Joining if member.witness && leader.hears(id) && !config.has_witness() => {
+                Standing::Joining
+                    if member.witness
+                        && leader.hears(id)
+                        && config.needs_witness()
+                        && !config.has_witness() =>
+                {
                     next.members.insert(id.clone(), Member { standing: Standing::Voter, ..member.clone() });
                     return Some((next, format!("{id} votes now, as a witness"), Vec::new()));
+                }
+                Standing::Voter if member.witness && !config.needs_witness() => {
+                    next.members.insert(id.clone(), Member { standing: Standing::Joining, ..member.clone() });
+                    return Some((
+                        next,
+                        format!("the witness {id} stops voting, because three servers vote"),
+                        Vec::new(),
+                    ));
                 }
                 Standing::Voter if self.must_do_without(leader, id) => {
                     next.members.insert(id.clone(), Member { standing: Standing::Joining, ..member.clone() });

@@ -54,7 +54,7 @@ impl World {
             let members = survivors().filter(|node| config.members.contains_key(&node.id));
             let missing = members
                 .fold(self.history.all_acknowledged(), |rest, node| rest.subtract(&node.mysqld.on_disk()));
-            // An exception: with three servers and a witness, a commit needs all three servers (L4).
+            // An exception: until a witness beside three servers has lost its vote, a commit needs all three (L4).
             let servers = survivors().filter(|node| config.is_voter(&node.id) && !node.witness).count();
             let can_commit = config.voters().count() <= 3 || servers > config.acknowledgements() as usize;
             missing.is_empty()

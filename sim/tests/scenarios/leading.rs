@@ -186,3 +186,13 @@ fn a_mariadb_leader_that_lags_opens_as_soon_as_it_has_applied_all() {
         cluster.run_until("it opens", SECOND / 2, |it| it.is_open(lags));
     }
 }
+
+#[test]
+fn three_servers_and_a_witness_survive_the_loss_of_a_server() {
+    crate::in_each("nodes 4 witness 1", |cluster, primary| {
+        cluster.run_for(10 * SECOND);
+        cluster.fault(&format!("power-loss n{primary} 600000"));
+        crate::another_serves(cluster, primary, 15 * SECOND);
+        cluster.heal();
+    });
+}
