@@ -325,7 +325,8 @@ pub(crate) fn tell_broken_applier(seen: &Seen, plan: &mut Plan) {
     if let Some(error) = broken_applier(seen) {
         plan.warnings.push(Code::ApplierStopped.warning(format!(
             "the applier has stopped: {error}. This node falls behind and may not lead until the cause is repaired \
-             (the applier is tried again every few seconds) or the node is rebuilt"
+             (the applier is tried again every few seconds) or the node is rebuilt. See \"Repair a stopped applier\" in \
+             docs/node-not-back.md"
         )));
     }
 }

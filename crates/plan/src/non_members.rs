@@ -6,7 +6,7 @@
 //! connect again within a minute.
 
 use crate::observation::ServerState;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -14,6 +14,8 @@ use xenon_gtid::{GtidSet, Uuid};
 pub const HANGS_MS: u64 = 1_500;
 /// A list as old as this is asked for again though nobody seems to have come, milliseconds.
 const LIST_EVERY_MS: u64 = 10_000;
+/// An idle source notices a dead replica within two heartbeats of 30 s, milliseconds.
+const DEAD_CONNECTION_MS: u64 = 90_000;
 /// Named in a sentence.
 const NAMED: usize = 3;
 
@@ -54,6 +56,10 @@ pub struct NonMembers {
     found: Vec<AcknowledgingReplica>,
     /// Seen, while it was not certain that they are no members.
     suspects: BTreeSet<Uuid>,
+    /// The members at the last list.
+    members: Acknowledgers,
+    /// The former UUIDs of rebuilt members, and when they were replaced. Their connections are counted, but not reported.
+    replaced: BTreeMap<Uuid, u64>,
     extra: u32,
     /// How many replicas MySQL counted at the last list.
     clients: u32,
@@ -84,6 +90,7 @@ impl NonMembers {
         clients: u32,
     ) -> Vec<u64> {
         (self.listed_ms, self.clients) = (Some(list.now_ms), clients);
+        self.note_replaced(list.now_ms, members);
         let is_non_member = |replica: &&AcknowledgingReplica| !members.known.contains(&replica.server_uuid);
         let unknown: Vec<_> = list.replicas.iter().filter(is_non_member).cloned().collect();
         let servers: BTreeSet<Uuid> = unknown.iter().map(|replica| replica.server_uuid).collect();
@@ -118,6 +125,14 @@ impl NonMembers {
         self.found.iter().map(|replica| replica.session).collect()
     }
 
+    fn note_replaced(&mut self, now_ms: u64, members: &Acknowledgers) {
+        let before = std::mem::replace(&mut self.members, members.clone());
+        if before.known.len() + before.unknown == members.known.len() + members.unknown {
+            self.replaced.extend(before.known.difference(&members.known).map(|uuid| (*uuid, now_ms)));
+        }
+        self.replaced.retain(|uuid, at| !members.known.contains(uuid) && now_ms < *at + DEAD_CONNECTION_MS);
+    }
+
     /// The warning for an operator.
     pub fn warning(&self) -> Option<String> {
         let found = self.named()?;
@@ -144,11 +159,12 @@ impl NonMembers {
     }
 
     fn named(&self) -> Option<String> {
-        if self.found.is_empty() {
+        let found: Vec<_> =
+            self.found.iter().filter(|it| !self.replaced.contains_key(&it.server_uuid)).collect();
+        if found.is_empty() {
             return None;
         }
-        let named: Vec<String> = self
-            .found
+        let named: Vec<String> = found
             .iter()
             .take(NAMED)
             .map(|it| match server_of(&it.server_uuid) {
@@ -156,7 +172,7 @@ impl NonMembers {
                 None => format!("{} (server_uuid {})", it.host, it.server_uuid),
             })
             .collect();
-        let more = match self.found.len().saturating_sub(NAMED) {
+        let more = match found.len().saturating_sub(NAMED) {
             0 => String::new(),
             more => format!(" and {more} more"),
         };

@@ -33,7 +33,11 @@ pub fn list_xids(xids: &BTreeSet<String>) -> String {
 /// Explains why a server with undecided branches must neither follow nor lead. Returns `None` if there are none.
 pub fn undecided_reason(xids: &BTreeSet<String>) -> Option<String> {
     (!xids.is_empty()).then(|| {
-        format!("a crash left XA branches prepared that may be logged one-phase commits: {}", list_xids(xids))
+        format!(
+            "a crash left XA branches prepared that may be logged one-phase commits: {} (if no other node \
+             can lead, see \"MariaDB\" in docs/how-it-works.md)",
+            list_xids(xids)
+        )
     })
 }
 

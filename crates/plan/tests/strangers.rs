@@ -144,3 +144,14 @@ fn it_is_asked_who_acknowledges_when_that_may_have_changed() {
     non_members.on_list(&list(300, &[1, 2, 9], ""), &voters(), &all(), 3);
     assert!(non_members.wants_list(301, &seen_with(3)), "as long as there is one");
 }
+
+#[test]
+fn the_dead_connection_of_a_rebuilt_member_is_reported_only_if_it_lasts() {
+    let mut non_members = NonMembers::default();
+    non_members.on_list(&list(0, &[1, 2], ""), &voters(), &all(), 2);
+    let rebuilt = Acknowledgers { known: [1, 3].map(server).into(), unknown: 0 };
+    non_members.on_list(&list(1_000, &[1, 2, 3], ""), &rebuilt, &all(), 3);
+    assert_eq!((non_members.extra(), non_members.warning()), (1, None));
+    non_members.on_list(&list(100_000, &[1, 2, 3], ""), &rebuilt, &all(), 3);
+    assert!(non_members.warning().is_some());
+}

@@ -172,7 +172,7 @@ impl HistoryNote {
     pub(super) fn holes(&self, server: &ServerState) -> Option<String> {
         let is_it = |holes: &&Holes| (holes.server_uuid, holes.folder) == (server.server_uuid, server.folder);
         let holes = self.note.holes.as_ref().filter(is_it).filter(|_| lacks_rows(server).is_none())?;
-        Some(format!("until lately {}", holes.why))
+        Some(format!("it ran with an unsafe setting earlier: {}", holes.why))
     }
 
     /// The server is to be a primary.
