@@ -11,6 +11,7 @@
 //! | `session` | relay commands; drain, move or close one session |
 //! | `state` | read session state from one server and restore it on another |
 //! | `sql` | find out from a statement which state the server must be asked for |
+//! | `stored_objects` | find out which state views, triggers, routines and column defaults use |
 //! | `server` | run the port's own queries in a client's session |
 //! | `link`, `command`, `reply`, `errors` | frame and parse packets |
 
@@ -29,6 +30,7 @@ mod session;
 mod sessions;
 mod sql;
 mod state;
+mod stored_objects;
 mod tls;
 
 pub use listener::{Counts, Options, Router};

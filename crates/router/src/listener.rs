@@ -7,6 +7,7 @@ use crate::peers::Peers;
 use crate::routes::{Port, Routes, Target};
 use crate::session;
 use crate::sessions::{PinnedSession, Sessions};
+use crate::stored_objects::StoredObjects;
 use crate::tls::Tls;
 use rustix::net::sockopt;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub struct Options {
     pub proxy_protocol: bool,
     /// Clients on other hosts may use accounts that are restricted to this node's address.
     pub allow_node_accounts: bool,
-    /// The account with which password hashes are read where a server hides them from their own user.
+    /// The account with which password hashes and the definitions of stored objects are read.
     pub agent_account: Option<AgentAccount>,
     /// The other agents.
     pub peers: Option<Arc<dyn Peers>>,
@@ -84,6 +85,7 @@ pub(crate) struct Shared {
     pub(crate) key: Arc<Key>,
     pub(crate) counts: Counters,
     pub(crate) sessions: Arc<Sessions>,
+    pub(crate) stored_objects: StoredObjects,
     /// Every listener and session holds a receiver.
     stopping: watch::Sender<bool>,
     slots: Semaphore,
@@ -104,6 +106,7 @@ impl Router {
             key: Arc::default(),
             counts: Counters::default(),
             sessions: Arc::new(Sessions::new()),
+            stored_objects: StoredObjects::default(),
             slots: Semaphore::new(options.sessions_max),
             stopping: watch::Sender::new(false),
             options,
@@ -157,6 +160,15 @@ impl Router {
 
     /// Serves the clients that come to this port, until the router shuts down.
     pub async fn serve(&self, listener: TcpListener, port: Port) {
+        let Shared { stored_objects, options, routes, .. } = &*self.shared;
+        tokio::select! {
+            biased;
+            () = stored_objects.keep_current(options.agent_account.as_ref(), routes.clone()) => {}
+            () = self.accept(listener, port) => {}
+        }
+    }
+
+    async fn accept(&self, listener: TcpListener, port: Port) {
         let mut stopping = self.shared.stopping.subscribe();
         loop {
             let accepted = tokio::select! {

@@ -51,7 +51,7 @@ impl AgentAccount {
             .await
     }
 
-    async fn query(&self, sql: &str) -> Result<Answer, Failure> {
+    pub(crate) async fn query(&self, sql: &str) -> Result<Answer, Failure> {
         let mut handshake = Handshake::own(&self.user);
         handshake.capabilities |= CapabilityFlags::CLIENT_SSL;
         let server = match &self.socket {

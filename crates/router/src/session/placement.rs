@@ -102,12 +102,13 @@ impl Session {
         let is_optional = self.is_replaced() && self.state.survives_server();
         let (state, Some(server)) = (&mut self.state, &mut self.server) else { return Ok(()) };
         let peers = self.context.shared.options.peers.as_deref();
+        let used_by_objects = self.context.shared.stored_objects.used_state();
         let capture = async {
             if state.is_transaction_in_doubt() {
                 state.refresh_status(server).await?;
             }
             if is_movable && !state.has_open_work() {
-                state.capture(server, peers).await?;
+                state.capture(server, peers, used_by_objects).await?;
             }
             Ok(())
         };
@@ -208,6 +209,13 @@ impl Session {
             }
             let account = state.restore(&mut server).await?;
             context.check_account(&account, &server)?;
+            context.shared.stored_objects.wait_for_scan().await;
+            if state.leftovers.has_lost(context.shared.stored_objects.used_state()) {
+                server.quit().await;
+                return Err(Failure::Unsupported(
+                    "a stored object uses state that stayed on the previous server",
+                ));
+            }
             Ok(Some(server))
         };
         if let Some(server) =

@@ -3,6 +3,7 @@
 //! Servers report that a session has changed, but neither list its state nor report locks. The text supplies the names to
 //! ask for; values always come from the server. A reported change that the text does not explain pins the session.
 
+mod definition;
 mod functions;
 mod lexer;
 mod set;
@@ -10,11 +11,14 @@ mod set;
 mod tests;
 
 use crate::sessions::PinReason;
+pub(crate) use definition::state_used_by;
 pub(crate) use lexer::Syntax;
 use lexer::{Lexer, Token};
 
 /// A text with more effects pins its session.
 const EFFECTS_MAX: usize = 1000;
+/// Tables that show the session's system variables.
+const VARIABLE_TABLES: [&str; 3] = ["session_variables", "system_variables", "variables_by_thread"];
 
 /// Bits for the values that a statement leaves for later ones.
 pub(crate) mod leftover {
@@ -23,6 +27,9 @@ pub(crate) mod leftover {
     pub(crate) const FOUND_ROWS: u8 = 4;
     pub(crate) const INSERT_ID: u8 = 8;
     pub(crate) const SEQUENCE: u8 = 16;
+    /// Locks and user variables that a trigger or view may have created without a report from the server.
+    pub(crate) const HIDDEN_LOCKS: u8 = 32;
+    pub(crate) const HIDDEN_VARIABLES: u8 = 64;
     pub(crate) const DIAGNOSTICS: u8 = WARNINGS | ROW_COUNT | FOUND_ROWS;
 }
 
@@ -209,6 +216,9 @@ impl Statement {
                 return Kind::Compound;
             }
             b"show" if rest.peek().is_any(&["warnings", "errors", "count"]) => self.read(leftover::WARNINGS),
+            b"show" if rest.has(&["variables"]) && !rest.peek().is("global") => {
+                self.read(leftover::INSERT_ID)
+            }
             b"get" => self.read(leftover::WARNINGS | leftover::ROW_COUNT),
             b"use" => self.add_reported(Effect::Settings),
             b"create" | b"drop" => self.definition(keyword == b"create", rest),
@@ -301,15 +311,9 @@ impl Statement {
                         Effect::UserVariable { name, access }
                     }));
                 }
-                Token::SystemVariable(name) => {
-                    let name = Token::Word(name.rsplit(|byte| *byte == b'.').next().unwrap_or(name));
-                    if name.is_any(&["warning_count", "error_count"]) {
-                        self.read(leftover::WARNINGS);
-                    } else if name.is_any(&["identity", "last_insert_id"]) {
-                        self.read(leftover::INSERT_ID);
-                    } else if name.is("last_gtid") {
-                        self.read(leftover::SEQUENCE);
-                    }
+                Token::SystemVariable(name) => self.read(definition::state_in_variable(name)),
+                Token::Word(name) | Token::Quoted(name) if Token::Word(name).is_any(&VARIABLE_TABLES) => {
+                    self.read(leftover::INSERT_ID)
                 }
                 Token::Word(_) => {
                     in_targets = token.is("into") || first.is_any(&["get", "load"]);

@@ -1,7 +1,7 @@
 //! The values that a statement leaves for later ones: warnings, row counts and generated ids.
 //!
 //! Most cannot be copied, and few clients read them. They do not pin a session: only a statement that reads a lost value
-//! fails.
+//! fails. If a stored object uses a lost value, any statement may read it, and the session is closed at its move.
 
 use crate::reply::Summary;
 use crate::sql::Statement;
@@ -43,7 +43,11 @@ impl Leftovers {
     }
 
     pub(crate) fn are_missing_for(&self, statement: &Statement) -> bool {
-        statement.reads & self.lost & DIAGNOSTICS != 0
+        self.has_lost(statement.reads & DIAGNOSTICS)
+    }
+
+    pub(crate) fn has_lost(&self, values: u8) -> bool {
+        self.lost & values != 0
     }
 
     /// Notes that the server has overwritten these values. An empty list of warnings cannot be lost.

@@ -145,6 +145,11 @@ impl State {
             self.transaction = Transaction::Lost { reported: false };
         }
         self.leftovers.lose(leftover::DIAGNOSTICS | leftover::SEQUENCE);
+        if self.uncaptured != Uncaptured::Nothing {
+            self.leftovers.lose(leftover::HIDDEN_LOCKS | leftover::HIDDEN_VARIABLES);
+        } else if self.has_unlisted_variables {
+            self.leftovers.lose(leftover::HIDDEN_VARIABLES);
+        }
         if std::mem::take(&mut self.uncaptured) == Uncaptured::Writes {
             self.last_insert_id = 0;
             self.leftovers.lose(leftover::INSERT_ID);

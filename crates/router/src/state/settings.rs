@@ -9,6 +9,8 @@ use std::sync::Arc;
 const PREPARE_CONTEXT: [&str; 5] =
     ["character_set_client", "collation_connection", "div_precision_increment", "sql_mode", "time_zone"];
 const RESULTS: &str = "character_set_results";
+/// Makes `IS NULL` depend on earlier inserts in a way that cannot be copied.
+pub(super) const AUTO_IS_NULL: &str = "sql_auto_is_null";
 pub(super) const STATE_TRACKER: &str = "session_track_state_change";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,7 +27,7 @@ impl Settings {
     /// defaults must not change in a move.
     pub(super) fn standard_names(server: &Server) -> Vec<String> {
         let prefix = server.greeting.transaction_prefix();
-        let fixed = PREPARE_CONTEXT.into_iter().chain([RESULTS, "wait_timeout", STATE_TRACKER]);
+        let fixed = PREPARE_CONTEXT.into_iter().chain([RESULTS, "wait_timeout", AUTO_IS_NULL, STATE_TRACKER]);
         fixed
             .map(String::from)
             .chain([format!("{prefix}_isolation"), format!("{prefix}_read_only")])
@@ -130,7 +132,8 @@ impl Settings {
         }
         let mut assignments = Vec::new();
         for (name, value) in &wanted.variables {
-            if self.value(name) != Some(value) {
+            // An assignment to max_join_size, which comes earlier, resets sql_big_selects.
+            if self.value(name) != Some(value) || name == "sql_big_selects" {
                 assignments.push(format!("@@session.{name} = {value}"));
                 self.record(name, value);
             }

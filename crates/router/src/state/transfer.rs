@@ -1,13 +1,15 @@
 //! Reads a session's state from one server and recreates it on another.
 
-use super::settings::{STATE_TRACKER, Settings};
+use super::settings::{AUTO_IS_NULL, STATE_TRACKER, Settings};
 use super::{State, Uncaptured};
 use crate::command::PING;
 use crate::peers::Peers;
 use crate::routes::Port;
 use crate::server::{Failure, MALFORMED, Server};
 use crate::sessions::PinReason;
-use crate::sql::leftover::{DIAGNOSTICS, FOUND_ROWS, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS};
+use crate::sql::leftover::{
+    DIAGNOSTICS, FOUND_ROWS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS,
+};
 use crate::sql::{Access, Effect, Statement};
 
 const READ_ONLY: &str = "SET SESSION TRANSACTION READ ONLY";
@@ -29,7 +31,7 @@ impl State {
     }
 
     fn adopt(&mut self, settings: Settings) {
-        if settings.value(STATE_TRACKER) != Some("1") {
+        if settings.value(STATE_TRACKER) != Some("1") || settings.value(AUTO_IS_NULL) == Some("1") {
             self.set_pin(PinReason::Variable);
         }
         if settings != self.settings {
@@ -77,12 +79,16 @@ impl State {
         &mut self,
         server: &mut Server,
         peers: Option<&dyn Peers>,
+        used_by_objects: u8,
     ) -> Result<(), Failure> {
         self.refresh_settings(server).await?;
         if self.uncaptured == Uncaptured::Nothing {
             return Ok(());
         }
         self.leftovers.lose(DIAGNOSTICS);
+        if used_by_objects & HIDDEN_VARIABLES != 0 {
+            (self.has_unlisted_variables, self.has_run_program) = (true, true);
+        }
         match self.capture_variables(server, peers).await {
             Ok(()) => {}
             Err(broken @ Failure::Broken(_)) => return Err(broken),

@@ -7,6 +7,7 @@ mod endings;
 mod fixture;
 mod logins;
 mod moves;
+mod stored_objects;
 mod transactions;
 
 /// Declares one test for each server family, which runs the cases on a shared server.

@@ -22,6 +22,7 @@ fn values_move(fixture: &mut Fixture<'_>) {
         ("CALL put()", "LAST_INSERT_ID()", "901"),
         ("UPDATE t SET v = (@x := id) WHERE id = 900", "@x", "900"),
         ("CALL hidden_variable()", "@hidden", "8"),
+        ("SET max_join_size = 1; SET sql_big_selects = 1", "@@max_join_size, @@sql_big_selects", "1,1"),
         ("CALL output(@x)", "@x", "7"),
         ("SET @x = REPEAT('x', 300000)", "LENGTH(@x)", "300000"),
         (
@@ -90,6 +91,9 @@ fn pinned_sessions_are_listed_and_closed(fixture: &mut Fixture<'_>) {
         ("CREATE TEMPORARY TABLE mine (i INT)", PinReason::TemporaryTable),
         ("DO GET_LOCK('job', 20)", PinReason::NamedLock),
         ("CALL hidden_setting()", PinReason::StoredProgram),
+        ("SET sql_auto_is_null = 1", PinReason::Variable),
+        ("SET @`é` = 1", PinReason::Variable),
+        ("SET character_set_results = utf16", PinReason::Variable),
         ("SET timestamp = UNIX_TIMESTAMP()", PinReason::Variable),
         ("SET session_track_state_change = OFF", PinReason::Variable),
     ] {

@@ -1,0 +1,54 @@
+//! Finds the session state that the definition of a stored object uses.
+
+use super::leftover::{FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS};
+use super::lexer::{Lexer, Syntax, Token};
+
+/// Returns the [`super::leftover`] values that the definition may read from earlier statements or create unreported.
+pub(crate) fn state_used_by(definition: &str) -> u8 {
+    // Servers do not preserve the escapes in a definition, so strings and comments are searched like code.
+    let text = definition.replace(['\'', '"', '`', '#', '-', '/'], " ");
+    let mut lexer = Lexer::new(text.as_bytes(), Syntax::default());
+    let (mut used, mut renewing, mut renewed) = (0, 0, 0);
+    let (mut previous, mut in_targets) = (Token::End, false);
+    while !lexer.rest.is_empty() {
+        let token = lexer.next();
+        let is_call = lexer.peek() == Token::Symbol(b'(');
+        used |= !renewed
+            & match token {
+                Token::UserVariable(_) if in_targets || lexer.peek() == Token::Symbol(b':') => {
+                    HIDDEN_VARIABLES
+                }
+                Token::SystemVariable(name) => state_in_variable(name),
+                _ if is_call && token.is("row_count") => ROW_COUNT,
+                _ if is_call && token.is("found_rows") => FOUND_ROWS,
+                _ if is_call && token.is("last_insert_id") => INSERT_ID,
+                _ if is_call && token.is("get_lock") => HIDDEN_LOCKS,
+                _ if is_call && token.is("lastval") => SEQUENCE,
+                _ if !is_call && token.is("currval") && previous == Token::Symbol(b'.') => SEQUENCE,
+                _ if token.is("value") && previous.is("previous") => SEQUENCE,
+                _ => 0,
+            };
+        // A program that counts the rows of its own statement does not depend on the session's counts.
+        if token == Token::End {
+            renewed = renewing;
+        } else if token.is_any(&["select", "execute", "call"]) {
+            renewing |= ROW_COUNT | FOUND_ROWS;
+        } else if !is_call && token.is_any(&["insert", "update", "delete", "replace"]) {
+            renewing |= ROW_COUNT;
+        }
+        let continues_list = token == Token::Symbol(b',') || lexer.peek() == Token::Symbol(b',');
+        in_targets = token.is("into") || in_targets && continues_list;
+        previous = token;
+    }
+    used
+}
+
+/// Returns the [`super::leftover`] value that a system variable shows. The name may include a scope.
+pub(super) fn state_in_variable(name: &[u8]) -> u8 {
+    match Token::Word(name.rsplit(|byte| *byte == b'.').next().unwrap_or(name)) {
+        name if name.is_any(&["warning_count", "error_count"]) => WARNINGS,
+        name if name.is_any(&["identity", "last_insert_id"]) => INSERT_ID,
+        name if name.is("last_gtid") => SEQUENCE,
+        _ => 0,
+    }
+}

@@ -1,0 +1,141 @@
+//! Tracks which session state the views, triggers, routines and column defaults on the agent's own server use.
+//!
+//! A statement's text does not show what these objects do. A session that has lost such state is closed at its move.
+
+use crate::login::AgentAccount;
+use crate::routes::Routes;
+use crate::server::{Failure, MALFORMED, Value, with_deadline};
+use crate::sql::leftover::{FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE};
+use crate::sql::state_used_by;
+use std::future::pending;
+use std::time::Duration;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+const SCAN_INTERVAL: Duration = Duration::from_secs(60);
+/// The shortest pause after a scan, and the multiple of its duration that is added to limit the load on large schemas.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_FACTOR: u32 = 20;
+/// How long after the start of a scan moves wait for it: with an earlier result to fall back on, and without one.
+const RESCAN_WAIT: Duration = Duration::from_millis(100);
+const FIRST_SCAN_WAIT: Duration = Duration::from_secs(2);
+
+/// Tables of `information_schema`, with the prefix of their schema and name columns, and the column with the definition.
+const SOURCES: [(&str, &str, &str); 4] = [
+    ("views", "table", "view_definition"),
+    ("triggers", "trigger", "action_statement"),
+    ("routines", "routine", "routine_definition"),
+    ("columns", "table", "column_default"),
+];
+
+#[derive(Clone, Copy, Default)]
+struct Scan {
+    /// The result of the last successful scan.
+    used: Option<u8>,
+    /// Present while a scan runs.
+    wait_until: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(crate) struct StoredObjects {
+    scan: watch::Sender<Scan>,
+    /// Only one of a router's listeners scans.
+    scanner: Mutex<()>,
+}
+
+impl StoredObjects {
+    /// Returns the `leftover` values that objects use. Without a scan, every session that was not captured may hold a lock.
+    pub(crate) fn used_state(&self) -> u8 {
+        self.scan.borrow().used.unwrap_or(HIDDEN_LOCKS)
+    }
+
+    /// Waits a bounded time for a running scan.
+    pub(crate) async fn wait_for_scan(&self) {
+        let Some(deadline) = self.scan.borrow().wait_until else { return };
+        let _ = timeout_at(deadline, self.scan.subscribe().wait_for(|scan| scan.wait_until.is_none())).await;
+    }
+
+    /// Scans when a drain begins or the primary changes, and periodically in case the agent's own server crashes. Never returns.
+    pub(crate) async fn keep_current(
+        &self,
+        account: Option<&AgentAccount>,
+        mut routes: watch::Receiver<Routes>,
+    ) {
+        let Some(account) = account else { return pending().await };
+        let _scanner = self.scanner.lock().await;
+        let phase = |routes: &Routes| (routes.draining, routes.primary.as_ref().map(|primary| primary.term));
+        let _ = routes.wait_for(|routes| routes.primary.is_some()).await;
+        loop {
+            let (started, scanned_phase, known) =
+                (Instant::now(), phase(&routes.borrow()), self.scan.borrow().used);
+            let wait = if known.is_some() { RESCAN_WAIT } else { FIRST_SCAN_WAIT };
+            self.scan.send_replace(Scan { used: known, wait_until: Some(started + wait) });
+            let used = with_deadline(Box::pin(read_objects(account)))
+                .await
+                .inspect_err(|error| tracing::debug!(?error, "cannot read the definitions of stored objects"))
+                .map(|objects| combined_use(objects, known.unwrap_or_default()))
+                .ok();
+            self.scan.send_replace(Scan { used: used.or(known), wait_until: None });
+            sleep(PAUSE_MIN + started.elapsed() * PAUSE_FACTOR).await;
+            if used.is_some() {
+                let _ =
+                    timeout(SCAN_INTERVAL, routes.wait_for(|routes| phase(routes) != scanned_phase)).await;
+            }
+        }
+    }
+}
+
+/// All texts are in lower case.
+struct Object {
+    is_routine: bool,
+    schema: String,
+    name: String,
+    definition: String,
+}
+
+async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
+    let selects = SOURCES.map(|(table, prefix, definition)| {
+        format!(
+            "SELECT {}, CAST({prefix}_schema AS BINARY), CAST({prefix}_name AS BINARY), CAST({definition} AS BINARY) \
+             FROM information_schema.{table} WHERE {definition} <> 'NULL' \
+             AND {prefix}_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')",
+            table == "routines"
+        )
+    });
+    let answer = account.query(&selects.join(" UNION ALL ")).await?;
+    let text = |value: Value<'_>| String::from_utf8_lossy(value.bytes.unwrap_or_default()).to_lowercase();
+    let object = |index| {
+        let [is_routine, schema, name, definition] = answer.row(index)?[..] else { return Err(MALFORMED) };
+        Ok(Object {
+            is_routine: is_routine.number()? == 1,
+            schema: text(schema),
+            name: text(name),
+            definition: text(definition),
+        })
+    };
+    (0..answer.rows.len()).map(object).collect()
+}
+
+/// Returns the state that any object uses, and warns of uses that affect switchovers and are not `known` yet.
+fn combined_use(objects: Vec<Object>, known: u8) -> u8 {
+    let use_of = |Object { schema, name, definition, .. }: &Object| {
+        let used = state_used_by(definition);
+        if used & !known & (ROW_COUNT | FOUND_ROWS | SEQUENCE) != 0 {
+            tracing::warn!(%schema, %name, "a stored object reads ROW_COUNT(), FOUND_ROWS() or LASTVAL(), so the client port closes sessions instead of moving them");
+        }
+        used
+    };
+    let (mut routines, mut implicit): (Vec<_>, Vec<_>) =
+        objects.into_iter().partition(|object| object.is_routine);
+    let mut used = 0;
+    while let Some(object) = implicit.pop() {
+        used |= use_of(&object);
+        // A view can set the id in a statement that only reads, so no session is safe without a capture.
+        if used & INSERT_ID != 0 {
+            used |= HIDDEN_LOCKS;
+        }
+        implicit.extend(routines.extract_if(.., |routine| object.definition.contains(&routine.name)));
+    }
+    // Only statements call the remaining routines, and a session already expects locks and variables after such a call.
+    routines.iter().fold(used, |used, routine| used | use_of(routine) & !(HIDDEN_LOCKS | HIDDEN_VARIABLES))
+}
