@@ -104,6 +104,11 @@ impl Node {
                 .out
                 .answer(caller, Reply::refused("its mysqld does not answer", "name another donor"));
         };
+        if let Some(why) = xenon_plan::xa::undecided_reason(&server.undecided_xa) {
+            return self
+                .out
+                .answer(caller, Reply::refused(why, "decide these branches there, or name another donor"));
+        }
         let facts = DonorFacts {
             host: self.config.replication_host().to_owned(),
             port: self.config.mysql.port,

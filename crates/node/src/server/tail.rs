@@ -79,7 +79,8 @@ impl Server {
             required = required.without_uuid(&config.cluster);
         }
         let own = required.only_uuid(&server.server_uuid);
-        if !own.is_empty() {
+        // A server with undecided XA branches wrote its own transactions as the primary.
+        if !own.is_empty() && server.undecided_xa.is_empty() {
             // Such a write may be what stopped this applier, and it would stop the candidate's in the same way.
             return Err(format!("its logs contain transactions that were written on this replica: {own}"));
         }

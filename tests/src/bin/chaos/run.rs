@@ -95,6 +95,10 @@ impl Chaos<'_> {
     }
 
     async fn play(&mut self, round: &Round) -> Result<()> {
+        if round.faults.iter().any(|(_, kind, _)| matches!(kind(0), Fault::DataDeleted(_))) {
+            // Only one copy may be lost at a time, and the last round may have left a node that needs a rebuild.
+            self.whole().await?;
+        }
         let leader = self.cluster.wait_for_leader(SERVES).await?.value;
         let nodes = self.cluster.nodes().len();
         if let Some(job) = round.job {
