@@ -167,6 +167,9 @@ impl DutiesWatch {
         self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
         let now_ms = cx.now_ms();
         let was_reported = self.xa.warning().is_some();
+        // Branches that a crash left undecided need other advice, because their end must not be logged.
+        news.prepared_xa
+            .retain(|xid| cx.server.observed().is_none_or(|server| !server.undecided_xa.contains(xid)));
         self.xa.observe(news.prepared_xa);
         if let Some(warning) = self.xa.warning().filter(|_| self.led && !was_reported) {
             out.log(EventKind::Warning, warning.to_string());

@@ -32,13 +32,13 @@ pub fn list_xids(xids: &BTreeSet<String>) -> String {
 
 /// Explains why a server with undecided branches must neither follow nor lead. Returns `None` if there are none.
 pub fn undecided_reason(xids: &BTreeSet<String>) -> Option<String> {
-    (!xids.is_empty()).then(|| {
-        format!(
-            "a crash left XA branches prepared that may be logged one-phase commits: {} (if no other node \
-             can lead, see \"MariaDB\" in docs/how-it-works.md)",
-            list_xids(xids)
-        )
-    })
+    let first = xids.first()?;
+    Some(format!(
+        "a crash left XA branches prepared that may be logged one-phase commits: {}. If no other node can lead, run on \
+         this server: SET sql_log_bin = 0; XA ROLLBACK {first} (or XA COMMIT, if the branch's rows are at the end of its \
+         binary log)",
+        list_xids(xids)
+    ))
 }
 
 /// Tracks the XIDs that were prepared at two consecutive observations of the primary.

@@ -124,11 +124,20 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     let hears = async || story.cluster.status(empty).await.ok()?.leader;
     story.cluster.wait_until(HEALS, "the empty node hears the leader", hears).await?;
     story.cluster.switch_off(lost)?;
+    let advice = "SET sql_log_bin = 0; XA ROLLBACK 'a'";
+    let advises = async || {
+        let status = xenon_tests::xenoncli(&story.cluster, leader, &["status", "-o", "json"]);
+        status.unwrap_or_else(|error| error.to_string()).contains(advice).then_some(())
+    };
+    story.cluster.wait_until(REBUILT, "the status asks for a decision on the branch", advises).await?;
+    let mut operator = story.cluster.admin(leader).await?;
+    for statement in advice.split("; ") {
+        operator.run(statement, SHORT).await?;
+    }
     story.rebuilt(empty, REBUILT).await?;
     ensure!(story.cluster.status(leader).await?.mysqld.starts == 2, "expected one restart of the primary");
-    let branches: Vec<mysql_async::Row> =
-        story.cluster.admin(leader).await?.rows("XA RECOVER", SHORT).await?;
-    ensure!(branches.is_empty(), "the restart skipped XA recovery");
+    let branches: Vec<mysql_async::Row> = story.cluster.admin(empty).await?.rows("XA RECOVER", SHORT).await?;
+    ensure!(branches.is_empty(), "the undecided branch was copied");
     story.end(1, vec![lost]).await.map(drop)
 }
 
