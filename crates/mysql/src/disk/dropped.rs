@@ -2,13 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use xenon_binlog::add_received;
+use xenon_binlog::{LogKind, add_received};
 use xenon_gtid::GtidSet;
+use xenon_gtid::mariadb::server_of;
 
 use super::dead::must_be_dead;
+use super::files::read;
 use super::position::server_uuid_in;
 use super::tail::tail_of;
-use super::{BinlogTail, DiskError, DiskLimits, within};
+use super::{BinlogTail, Budget, DiskError, DiskLimits, within};
 use crate::copy::blocking;
 use crate::process::Defaults;
 use crate::quarantine::{Dropped, keep_tail};
@@ -53,11 +55,12 @@ pub async fn keep_dropped(
     let of = old.clone();
     let files = on_a_thread(move || binlog_files(&of)).await?;
     let (folder, known) = (old.swap.old().to_owned(), old.known.clone());
-    let tail = match files.is_empty() {
-        true => None,
-        false => within(limits, move |mut budget| {
+    let (tail, wanted) = match files.last().cloned() {
+        None => (None, wanted),
+        Some(last) => within(limits, move |mut budget| {
             must_be_dead(&folder)?;
-            tail_of(files, known, GtidSet::new(), &mut budget)
+            let tail = tail_of(files, known, GtidSet::new(), &mut budget)?;
+            Ok((tail, without_failed_commits(wanted, &last, &mut budget)?))
         })
         .await
         .map_err(in_words)?,
@@ -74,6 +77,26 @@ pub async fn keep_dropped(
     }
     let old = old.clone();
     on_a_thread(move || keep(&old, &tail, bytes_max)).await.map(Some)
+}
+
+/// Removes the MariaDB GTIDs that directly continue a server's sequence past the end of the log. MariaDB uses up a number
+/// for each commit that it cannot write, as on a full disk, and rolls that commit back.
+fn without_failed_commits(
+    wanted: GtidSet,
+    last_file: &Path,
+    budget: &mut Budget,
+) -> Result<GtidSet, DiskError> {
+    if wanted.intervals().all(|interval| server_of(&interval.uuid).is_none()) {
+        return Ok(wanted);
+    }
+    let logged = read(LogKind::Binlog, last_file, budget, |_| {})?.all();
+    let mut failed = GtidSet::new();
+    for unlogged in wanted.subtract(&logged).intervals() {
+        if logged.intervals().any(|it| it.uuid == unlogged.uuid && it.last + 1 == unlogged.first) {
+            failed.insert_range(unlogged.uuid, None, unlogged.first, unlogged.last);
+        }
+    }
+    Ok(wanted.subtract(&failed))
 }
 
 fn in_words(error: DiskError) -> String {
@@ -217,9 +240,17 @@ mod tests {
         let summary = crate::quarantine::read_summary(&kept).expect("a summary");
         assert_eq!((summary.count, summary.gtids.count()), (20, 20));
 
-        old.errant = set("0-1-1099511627796").subtract(&old.known);
+        old.errant = set("0-1-1099511627795,0-2-1").subtract(&old.known);
         let error = keep_dropped(&old, 1 << 20, LIMITS).await.expect_err("one is not there");
         assert!(error.contains("lacks 1 of"), "{error}");
+
+        old.known = set("0-1-1099511627795,3-1-9");
+        old.errant = set("0-1-1099511627799").subtract(&old.known);
+        assert_eq!(
+            keep_dropped(&old, 1 << 20, LIMITS).await,
+            Ok(None),
+            "these commits failed on a full disk"
+        );
     }
 
     #[test]
