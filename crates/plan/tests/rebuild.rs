@@ -99,7 +99,20 @@ fn primary(id: &str) -> Candidate {
 }
 
 fn me() -> Recipient {
-    Recipient { id: "me".to_owned(), received: set(&format!("{UUID}:1-9")), version: "9.7.4".to_owned() }
+    Recipient {
+        id: "me".to_owned(),
+        received: set(&format!("{UUID}:1-9")),
+        version: "9.7.4".to_owned(),
+        failed_donor: None,
+    }
+}
+
+#[test]
+fn a_failed_donor_is_chosen_only_if_there_is_no_other() {
+    let recipient = Recipient { failed_donor: Some("a".to_owned()), ..me() };
+    let chosen = |all: &[Candidate]| choose(all, &recipient, None).map(|best| best.id.clone());
+    assert_eq!(chosen(&[replica("a"), primary("p")]), Ok("p".to_owned()));
+    assert_eq!(chosen(&[replica("a")]), Ok("a".to_owned()));
 }
 
 #[test]

@@ -332,6 +332,7 @@ impl Rebuild {
             let forgotten = forgotten_by_leader(cx, &received);
             received.subtract(&forgotten)
         });
+        let keeps_failing = self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.tries >= 2);
         // Another replica may lack the same databases or tables.
         let primary = || cx.core.leader().filter(|_| self.gaps.lacks_something()).map(ToString::to_string);
         CheckRequest {
@@ -343,6 +344,7 @@ impl Rebuild {
             recipient: Recipient {
                 id: me.to_string(),
                 received: received.unwrap_or_default(),
+                failed_donor: keeps_failing.then(|| self.donor_name()),
                 version: server.map(|server| server.version.clone()).unwrap_or_default(),
             },
             me,

@@ -49,6 +49,8 @@ pub struct Recipient {
     pub received: GtidSet,
     /// The version of its mysqld; empty when not known.
     pub version: String,
+    /// The last donor of a rebuild that keeps failing. Any other donor is preferred, even the primary.
+    pub failed_donor: Option<String>,
 }
 
 /// Nobody can be copied from.
@@ -182,10 +184,11 @@ pub fn choose<'a>(
 }
 
 /// Lower is better. One that CLONE cannot copy from needs a tool on both hosts.
-fn rank<'a>(candidate: &'a Candidate, recipient: &Recipient) -> (bool, bool, bool, u64, u64, &'a str) {
+fn rank<'a>(candidate: &'a Candidate, recipient: &Recipient) -> (bool, bool, bool, bool, u64, u64, &'a str) {
     let lag = candidate.lag_s.unwrap_or(0);
     (
         !clones(&candidate.version, &recipient.version),
+        recipient.failed_donor.as_ref() == Some(&candidate.id),
         candidate.leads,
         !candidate.idle,
         lag,
