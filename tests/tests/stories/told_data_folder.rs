@@ -29,7 +29,7 @@ async fn deleted_under_a_replica_which_then_acknowledges_nothing() -> Result<()>
     let replica = (leader + 1) % 3;
     let struck = story.strike(Fault::DataDeleted(replica)).await?;
     let at = struck.at;
-    story.warning(replica, "was deleted", at, SEEN).await?;
+    story.event(replica, "was deleted", at, SEEN).await?;
     story.unfit(replica, "was deleted", at, SEEN).await?;
     let what = "a voter whose data is lost acknowledges nothing";
     let acknowledges = async || {
@@ -61,7 +61,7 @@ async fn nightly_deleted_under_a_server_that_is_starting() -> Result<()> {
         .value
         .signal(Signal::STOP)?;
     let at = story.strike(Fault::DataDeleted(replica)).await?.at;
-    story.warning(replica, "was deleted", at, SEEN).await?;
+    story.event(replica, "was deleted", at, SEEN).await?;
     story.job(replica, "it is being rebuilt", HEALS, |_| true).await?;
     story.rebuilt(replica, REBUILT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
