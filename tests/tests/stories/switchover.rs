@@ -343,11 +343,14 @@ async fn nightly_beside_64_clients() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_of_five() -> Result<()> {
     let (story, leader) = Story::begin(5).await?;
-    let free = async || dry_run(&story, leader).await.ok().filter(|plan| plan.blockers.is_empty());
-    let plan = story.cluster.wait_until(SHORT, "nothing stands in the way", free).await?.value;
-    let beforehand = plan.steps.iter().filter(|step| step.contains("beforehand")).count();
-    // W is 2: the target and one more acknowledge to the old primary until the end.
-    ensure!(beforehand == 2, "{plan:?}");
+    // W is 2: the target and one more acknowledge to the old primary until the end. The plan includes a replica once it has
+    // reported that it acknowledges.
+    let moves_two = async || {
+        let plan = dry_run(&story, leader).await.ok()?;
+        let beforehand = plan.steps.iter().filter(|step| step.contains("beforehand")).count();
+        (plan.blockers.is_empty() && beforehand == 2).then_some(plan)
+    };
+    let plan = story.cluster.wait_until(SHORT, "two replicas would move beforehand", moves_two).await?.value;
     let target =
         story.cluster.nodes().iter().position(|node| node.id() == plan.target).context("the target")?;
     let begun = story.hand_over(leader, target).await?;
