@@ -22,14 +22,14 @@ pub struct SurvivorFacts {
     pub is_witness: bool,
     /// What its server has received; `None` while that does not answer.
     pub position: Option<Position>,
-    /// Its `server_uuid`, if it is known to have been a replica in its last marker's term; `None` from an older agent.
+    /// The `server_uuid` of a node that is known to have been a replica in its last marker's term; `None` from an older agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica_uuid: Option<Uuid>,
     /// Its vote counts only together with all the others' (S3).
     pub is_in_doubt: bool,
     /// Why its data may be incomplete, whatever its GTID set says.
     pub incomplete: Option<String>,
-    /// Its GTID set may have holes, so its marker does not prove that it has the earlier transactions.
+    /// The node's GTID set may have holes, so its marker does not prove that it has the earlier transactions.
     #[serde(default)]
     pub has_holes: bool,
     /// Why its server could not be the primary now.

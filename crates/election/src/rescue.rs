@@ -40,7 +40,7 @@ pub(crate) struct Rescue {
 struct Donor {
     id: NodeId,
     position: Position,
-    /// Its mysqld is dead, so it may lead again after a restart.
+    /// The voter's mysqld is dead, so the voter may lead again after a restart.
     is_dead: bool,
 }
 

@@ -24,7 +24,7 @@ const BOUND: Us = 180 * SECOND;
 /// A broken invariant, with the sentence that says how.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Its name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy`.
+    /// The invariant's name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy`.
     pub invariant: &'static str,
     /// What happened.
     pub sentence: String,

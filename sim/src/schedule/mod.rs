@@ -80,7 +80,7 @@ pub(crate) enum Fault {
     Flush { node: usize },
     /// Its applier is slow.
     ApplierSlow { node: usize, for_ms: u64 },
-    /// Its applier stops on a stray row, until an operator removes the row.
+    /// The node's applier stops on a stray row, until an operator removes the row.
     ApplierBroken { node: usize, for_ms: u64 },
     /// The host loses power: agent and mysqld are gone, and relay logs may lose what was not synced.
     PowerLoss { node: usize, for_ms: u64 },

@@ -39,7 +39,7 @@ pub(crate) struct XaState {
 
 /// The branches that were prepared at one moment while `binlog` was the current file.
 ///
-/// It distinguishes a branch that was never logged from one whose `XA PREPARE` was purged or came with a copy of the data.
+/// Recovery uses this to tell a branch that was never logged from one whose `XA PREPARE` was purged or came with a copy of the data.
 #[derive(Serialize, Deserialize)]
 struct Checkpoint {
     binlog: PathBuf,

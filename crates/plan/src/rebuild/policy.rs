@@ -122,7 +122,7 @@ pub struct ClusterSeen {
     pub is_voter: bool,
     /// It follows, and its acknowledgements are counted on: an operator may want a node rebuilt that is well.
     pub acknowledges: bool,
-    /// Its receiver cannot run until the node is repaired, and its position is known. It acknowledges nothing new.
+    /// The node's receiver cannot run until a repair, and its position is known. The node acknowledges nothing new.
     pub cannot_receive: bool,
     /// The number of other voters that are healthy, or are seen to hold every transaction of this damaged node.
     pub healthy_others: usize,
