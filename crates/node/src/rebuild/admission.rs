@@ -96,7 +96,7 @@ pub async fn check_cluster(host: &impl Host, request: &mut CheckRequest) -> Resu
 /// Checks that the data directory's disk is mounted.
 ///
 /// # Errors
-/// It is not.
+/// The disk is not mounted.
 pub async fn check_mount(host: &impl Host) -> Result<(), BlockedRepair> {
     let Some(mount) = host.missing_mount().await else { return Ok(()) };
     let detail = format!(
