@@ -371,6 +371,18 @@ impl Check<'_> {
         {
             self.error("replication.host", error.what, error.hint);
         }
+        if let Some(ca) = &replication.ssl_ca {
+            if !replication.ssl {
+                self.error(
+                    "replication.ssl-ca",
+                    "needs TLS, but replication.ssl is false",
+                    "remove one of the two keys",
+                );
+            } else if !ca.is_absolute() {
+                let what = "is relative, and mysqld would look for it in its data directory";
+                self.error("replication.ssl-ca", what, "give the full path");
+            }
+        }
         self.account("replication.user", &replication.user);
         if replication.passwd.is_empty() {
             self.error(

@@ -148,6 +148,9 @@ section! {
         "gtid-purged" gtid_purged: String = String::new(),
         /// Replicas connect with TLS.
         "ssl" ssl: bool = true,
+        /// Absolute path of a PEM file with the CA that signs the servers' certificates. With it, replication and CLONE
+        /// verify the other server. Without it, they accept any certificate.
+        "ssl-ca" ssl_ca: Option<PathBuf> = None,
         /// Host where the other nodes reach this node's mysqld, at `mysql.port`; without it the endpoint's host.
         "host" host: Option<String> = None,
     }

@@ -539,3 +539,14 @@ fn nesting_up_to_the_limit_is_read() {
         assert!(told(&text).contains(wanted), "{depth}: {}", told(&text));
     }
 }
+
+#[test]
+fn a_replication_ca_needs_tls_and_an_absolute_path() {
+    for (keys, expected) in
+        [("ssl: false, 'ssl-ca': '/ca.pem'", "needs TLS"), ("'ssl-ca': 'ca.pem'", "is relative")]
+    {
+        let text = format!("{{replication: {{{keys}}}}}");
+        let findings = parse(&text, Path::new("xenon.json")).expect_err("an error").to_string();
+        assert!(findings.contains(&format!("replication.ssl-ca: {expected}")), "{findings}");
+    }
+}

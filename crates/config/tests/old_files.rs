@@ -193,6 +193,7 @@ fn every_key_can_be_given() {
         "server.secret",
         "raft.admit-defeat-hearbeat-count",
         "raft.candidate-wait-for-2nodes",
+        "replication.ssl-ca",
         "backup.ssh-host",
         "backup.ssh-user",
         "backup.ssh-passwd",

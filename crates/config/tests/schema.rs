@@ -150,6 +150,7 @@ replication.user=repl
 replication.passwd=***
 replication.gtid-purged=
 replication.ssl=true
+replication.ssl-ca=
 replication.host=
 client.listen=
 client.read-listen=
