@@ -394,6 +394,23 @@ pub fn options_of(family: Family, nodes: usize) -> Result<Options> {
     Ok(options)
 }
 
+/// Returns the options of a cluster of one MySQL release, such as `5.7.20`, which `scripts/mysql older` provides.
+///
+/// Returns `None`, and reports the test as skipped, if the release cannot be fetched. CI fetches it first, and fails then.
+///
+/// # Errors
+/// The server does not run, or our programs are not built.
+pub fn options_of_release(version: &str, nodes: usize) -> Result<Option<Options>> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/mysql");
+    let output = std::process::Command::new(script).args(["older", version]).output()?;
+    if !output.status.success() {
+        eprintln!("SKIPPED: no MySQL {version}: {}", String::from_utf8_lossy(&output.stderr).trim());
+        return Ok(None);
+    }
+    let base = Base::at(Path::new(String::from_utf8(output.stdout)?.trim()))?;
+    Ok(Some(Options::new(nodes, base, Bins::find()?)))
+}
+
 /// Sends a signal to a process, and says when.
 ///
 /// # Errors

@@ -131,8 +131,8 @@ const NEW: Words = Words { binlog_status: "SHOW BINARY LOG STATUS", ..NEW_VARIAB
 /// was rebuilt from a donor that lagged would never get back what it had written itself.
 const OLDEST: ServerVersion = ServerVersion::new(8, 0, 19);
 
-/// The oldest release of MySQL 5.7 that is run: community builds before it know no TLS that the agent knows.
-const OLDEST_57: ServerVersion = ServerVersion::new(5, 7, 28);
+/// The oldest supported release of MySQL 5.7, which is the oldest that the tests run on.
+const OLDEST_57: ServerVersion = ServerVersion::new(5, 7, 20);
 
 /// The oldest release of each series of MariaDB from which on a server that crashed cuts off its last transactions only
 /// when it is told to (`--init-rpl-role`); an older one might do so where it must lead with them. Later series have it
@@ -192,7 +192,7 @@ impl Dialect {
     /// The dialect of a server that says `@@version` = `text`.
     ///
     /// # Errors
-    /// [`SqlError::Unsupported`] for MySQL before 5.7.28, for 8.0 before 8.0.19, and for releases of MariaDB that are too
+    /// [`SqlError::Unsupported`] for MySQL before 5.7.20, for 8.0 before 8.0.19, and for releases of MariaDB that are too
     /// old.
     pub fn of(text: &str) -> Result<Self, SqlError> {
         let what = "choosing the dialect for this server";
@@ -297,7 +297,7 @@ mod tests {
         let table = [
             // version        REPLICA    option     semi-sync  log_…_updates          status                    start
             // option             family
-            ("5.7.28",        "SLAVE",   "MASTER_", "master",  "log_slave_updates",   "SHOW MASTER STATUS",     "--skip-slave-start",    Family::V57),
+            ("5.7.20",        "SLAVE",   "MASTER_", "master",  "log_slave_updates",   "SHOW MASTER STATUS",     "--skip-slave-start",    Family::V57),
             ("8.0.20",        "SLAVE",   "MASTER_", "master",  "log_slave_updates",   "SHOW MASTER STATUS",     "--skip-slave-start",    Family::V80),
             ("8.0.22",        "REPLICA", "MASTER_", "master",  "log_slave_updates",   "SHOW MASTER STATUS",     "--skip-slave-start",    Family::V80),
             ("8.0.25-15",     "REPLICA", "SOURCE_", "master",  "log_slave_updates",   "SHOW MASTER STATUS",     "--skip-slave-start",    Family::V80),
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn others_are_refused_clearly() {
         for (version, says) in [
-            ("5.7.27-log", "MySQL 5.7.27 is too old: Xenon runs 8.0.19 and later, and 5.7 from 5.7.28 on"),
+            ("5.7.19-log", "MySQL 5.7.19 is too old: Xenon runs 8.0.19 and later, and 5.7 from 5.7.20 on"),
             ("5.6.51", "too old"),
             ("8.0.18", "8.0.18 is too old: Xenon runs 8.0.19 and later"),
             (
