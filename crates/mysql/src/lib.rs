@@ -93,8 +93,9 @@ pub use mysql57::renew_server_id;
 pub use options::{MysqlClientOptions, Secret};
 pub use persisted::open_start;
 pub use process::{
-    ExitRecord, ExitSeen, Mysqld, MysqldOptions, SeenBy, StartError, disk_missing, find_mysqld, folder_of,
-    forget_disk, has_room_for_appliers, left_to_mysqld_safe, mysqld_version, note_disk, shutdown_had_begun,
+    Defaults, ExitRecord, ExitSeen, Mysqld, MysqldOptions, SeenBy, StartError, disk_missing, find_mysqld,
+    folder_of, forget_disk, has_room_for_appliers, left_to_mysqld_safe, mysqld_version, note_disk,
+    shutdown_had_begun,
 };
 pub use quarantine::{
     Dropped, DroppedTransaction, QuarantineError, Summary as QuarantineSummary, keep_tail, kept_bytes,

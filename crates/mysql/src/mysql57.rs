@@ -105,7 +105,8 @@ mod tests {
     fn writesets_want_their_extraction() {
         let folder = tempfile::tempdir().expect("a folder");
         let tracks = |version: &str, text: &str| {
-            let defaults = Defaults::of(&options(folder.path(), text)).expect("read");
+            let file = options(folder.path(), text).defaults_file;
+            let defaults = Defaults::read(&crate::process::test_mysqld(), &file, &[]).expect("read");
             dependency_tracking(ServerVersion::parse(version).expect("a version"), &defaults).is_some()
         };
         let extracts = "transaction-write-set-extraction = XXHASH64";

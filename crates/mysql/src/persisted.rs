@@ -77,7 +77,7 @@ mod tests {
     fn an_option_file_that_opens_the_server_is_told() {
         let folder = tempfile::tempdir().expect("a folder");
         let options = MysqldOptions {
-            mysqld: "mariadbd".into(),
+            mysqld: crate::process::test_mysqld(),
             defaults_file: folder.path().join("my.cnf"),
             extra_args: Vec::new(),
             data_dir: None,

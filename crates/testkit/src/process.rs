@@ -128,6 +128,10 @@ impl Stat {
 fn has_argument(pid: i32, programs: &[&str], argument: &OsStr) -> bool {
     let Ok(line) = std::fs::read(format!("/proc/{pid}/cmdline")) else { return false };
     let mut arguments = line.split(|byte| *byte == 0);
+    // The agent also runs the server's program to read the option file.
+    if arguments.clone().any(|word| word == b"--print-defaults") {
+        return false;
+    }
     let first = arguments.next().map(|first| Path::new(OsStr::from_bytes(first)));
     let name = first.and_then(Path::file_name);
     if !programs.iter().any(|program| name == Some(OsStr::new(program))) {

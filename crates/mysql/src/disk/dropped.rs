@@ -183,7 +183,7 @@ mod tests {
             .expect("write");
         let mysqld = MysqldOptions {
             data_dir: None,
-            mysqld: "mysqld".into(),
+            mysqld: crate::process::test_mysqld(),
             defaults_file,
             extra_args: vec![],
             user: None,

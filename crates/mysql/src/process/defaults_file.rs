@@ -1,120 +1,76 @@
-//! What a server's option file says of the few things needed before the server runs.
+//! The options that mysqld would start with. The server's own program reads the option file.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
-use super::MysqldOptions;
+use super::{MysqldOptions, print_defaults};
 
-/// How deep `!include` is followed.
-const INCLUDE_DEPTH: u32 = 4;
+const GROUP_SUFFIX: &str = "--defaults-group-suffix=";
 
-/// The groups that every server reads; that of its own version has it in its name: `[mysqld-8.0]`.
-const GROUPS: [&str; 2] = ["mysqld", "server"];
-/// And those that MariaDB reads besides.
-const MARIADB_GROUPS: [&str; 4] = ["mariadb", "mariadbd", "client-server", "galera"];
-/// The groups of the script that starts servers.
-const SAFE_GROUPS: [&str; 2] = ["mysqld_safe", "safe_mysqld"];
-/// And those of MariaDB's besides.
-const MARIADB_SAFE_GROUPS: [&str; 2] = ["mariadb_safe", "mariadbd-safe"];
+/// A server's options, in order; the last of a name wins. Names have underscores and no `loose` prefix.
+#[derive(Default, PartialEq, Eq)]
+pub struct Defaults {
+    options: Vec<(String, OsString)>,
+}
 
-/// The server's options, in order; the last of a name wins.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Defaults {
-    /// Of groups that this server reads beside the usual ones: `@b` for `[mysqld@b]`.
-    suffix: String,
-    /// Read as MariaDB does.
-    is_mariadb: bool,
-    /// Of the section for the script that starts servers, and of no other.
-    is_safe_section: bool,
-    options: Vec<(String, String)>,
+/// Omits the values, which may be passwords.
+impl fmt::Debug for Defaults {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.names()).finish()
+    }
 }
 
 impl Defaults {
-    /// All that the agent starts the server with: its option file, what that includes, and the arguments. Blocking.
+    /// Returns the options of the option file and its includes, followed by the configured arguments. Blocking: this
+    /// runs mysqld's program, so no vote or promotion may wait for it.
     ///
-    /// Servers that share an option file have groups of their own in it: without them one would be taken for the
-    /// other.
-    pub(crate) fn of(options: &MysqldOptions) -> std::io::Result<Self> {
-        let named = options.extra_args.iter().rev();
-        let suffix = named.filter_map(|argument| argument.strip_prefix("--defaults-group-suffix=")).next();
-        let mut defaults = Self {
-            suffix: suffix.unwrap_or_default().to_owned(),
-            is_mariadb: is_mariadb(&options.mysqld),
-            ..Self::default()
-        };
-        let mut in_group = false;
-        defaults.add(&std::fs::read_to_string(&options.defaults_file)?, &mut in_group, INCLUDE_DEPTH);
-        Ok(defaults.with_arguments(&options.extra_args))
-    }
-
-    /// What the file says to `mysqld_safe` alone. Blocking.
-    pub(super) fn of_safe_section(options: &MysqldOptions) -> std::io::Result<Self> {
-        let is_mariadb = is_mariadb(&options.mysqld);
-        let mut defaults = Self { is_mariadb, is_safe_section: true, ..Self::default() };
-        defaults.add(&std::fs::read_to_string(&options.defaults_file)?, &mut false, INCLUDE_DEPTH);
+    /// # Errors
+    /// The file is inaccessible, the program cannot be run or hangs, or it rejects the file.
+    pub fn of(options: &MysqldOptions) -> io::Result<Self> {
+        let (selectors, arguments): (Vec<_>, Vec<_>) =
+            options.extra_args.iter().map(String::as_str).partition(|it| it.starts_with("--defaults-"));
+        let mut defaults = Self::read(&options.mysqld, &options.defaults_file, &selectors)?;
+        let arguments = arguments.iter().filter_map(|argument| argument.strip_prefix("--"));
+        defaults.options.extend(arguments.map(|argument| name_and_value(argument.as_bytes())));
         Ok(defaults)
     }
 
-    /// The options that are there.
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+    /// Returns the options that `program` reads from `file`, given further `--defaults-…` arguments. Blocking.
+    ///
+    /// # Errors
+    /// As [`Defaults::of`].
+    pub fn read(program: &Path, file: &Path, selectors: &[&str]) -> io::Result<Self> {
+        let printed = print_defaults::run(program, file, selectors)?;
+        Ok(Self { options: printed.iter().map(|option| name_and_value(option)).collect() })
+    }
+
+    /// Returns the options of `[mysqld_safe]` and of MariaDB's other names for it. Blocking.
+    ///
+    /// The server takes that group for one of its own with a suffix, so these are the options that the suffix adds.
+    pub(super) fn of_safe_section(options: &MysqldOptions) -> io::Result<Self> {
+        let read = |selectors: &[&str]| Self::read(&options.mysqld, &options.defaults_file, selectors);
+        let server = read(&[])?;
+        let mut section = Self::default();
+        let suffixes: &[&str] = if is_mariadb(&options.mysqld) { &["_safe", "-safe"] } else { &["_safe"] };
+        for suffix in suffixes {
+            let mut of_server = server.options.iter().peekable();
+            let both = read(&[&format!("{GROUP_SUFFIX}{suffix}")])?.options;
+            section
+                .options
+                .extend(both.into_iter().filter(|it| of_server.next_if(|own| *own == it).is_none()));
+        }
+        Ok(section)
+    }
+
+    /// Returns the names of all options.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.options.iter().map(|(name, _)| name.as_str())
     }
 
-    fn add(&mut self, text: &str, in_group: &mut bool, depth: u32) {
-        for line in text.lines().map(str::trim) {
-            if let Some(path) = line.strip_prefix("!includedir ") {
-                self.add_folder(Path::new(path.trim()), depth);
-            } else if let Some(path) = line.strip_prefix("!include ") {
-                self.add_file(Path::new(path.trim()), depth);
-            } else if let Some(group) = line.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
-                *in_group = self.is_server_group(group.trim());
-            } else if *in_group && !line.is_empty() && !line.starts_with(['#', ';']) {
-                let (name, value) = line.split_once('=').unwrap_or((line, ""));
-                self.options.push((plain_name(name), plain_value(value)));
-            }
-        }
-    }
-
-    fn add_folder(&mut self, folder: &Path, depth: u32) {
-        // mysqld itself reports a folder that cannot be read.
-        let Ok(entries) = std::fs::read_dir(folder) else { return };
-        let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
-        files.sort();
-        for file in files.iter().filter(|file| file.extension().is_some_and(|e| e == "cnf")) {
-            self.add_file(file, depth);
-        }
-    }
-
-    fn add_file(&mut self, file: &Path, depth: u32) {
-        let Some(depth) = depth.checked_sub(1) else { return };
-        if let Ok(text) = std::fs::read_to_string(file) {
-            self.add(&text, &mut false, depth);
-        }
-    }
-
-    fn is_server_group(&self, group: &str) -> bool {
-        let (all, own) = match self.is_safe_section {
-            true => (&SAFE_GROUPS[..], &MARIADB_SAFE_GROUPS[..]),
-            false => (&GROUPS[..], &MARIADB_GROUPS[..]),
-        };
-        let own = if self.is_mariadb { own } else { &[] };
-        all.iter().chain(own).filter_map(|name| group.strip_prefix(name)).any(|rest| {
-            let is_version = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
-            rest.is_empty() || rest == self.suffix || rest.strip_prefix('-').is_some_and(is_version)
-        })
-    }
-
-    /// With arguments of the command line (`--name=value`) after the file's options.
-    fn with_arguments(mut self, arguments: &[String]) -> Self {
-        let options = arguments.iter().filter_map(|argument| argument.strip_prefix("--"));
-        self.options.extend(options.map(|option| {
-            let (name, value) = option.split_once('=').unwrap_or((option, ""));
-            (plain_name(name), plain_value(value))
-        }));
-        self
-    }
-
     /// The option is there, with or without a value.
-    pub(crate) fn has(&self, name: &str) -> bool {
+    pub fn has(&self, name: &str) -> bool {
         self.options.iter().any(|(n, _)| n == name)
     }
 
@@ -123,35 +79,35 @@ impl Defaults {
         self.options.iter().any(|(name, _)| name.starts_with(prefix))
     }
 
-    /// Value of an option, its name written with underscores.
-    pub(crate) fn value(&self, name: &str) -> Option<&str> {
-        self.options
-            .iter()
-            .rev()
-            .find(|(n, _)| n == name)
-            .map(|(_, value)| value.as_str())
-            .filter(|value| !value.is_empty())
+    /// Returns the value of an option, unless it is empty or not UTF-8.
+    pub fn value(&self, name: &str) -> Option<&str> {
+        self.path(name)?.to_str()
     }
 
-    /// The data folder.
-    pub(crate) fn data_dir(&self) -> Option<PathBuf> {
-        self.value("datadir").map(PathBuf::from)
+    /// Returns the value of an option that names a file or directory, in any encoding.
+    pub fn path(&self, name: &str) -> Option<&Path> {
+        let (_, value) = self.options.iter().rfind(|(other, _)| other == name)?;
+        (!value.is_empty()).then(|| Path::new(value))
+    }
+
+    /// Returns the data directory.
+    pub fn data_dir(&self) -> Option<PathBuf> {
+        self.path("datadir").map(Path::to_owned)
     }
 
     /// The error log, when it is a file of its own.
     pub(super) fn error_log(&self) -> Option<PathBuf> {
-        let value = self.value("log_error").filter(|value| *value != "stderr")?;
+        let value = self.path("log_error").filter(|value| *value != Path::new("stderr"))?;
         self.in_data_dir(value)
     }
 
     /// The server's own file with its process id.
     pub(super) fn pid_file(&self) -> Option<PathBuf> {
-        self.in_data_dir(self.value("pid_file")?)
+        self.in_data_dir(self.path("pid_file")?)
     }
 
     /// Relative names are below the data folder.
-    fn in_data_dir(&self, value: &str) -> Option<PathBuf> {
-        let path = Path::new(value);
+    fn in_data_dir(&self, path: &Path) -> Option<PathBuf> {
         if path.is_absolute() { Some(path.to_owned()) } else { Some(self.data_dir()?.join(path)) }
     }
 
@@ -160,14 +116,14 @@ impl Defaults {
         self.options
             .iter()
             .filter(|(name, value)| names.contains(&name.as_str()) && !value.is_empty())
-            .map(|(name, value)| format!("--{}={value}", name.replace('_', "-")))
+            .map(|(name, value)| format!("--{}={}", name.replace('_', "-"), value.to_string_lossy()))
             .collect()
     }
 
     /// The file itself loads a plugin library of that name.
     pub(super) fn loads(&self, library: &str) -> bool {
         self.options.iter().any(|(name, value)| {
-            (name == "plugin_load" || name == "plugin_load_add") && value.contains(library)
+            (name == "plugin_load" || name == "plugin_load_add") && value.to_string_lossy().contains(library)
         })
     }
 }
@@ -178,76 +134,17 @@ fn is_mariadb(program: &Path) -> bool {
     program.file_name().is_some_and(|name| name == "mariadbd")
 }
 
-fn plain_name(name: &str) -> String {
-    let name = name.trim().to_ascii_lowercase().replace('-', "_");
-    let name = name.strip_prefix("loose_").unwrap_or(&name);
-    match name {
-        // Also understood by the server.
-        "data" => "datadir".to_owned(),
-        other => other.to_owned(),
-    }
-}
-
-fn plain_value(value: &str) -> String {
-    let value = value.split(" #").next().unwrap_or_default().trim();
-    let unquoted = ['\'', '"']
-        .iter()
-        .find_map(|quote| value.strip_prefix(*quote).and_then(|rest| rest.strip_suffix(*quote)));
-    unquoted.unwrap_or(value).to_owned()
+fn name_and_value(option: &[u8]) -> (String, OsString) {
+    let mut parts = option.splitn(2, |byte| *byte == b'=');
+    let name =
+        String::from_utf8_lossy(parts.next().unwrap_or_default()).to_ascii_lowercase().replace('-', "_");
+    let name = match name.strip_prefix("loose_").unwrap_or(&name) {
+        // MariaDB accepts this abbreviation.
+        "data" => "datadir",
+        other => other,
+    };
+    (name.to_owned(), OsString::from_vec(parts.next().unwrap_or_default().to_vec()))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reads_the_servers_groups() {
-        let mut defaults = Defaults::default();
-        let text = "user = outside\n[client]\nuser=app\n[mysqld]\n# datadir=/no\ndatadir = \"/data/a\" # here\nlog-error=err.log\n\
-                    loose-plugin_load_add='semisync_master.so'\nuser=mysql\n[mysqld-8.0]\npid-file=/run/x.pid\n[mysql]\nuser=z";
-        defaults.add(text, &mut false, 1);
-        assert_eq!(defaults.data_dir(), Some("/data/a".into()));
-        assert_eq!(defaults.error_log(), Some("/data/a/err.log".into()));
-        assert_eq!(defaults.pid_file(), Some("/run/x.pid".into()));
-        assert_eq!(defaults.value("user"), Some("mysql"));
-        assert!(defaults.loads("semisync_master") && !defaults.loads("semisync_source"));
-    }
-
-    #[test]
-    fn mariadb_reads_groups_of_its_own() {
-        let text = "[mysqld]\ndatadir=/a\n[mariadb-10.11]\nuser=b\n[mariadbd-safe]\nuser=c\n[mariadb]\nport=1\n[galera]\nsocket=/s\n\
-                    [mariadb_safe]\nnice=5\n[mariadb-client]\nport=2\n";
-        let read = |is_mariadb, is_safe_section| {
-            let mut defaults = Defaults { is_mariadb, is_safe_section, ..Defaults::default() };
-            defaults.add(text, &mut false, 1);
-            defaults
-                .names()
-                .map(|name| format!("{name}={}", defaults.value(name).unwrap_or_default()))
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(read(true, false), ["datadir=/a", "user=b", "port=1", "socket=/s"]);
-        assert_eq!(read(false, false), ["datadir=/a"]);
-        assert_eq!(read(true, true), ["user=c", "nice=5"]);
-        assert!(read(false, true).is_empty());
-    }
-
-    #[test]
-    fn mariadb_is_known_by_its_program() {
-        let folder = tempfile::tempdir().expect("folder");
-        let (program, link) = (folder.path().join("mariadbd"), folder.path().join("mysqld"));
-        assert!(!is_mariadb(&link), "there is none");
-        std::fs::write(&program, "").expect("write");
-        std::os::unix::fs::symlink(&program, &link).expect("link");
-        assert!(is_mariadb(&link) && is_mariadb(&program));
-    }
-
-    #[test]
-    fn servers_that_share_a_file_are_told_apart() {
-        let text = "[mysqld]\ndatadir=/a\nuser=mysql\n[mysqld@b]\ndatadir=/b\n[mysqld@c]\ndatadir=/c\nuser=c";
-        for (suffix, data, user) in [("", "/a", "mysql"), ("@b", "/b", "mysql"), ("@c", "/c", "c")] {
-            let mut defaults = Defaults { suffix: suffix.to_owned(), ..Defaults::default() };
-            defaults.add(text, &mut false, 1);
-            assert_eq!((defaults.data_dir(), defaults.value("user")), (Some(data.into()), Some(user)));
-        }
-    }
-}
+mod tests;

@@ -112,7 +112,7 @@ mod tests {
         std::fs::write(&defaults_file, format!("[mysqld]\ndatadir={}/\n", data.display())).expect("write");
         MysqldOptions {
             data_dir: None,
-            mysqld: "mysqld".into(),
+            mysqld: crate::process::test_mysqld(),
             defaults_file,
             extra_args: vec![],
             user: None,

@@ -73,9 +73,9 @@ impl Mysqld {
 
 /// Whether the server that ran last had begun to shut down in order, by its own log: whoever ended it then, the
 /// commits that waited may have been acknowledged to their clients by the shutdown (D2). `false` also when there is no
-/// such log, and `true` when its option file sends all messages elsewhere (to the system's log). Blocking.
+/// such log, and `true` when its option file is unreadable or sends all messages to the system's log. Blocking.
 pub fn shutdown_had_begun(options: &MysqldOptions) -> bool {
-    let defaults = Defaults::of(options).unwrap_or_default();
+    let Ok(defaults) = Defaults::of(options) else { return true };
     let services = defaults.value("log_error_services").unwrap_or("log_sink_internal");
     if !["log_sink_internal", "log_sink_json"].iter().any(|sink| services.contains(sink)) {
         return true;
@@ -137,7 +137,7 @@ mod tests {
         std::fs::write(&defaults_file, format!("[mysqld]\nlog-error={}\n", log.display())).expect("write");
         let options = MysqldOptions {
             data_dir: None,
-            mysqld: "mysqld".into(),
+            mysqld: crate::process::test_mysqld(),
             defaults_file,
             extra_args: vec![],
             user: None,

@@ -8,6 +8,7 @@ mod disk_note;
 mod exit;
 mod find;
 mod folder;
+mod print_defaults;
 mod record;
 mod safe_section;
 mod start;
@@ -15,12 +16,13 @@ mod stat;
 mod thread;
 mod watch;
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use arguments::has_room_for_appliers;
 pub(crate) use auto_cnf::close_at_start;
-pub(crate) use defaults_file::Defaults;
+pub use defaults_file::Defaults;
 pub use disk_note::{disk_missing, forget_disk, note_disk};
 pub use exit::{ExitRecord, shutdown_had_begun};
 pub(crate) use find::{hold_all_below, hold_by_folder, works_in_folder};
@@ -56,7 +58,17 @@ pub struct MysqldOptions {
 impl MysqldOptions {
     /// For how many seconds the option file wants binary logs kept; 0 where it does not say. Blocking.
     pub fn binlog_age_s(&self) -> u64 {
-        let Ok(defaults) = Defaults::of(self) else { return 0 };
+        let defaults = match Defaults::of(self) {
+            Ok(defaults) => defaults,
+            // A server that something else starts may have no option file or program that the agent can see.
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {
+                return 0;
+            }
+            Err(error) => {
+                tracing::warn!(%error, "binary logs are not purged, because the option file cannot be read");
+                return u64::MAX;
+            }
+        };
         let seconds = |(name, unit): (&str, f64)| Some(defaults.value(name)?.parse::<f64>().ok()? * unit);
         let ages = [("binlog_expire_logs_seconds", 1.0), ("expire_logs_days", 86_400.0)];
         ages.into_iter().filter_map(seconds).fold(0.0, f64::max) as u64
@@ -81,6 +93,13 @@ pub fn find_mysqld(basedir: &Path) -> Option<PathBuf> {
         .iter()
         .flat_map(|name| ["bin", "sbin", "libexec"].map(|folder| basedir.join(folder).join(name)))
         .find(|path| path.is_file())
+}
+
+/// Returns the server program that reads the option files of unit tests.
+#[cfg(test)]
+pub(crate) fn test_mysqld() -> PathBuf {
+    let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
+    find_mysqld(Path::new(&basedir)).expect("a server: MYSQL_BASEDIR=$(scripts/mysql basedir)")
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use rustix::process::Pid;
 
+use super::print_defaults::PRINT_DEFAULTS;
 use super::stat::observe_once;
 
 /// Which process was started.
@@ -59,7 +60,9 @@ pub(super) fn is_mysqld(pid: Pid) -> bool {
     let has = |text: &[u8]| {
         [&b"mysqld"[..], b"mariadbd"].iter().any(|name| text.windows(name.len()).any(|w| w == *name))
     };
-    has(&read("comm")) || has(&read("cmdline"))
+    let command_line = read("cmdline");
+    let only_prints = command_line.split(|byte| *byte == 0).any(|word| word == PRINT_DEFAULTS.as_bytes());
+    !only_prints && (has(&read("comm")) || has(&command_line))
 }
 
 fn boot_id() -> String {

@@ -80,7 +80,7 @@ mod tests {
         let defaults_file = folder.path().join("my.cnf");
         std::fs::write(&defaults_file, text).expect("write");
         let options = MysqldOptions {
-            mysqld: "/usr/sbin/mysqld".into(),
+            mysqld: crate::process::test_mysqld(),
             defaults_file,
             extra_args: vec!["--port=1".to_owned()],
             data_dir: None,

@@ -27,11 +27,11 @@ use crate::{Dialect, ServerVersion, SqlError, mysql57};
 const OUT_BYTES: u64 = 16 * 1024 * 1024;
 
 /// How long `mysqld --version` may take, and `--help`.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Variables of the agent's own environment that would change what mysqld does: it would take itself for the child of
 /// a monitor (another exit code after CLONE), speak to systemd in the agent's name, or read other option files.
-const NOT_INHERITED: [&str; 10] = [
+pub(super) const NOT_INHERITED: [&str; 10] = [
     "MYSQLD_PARENT_PID",
     "NOTIFY_SOCKET",
     "LISTEN_PID",

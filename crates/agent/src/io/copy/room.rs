@@ -57,9 +57,10 @@ mod tests {
         std::fs::write(data.join("ibdata1"), "data").expect("write");
         let defaults_file = beside.join(format!("{name}.cnf"));
         std::fs::write(&defaults_file, format!("[mysqld]\ndatadir={}\n", data.display())).expect("write");
+        let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
         let meta_dir = beside.to_owned();
         MysqldOptions {
-            mysqld: "mysqld".into(),
+            mysqld: xenon_mysql::find_mysqld(Path::new(&basedir)).expect("a server in MYSQL_BASEDIR"),
             defaults_file,
             extra_args: vec![],
             data_dir: None,
