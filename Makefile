@@ -149,7 +149,8 @@ bench: ## Measure failover, switchover and running cost on real servers, beside 
 	@scripts/setup bench
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && \
 	cargo build --release -p xenon-agent -p xenon-cli && \
-	cargo run --release -p xenon-benches --bin bench -- $(ARGS)
+	previous=$$(XENON_RELEASED_PROFILE=release scripts/released previous) && \
+	cargo run --release -p xenon-benches --bin bench -- --previous "$$previous/xenon" $(ARGS)
 
 address-moves: ## Measure how long the service address takes from host to host (as root; network namespaces)
 	@scripts/setup network
