@@ -217,6 +217,7 @@ fn server_state(state: &State, node: &Node) -> ServerState {
         user: String::new(),
         auto_position: true,
         ssl: true,
+        verified_ca: None,
         connect_retry_s: 1,
         source_uuid: Some(uuid),
         receiver: match (source.is_some(), is_reached) {
@@ -265,6 +266,7 @@ fn server_state(state: &State, node: &Node) -> ServerState {
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },
         unlogged: String::new(),
         undecided_xa: Default::default(),
+        logs_statements: false,
         passes_over: String::new(),
         connections: None,
         binlog_file: String::new(),

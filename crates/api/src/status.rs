@@ -245,6 +245,9 @@ pub struct MysqldStatus {
     pub last_error: String,
     /// Times the agent has started it.
     pub starts: u64,
+    /// Times it has ended or hung as the primary in the last ten minutes, at most 8.
+    #[serde(default)]
+    pub primary_failures: u32,
 }
 
 /// The MySQL server.

@@ -10,6 +10,8 @@ use xenon_api::{Code, Command, Level, NodeStatus};
 const OUTAGE_SHOWN_S: u64 = 6 * 3_600;
 /// Shorter outages are normal for a switchover and are not mentioned.
 const OUTAGE_SHOWN_MIN_MS: f64 = 1_000.0;
+/// This many recent failures of primaries suggest a common cause.
+const REPEATED_FAILURES: u32 = 3;
 
 /// The health of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -60,6 +62,7 @@ impl Cluster<'_> {
                 findings.extend(degraded(leader));
             }
         }
+        findings.extend(self.repeated_failures());
         let (failover, explained) = self.failover();
         findings.extend(explained);
         let findings = merged(findings);
@@ -105,6 +108,18 @@ impl Cluster<'_> {
             Some(why) => (worst.min(State::Weakened), format!("{text}, and no commit ends: {why}")),
             None => (worst, text),
         }
+    }
+
+    /// Adds up the members' failures: a cause that follows the primary role is no crash loop on any single node.
+    fn repeated_failures(&self) -> Option<Finding> {
+        let members = self.statuses().filter(|status| !self.is_foreign(status));
+        let count = members.map(|status| status.mysqld.primary_failures).fold(0, u32::saturating_add);
+        let text = format!(
+            "the primary's mysqld has ended or hung {count} times in the last 10 minutes; look for a common cause in \
+             the error logs and in: xenoncli events --since 10m"
+        );
+        (count >= REPEATED_FAILURES)
+            .then(|| Finding::of_cluster(State::Attention, Code::PrimariesFailing.warning(text)))
     }
 
     fn pause(&self) -> Option<Finding> {

@@ -10,7 +10,7 @@ use xenon_plan::observation::{ReceiverState, Replication};
 
 use crate::link::{Link, Login, Over, Purpose, Rows, text, until};
 use crate::observe::{FILTERS, leaves_out, replication_of};
-use crate::{Dialect, MysqlClient, MysqlClientOptions, Secret, SqlError};
+use crate::{Dialect, MysqlClient, MysqlClientOptions, PeerTls, Secret, SqlError};
 
 const WHAT: &str = "checking mysqld's settings";
 /// Threads that are listed at most.
@@ -155,13 +155,32 @@ pub async fn rights_at(
     port: u16,
     user: &str,
     password: &Secret,
-    tls: bool,
+    tls: &PeerTls,
     deadline: Duration,
 ) -> Result<Vec<String>, SqlError> {
     let until = until(deadline);
     let mut link = log_in(host, port, user, password, tls, until).await?;
     let sets = link.ask("asking for the account's rights", "SHOW GRANTS", until).await?;
     Ok(grants_of(sets.first()))
+}
+
+/// Logs in to a server as a replica does, and returns whether the server counts the session as encrypted.
+///
+/// # Errors
+/// As [`MysqlClient::observe`].
+pub async fn is_encrypted_at(
+    host: &str,
+    port: u16,
+    user: &str,
+    password: &Secret,
+    tls: &PeerTls,
+    deadline: Duration,
+) -> Result<bool, SqlError> {
+    let until = until(deadline);
+    let mut link = log_in(host, port, user, password, tls, until).await?;
+    let sets =
+        link.ask("asking for the session's cipher", "SHOW SESSION STATUS LIKE 'Ssl_cipher'", until).await?;
+    Ok(sets.iter().flatten().filter_map(|row| text(row, 1)).any(|cipher| !cipher.is_empty()))
 }
 
 fn grants_of(rows: Option<&Rows>) -> Vec<String> {
@@ -185,7 +204,7 @@ pub async fn source_at(
     port: u16,
     user: &str,
     password: &Secret,
-    tls: bool,
+    tls: &PeerTls,
     deadline: Duration,
 ) -> Result<Option<Uuid>, SqlError> {
     let until = until(deadline);
@@ -202,7 +221,7 @@ async fn log_in(
     port: u16,
     user: &str,
     password: &Secret,
-    tls: bool,
+    tls: &PeerTls,
     until: Instant,
 ) -> Result<Link, SqlError> {
     let options = MysqlClientOptions {
@@ -214,14 +233,17 @@ async fn log_in(
         connect_deadline: until.saturating_duration_since(Instant::now()),
     };
     let mysql_client = MysqlClient::new(options.clone());
-    let over = if tls { Over::Tls } else { Over::PlainTcp };
+    let over = tls.over();
     let mut login = Login { user: user.to_owned(), password: password.clone(), over };
     let opened = Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await;
+    if *tls != PeerTls::Unverified {
+        return opened;
+    }
     let Err(error @ SqlError::Unsupported { .. }) = opened else { return opened };
     // A replica of MariaDB goes on without TLS where its source has no certificate, whatever it is told.
     login.over = Over::PlainTcp;
     match Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await {
-        Ok(link) if tls && link.dialect().is_mariadb() => Ok(link),
+        Ok(link) if link.dialect().is_mariadb() => Ok(link),
         _ => Err(error),
     }
 }

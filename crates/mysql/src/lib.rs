@@ -46,6 +46,7 @@ mod mysql57;
 mod mysql_client;
 mod observe;
 mod options;
+mod peer_tls;
 mod persisted;
 mod places;
 mod process;
@@ -67,7 +68,7 @@ pub use backup::{
     BackupFile, BackupOrigin, BackupPhase, BackupProgress, BackupRequest, BackupRoom, Manifest, ServerKind,
     abandon_backup, check_backup, check_backup_target, copy_backup, read_backup, take_backup,
 };
-pub use check_up::{ServerSettings, ServerThread, rights_at, source_at};
+pub use check_up::{ServerSettings, ServerThread, is_encrypted_at, rights_at, source_at};
 pub use control::{
     Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RescueFiles, SEMI_SYNC_TIMEOUT_MS,
     StillWriting, Stopped,
@@ -91,6 +92,7 @@ pub use mariadb::definers::PrivilegedObject;
 pub use mysql_client::MysqlClient;
 pub use mysql57::renew_server_id;
 pub use options::{MysqlClientOptions, Secret};
+pub use peer_tls::PeerTls;
 pub use persisted::open_start;
 pub use process::{
     Defaults, ExitRecord, ExitSeen, Mysqld, MysqldOptions, SeenBy, StartError, disk_missing, find_mysqld,

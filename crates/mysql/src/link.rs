@@ -54,13 +54,15 @@ pub(crate) struct Login {
     pub(crate) over: Over,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Over {
     /// The socket, or TCP without TLS where no socket is given.
     Plain,
     /// TCP with TLS; the certificate is not checked (the server's own is self-signed, and the server is this
     /// machine's).
     Tls,
+    /// TCP with TLS; the certificate must name the host and be signed by a CA in this file.
+    VerifiedTls(std::path::PathBuf),
     /// TCP without TLS even if a socket is given.
     PlainTcp,
 }
@@ -296,9 +298,12 @@ fn connection_options(options: &MysqlClientOptions, login: &Login, mysql_client:
         .max_allowed_packet(Some(MAX_PACKET_BYTES))
         .wait_timeout(Some(2_592_000))
         .stmt_cache_size(0);
-    match (login.over, &options.socket) {
+    match (&login.over, &options.socket) {
         (Over::Plain, Some(path)) => builder.socket(Some(path.to_string_lossy().into_owned())),
         (Over::Plain | Over::PlainTcp, _) => builder,
+        (Over::VerifiedTls(ca), _) => builder.ssl_opts(
+            SslOpts::default().with_root_certs(vec![ca.clone().into()]).with_disable_built_in_roots(true),
+        ),
         (Over::Tls, _) => builder.ssl_opts(
             SslOpts::default()
                 .with_danger_accept_invalid_certs(true)

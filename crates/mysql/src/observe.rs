@@ -81,8 +81,8 @@ fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
          SELECT @@global.gtid_purged, @@global.gtid_executed, @@server_uuid, @@version, @@server_id, @@global.read_only, \
          @@global.super_read_only, @@pid_file, @@datadir, @@global.gtid_mode, @@global.log_bin, @@global.{}, \
          @@global.offline_mode, @@global.relay_log_recovery, @@global.sync_binlog, \
-         @@global.innodb_flush_log_at_trx_commit, @@global.sync_relay_log, @@global.{} AS skip, @@global.{} AS exec_mode; \
-         {semi_sync}; \
+         @@global.innodb_flush_log_at_trx_commit, @@global.sync_relay_log, @@global.{} AS skip, @@global.{} AS exec_mode, \
+         @@global.binlog_format; {semi_sync}; \
          {STATES}{binlog}",
         words.replica,
         words.log_replica_updates,
@@ -141,6 +141,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         unacknowledged_marker: None,
         unlogged,
         undecided_xa: Default::default(),
+        logs_statements: column(19) == "STATEMENT",
         passes_over: passes_over(&column(17), &column(18)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file,
@@ -203,6 +204,9 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         auto_position: is_on(&get(&["Auto_Position"])),
         // "Ignored" is a server without TLS: then there is none.
         ssl: get(&["Source_SSL_Allowed", "Master_SSL_Allowed"]) == "Yes",
+        verified_ca: (get(&["Source_SSL_Verify_Server_Cert", "Master_SSL_Verify_Server_Cert"]) == "Yes")
+            .then(|| get(&["Source_SSL_CA_File", "Master_SSL_CA_File"]))
+            .filter(|ca| !ca.is_empty()),
         connect_retry_s: number(row, &["Connect_Retry"])?,
         source_uuid: get(&["Source_UUID", "Master_UUID"]).parse().ok(),
         receiver,

@@ -11,8 +11,9 @@ use mysql_async::prelude::Queryable;
 use support::*;
 use tokio::sync::watch;
 use xenon_mysql::{
-    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, Scratch, ScratchOptions,
-    Secret, Swap, SwapState, WorkFolder, check_complete, folder_facts, own_like, strip_identity, sync_all,
+    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, PeerTls, Scratch,
+    ScratchOptions, Secret, Swap, SwapState, WorkFolder, check_complete, folder_facts, own_like,
+    strip_identity, sync_all,
 };
 
 const REPL: &str = "repl";
@@ -25,7 +26,7 @@ fn donor_of(server: &Server) -> Donor {
         port: server.port,
         user: REPL.to_owned(),
         password: REPL_PASSWORD.into(),
-        require_tls: true,
+        tls: PeerTls::Unverified,
     }
 }
 

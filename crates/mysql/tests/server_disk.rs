@@ -9,7 +9,7 @@ use mysql_async::prelude::Queryable;
 use support::*;
 use xenon_gtid::GtidSet;
 use xenon_mysql::{
-    DiskError, DiskLimits, DiskPosition, LogPaths, Secret, binlog_tail_outside, position_on_disk,
+    DiskError, DiskLimits, DiskPosition, LogPaths, PeerTls, Secret, binlog_tail_outside, position_on_disk,
 };
 use xenon_plan::observation::SourceAddress;
 
@@ -147,7 +147,7 @@ async fn nightly_server_killed_under_writes_again_and_again() {
     source.sql("CREATE DATABASE d; CREATE TABLE d.big (id INT PRIMARY KEY AUTO_INCREMENT, v LONGTEXT)").await;
     let mut control = replica.mysql_client.control(LONG).await.unwrap();
     let address = SourceAddress { host: source.host.clone(), port: source.port };
-    control.point_at(&address, "repl", &password, true, true, LONG).await.unwrap();
+    control.point_at(&address, "repl", &password, &PeerTls::Unverified, true, LONG).await.unwrap();
     drop(control);
 
     let (mut torn, mut unapplied, started) = (0, 0, Instant::now());

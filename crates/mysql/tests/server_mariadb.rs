@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use xenon_gtid::Uuid;
 use xenon_gtid::mariadb::{first_number, uuid_of};
-use xenon_mysql::{Applied, MarkerWritten, MysqlClient, MysqlClientOptions, SqlError};
+use xenon_mysql::{Applied, MarkerWritten, MysqlClient, MysqlClientOptions, PeerTls, SqlError};
 use xenon_plan::account::Members;
 use xenon_plan::observation::{ReceiverState, ServerState, SourceAddress};
 
@@ -175,7 +175,7 @@ async fn lead(server: &MariaDb, term: u64, acknowledgements: u32) -> MarkerWritt
 async fn follow(server: &MariaDb, source: &MariaDb) {
     let mut control = server.client.control(LONG).await.unwrap();
     let address = SourceAddress { host: "127.0.0.1".to_owned(), port: source.port };
-    control.point_at(&address, "repl", &"re'pl".into(), false, true, LONG).await.unwrap();
+    control.point_at(&address, "repl", &"re'pl".into(), &PeerTls::Off, true, LONG).await.unwrap();
     control.start_receiver(LONG).await.unwrap();
     control.start_applier(LONG).await.unwrap();
 }

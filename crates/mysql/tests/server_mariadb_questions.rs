@@ -10,7 +10,9 @@ use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use support::*;
 use xenon_gtid::mariadb::{set_of, uuid_of};
-use xenon_mysql::{AccountError, AccountRights, GlobalTo, GlobalValue, SqlError, rights_at, source_at};
+use xenon_mysql::{
+    AccountError, AccountRights, GlobalTo, GlobalValue, PeerTls, SqlError, rights_at, source_at,
+};
 use xenon_plan::duties::EventState;
 
 /// Less than the agent gives a question.
@@ -85,9 +87,9 @@ async fn server_mariadb_says_how_it_is_set_up() {
     assert_eq!(one.mysql_client.databases(10, LONG).await.unwrap().names, ["test"]);
 
     let password = "repl".into();
-    let rights = rights_at(&one.host, one.port, "repl", &password, false, LONG).await.unwrap();
+    let rights = rights_at(&one.host, one.port, "repl", &password, &PeerTls::Off, LONG).await.unwrap();
     assert!(rights[0].contains("SLAVE MONITOR") && !rights[0].contains("IDENTIFIED"), "{rights:?}");
-    let source = source_at(&two.host, two.port, "repl", &password, false, LONG).await.unwrap();
+    let source = source_at(&two.host, two.port, "repl", &password, &PeerTls::Off, LONG).await.unwrap();
     assert_eq!(source, Some(uuid_of(0, 61)));
 }
 

@@ -6,7 +6,7 @@ mod support;
 use std::time::Duration;
 
 use support::*;
-use xenon_mysql::{Applied, Mysqld, Secret};
+use xenon_mysql::{Applied, Mysqld, PeerTls, Secret};
 use xenon_plan::observation::SourceAddress;
 
 /// Adopts the server under the same server_id, with fresh data: what a node is that was built from one that had nothing of
@@ -23,7 +23,7 @@ async fn lose_data(server: &mut Server) {
 async fn follow(replica: &Server, source: &Server, password: &Secret) {
     let mut control = replica.mysql_client.control(LONG).await.unwrap();
     let address = SourceAddress { host: source.host.clone(), port: source.port };
-    control.point_at(&address, "repl", password, true, true, LONG).await.unwrap();
+    control.point_at(&address, "repl", password, &PeerTls::Unverified, true, LONG).await.unwrap();
     control.start_replication(LONG).await.unwrap();
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use support::*;
 use xenon_gtid::Uuid;
-use xenon_mysql::{Applied, MarkerWritten, Secret, SqlError, Stopped};
+use xenon_mysql::{Applied, MarkerWritten, PeerTls, Secret, SqlError, Stopped};
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -35,7 +35,10 @@ impl Pair {
         pair.source.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").await;
         let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
         control.semi_sync_replica(true, LONG).await.unwrap();
-        control.point_at(&pair.address(), "repl", &pair.password, ssl, true, LONG).await.unwrap();
+        control
+            .point_at(&pair.address(), "repl", &pair.password, &PeerTls::new(ssl, None), true, LONG)
+            .await
+            .unwrap();
         control.start_replication(LONG).await.unwrap();
         pair.receiving().await;
         pair
@@ -83,7 +86,7 @@ async fn a_connection_that_is_dropped_without_a_word_is_noticed_in_seconds() {
     let (way, silence) = silent_way(&pair.source.host, pair.source.port).await;
     let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
     control.stop_receiver(LONG).await.unwrap();
-    control.point_at(&way, "repl", &pair.password, false, false, LONG).await.unwrap();
+    control.point_at(&way, "repl", &pair.password, &PeerTls::Off, false, LONG).await.unwrap();
     control.start_receiver(LONG).await.unwrap();
     pair.receiving().await;
     silence.send(true).unwrap();
@@ -149,7 +152,7 @@ async fn following_and_being_pointed_elsewhere_keeps_what_was_received() {
 
     // Elsewhere: to where nothing listens, then back. The received transactions survive it.
     let nowhere = SourceAddress { host: "127.0.71.99".into(), port: 1 };
-    control.point_at(&nowhere, "repl", &pair.password, true, false, LONG).await.unwrap();
+    control.point_at(&nowhere, "repl", &pair.password, &PeerTls::Unverified, false, LONG).await.unwrap();
     control.start_receiver(LONG).await.unwrap();
     let state = pair.replica.mysql_client.observe(LONG).await.unwrap();
     assert_eq!(state.replication.as_ref().unwrap().source, nowhere);
@@ -163,15 +166,20 @@ async fn following_and_being_pointed_elsewhere_keeps_what_was_received() {
     let frozen = control.freeze_replica(None, LONG).await.unwrap().state;
     assert_eq!(frozen.replication.as_ref().unwrap().receiver, ReceiverState::Stopped);
     assert_eq!(frozen.received(), all);
-    control.point_at(&pair.address(), "repl", &pair.password, true, false, LONG).await.unwrap();
+    control
+        .point_at(&pair.address(), "repl", &pair.password, &PeerTls::Unverified, false, LONG)
+        .await
+        .unwrap();
     control.start_receiver(LONG).await.unwrap();
     pair.receiving().await;
     drop(locker);
     assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
     // Options beside host and port are refused while the applier runs: the caller must stop it first.
     control.stop_receiver(LONG).await.unwrap();
-    let error =
-        control.point_at(&pair.address(), "repl", &pair.password, true, true, LONG).await.unwrap_err();
+    let error = control
+        .point_at(&pair.address(), "repl", &pair.password, &PeerTls::Unverified, true, LONG)
+        .await
+        .unwrap_err();
     println!("{error}");
     assert!(control.is_usable() && !error.to_string().contains("re'pl"));
     control.stop_replication(LONG).await.unwrap();
@@ -393,7 +401,7 @@ async fn a_source_that_was_half_forgotten_is_forgotten_first() {
     let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
     let refused = control.start_receiver(LONG).await.unwrap_err();
     assert_eq!(refused.code(), Some(1872), "{refused}");
-    control.point_at(&pair.address(), "repl", &pair.password, false, true, LONG).await.unwrap();
+    control.point_at(&pair.address(), "repl", &pair.password, &PeerTls::Off, true, LONG).await.unwrap();
     assert!(control.start_receiver(LONG).await.is_err(), "pointing it anew is not enough");
 
     // What the plan makes of what is seen, and nothing else.
@@ -401,7 +409,7 @@ async fn a_source_that_was_half_forgotten_is_forgotten_first() {
     let error = state.replication.unwrap().applier_error;
     assert!(error.starts_with(if is_57() { "error 1872:" } else { "error 13124:" }), "{error}");
     control.reset_replication_all(LONG).await.unwrap();
-    control.point_at(&pair.address(), "repl", &pair.password, false, true, LONG).await.unwrap();
+    control.point_at(&pair.address(), "repl", &pair.password, &PeerTls::Off, true, LONG).await.unwrap();
     control.start_replication(LONG).await.unwrap();
     pair.receiving().await;
 }
@@ -413,7 +421,7 @@ async fn replicas_that_were_there_before_semi_sync_are_heard_at_once() {
     let second = Server::start(54).await;
     let mut control = second.mysql_client.control(LONG).await.unwrap();
     control.semi_sync_replica(true, LONG).await.unwrap();
-    control.point_at(&pair.address(), "repl", &pair.password, false, true, LONG).await.unwrap();
+    control.point_at(&pair.address(), "repl", &pair.password, &PeerTls::Off, true, LONG).await.unwrap();
     control.start_applier(LONG).await.unwrap();
     drop(control);
 

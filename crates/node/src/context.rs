@@ -99,6 +99,8 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) address: Address,
     pub(crate) agent_purges: bool,
     pub(crate) in_maintenance: bool,
+    /// The agent was asked to stop.
+    pub(crate) is_stopping: bool,
     /// W4: nobody but the rebuild may start mysqld.
     pub(crate) rebuild_holds_mysqld: bool,
     /// W4: the role waits for the rebuild.
@@ -135,6 +137,7 @@ macro_rules! server_context {
             address: $node.address.seen(&$crate::context::context!($node)),
             agent_purges: $node.purge.is_on(),
             in_maintenance: $node.maintenance.is_on(),
+            is_stopping: $node.switchover.is_stopping(),
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
             rebuild_holds_role: $node.rebuild.holds_role(),
             served_copy_bytes: $node.rebuild.gives($node.now).map(|copy| copy.bytes_done),

@@ -139,10 +139,21 @@ pub fn lacks_rows(server: &ServerState) -> Option<Danger> {
     })
 }
 
+/// Returns the danger of statement-based logging. It keeps a server out of a cluster, but not from leading: members
+/// usually share the setting, and none could be elected.
+pub fn logs_statements(server: &ServerState) -> Option<Danger> {
+    server.logs_statements.then(|| Danger {
+        check: "binlog-format",
+        what: "binlog_format is STATEMENT, so functions such as UUID() write different rows on each node"
+            .to_owned(),
+        hint: "set binlog_format = ROW in its option file, and restart mysqld",
+    })
+}
+
 /// Whatever this node is to be: at the next failover it is too late to hear of it.
 pub(crate) fn tell_settings(seen: &Seen, plan: &mut Plan) {
     let Some(server) = &seen.server else { return };
-    plan.warnings.extend(dangers(server).map(|why| {
+    plan.warnings.extend(dangers(server).chain(logs_statements(server)).map(|why| {
         Code::UnsafeSetting.warning(format!("this node should not be the primary: {why}")).about(why.check)
     }));
 }

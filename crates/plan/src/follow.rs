@@ -97,6 +97,7 @@ fn is_running(server: &ServerState) -> bool {
 fn is_configured(replication: &Replication, seen: &Seen) -> bool {
     replication.auto_position
         && replication.ssl == seen.replication_ssl
+        && replication.verified_ca == seen.replication_ca
         && replication.user == seen.replication_user
         && replication.connect_retry_s == 1
 }

@@ -52,7 +52,7 @@ pub use connections::{Connections, Room, finds_none_free};
 pub use depose::looks_like_primary;
 pub use ended::{forgot_numbers, lost_rows, numbers_given_out_twice};
 pub use faults::{Faults, Folder, LockedOut};
-pub use fitness::{Danger, cannot_apply, dangers, lacks_rows, never_follows, unfit};
+pub use fitness::{Danger, cannot_apply, dangers, lacks_rows, logs_statements, never_follows, unfit};
 pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
 pub use freeze::freezable;
 pub use locks::{HeldUp, InTheWay, LockWait, holds_all_writes};

@@ -77,6 +77,9 @@ pub struct ServerState {
     pub unlogged: String,
     /// Errors that its applier passes over, as `name=value`; empty when none.
     pub passes_over: String,
+    /// `@@binlog_format` is STATEMENT.
+    #[serde(default)]
+    pub logs_statements: bool,
     /// MariaDB: prepared XA branches that may or may not be logged one-phase commits, as SQL literals.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undecided_xa: BTreeSet<String>,
@@ -184,6 +187,9 @@ pub struct Replication {
     pub auto_position: bool,
     /// TLS to the source is on.
     pub ssl: bool,
+    /// The CA file against which the receiver verifies its source, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verified_ca: Option<String>,
     /// `SOURCE_CONNECT_RETRY`, seconds.
     pub connect_retry_s: u64,
     /// `Source_UUID`: the `server_uuid` of who the receiver was connected to last.

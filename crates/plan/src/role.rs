@@ -71,6 +71,8 @@ pub struct Seen {
     pub replication_user: String,
     /// Replication connects with TLS.
     pub replication_ssl: bool,
+    /// The CA file against which replication must verify its source.
+    pub replication_ca: Option<String>,
     /// Who logs in as the replication account.
     pub members: Members,
     /// The replication account was checked for them lately (see [`crate::account::AccountWatch`]).

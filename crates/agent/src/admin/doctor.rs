@@ -202,7 +202,7 @@ impl Order {
         }
         let account = &self.context.config.replication;
         let password = Secret::from(account.passwd.expose());
-        rights_at(host, port, &account.user, &password, account.ssl, SERVER_TIMEOUT).await
+        rights_at(host, port, &account.user, &password, &self.context.replication_tls, SERVER_TIMEOUT).await
     }
 
     async fn host(&self, settings: Option<&ServerSettings>) -> Result<places::Host, String> {

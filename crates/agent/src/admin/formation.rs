@@ -8,7 +8,7 @@ use xenon_mysql::SqlError;
 use xenon_node::{Snapshot, wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
-use xenon_plan::{Faults, Process, Seen, never_follows, unfit};
+use xenon_plan::{Faults, Process, Seen, logs_statements, never_follows, unfit};
 
 /// Shorter than the wait of the agent that asks.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(1300);
@@ -41,7 +41,8 @@ fn not_let_in(error: &dyn std::fmt::Display) -> String {
 async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Result<(), SqlError> {
     let mysql_client = &context.mysql_client;
     let server = mysql_client.observe(QUERY_TIMEOUT).await?;
-    facts.never_leads = never_leads(seen, &server);
+    facts.never_leads =
+        never_leads(seen, &server).or_else(|| logs_statements(&server).map(|danger| danger.to_string()));
     let settings = mysql_client.settings(QUERY_TIMEOUT).await?;
     let left_out = settings.left_out();
     if !left_out.is_empty() {

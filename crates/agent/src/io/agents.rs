@@ -65,7 +65,7 @@ pub(super) async fn list_blockers(
         async {
             let (host, port) = target?;
             let (user, password) = (&context.replication_user, &context.replication_password);
-            rights_at(&host, port, user, password, context.replication_ssl, STATUS_TIMEOUT).await.err()
+            rights_at(&host, port, user, password, &context.replication_tls, STATUS_TIMEOUT).await.err()
         }
     );
     context.report(Input::Preflight(Box::new(Preflight { work, login, purged, activity }))).await;
@@ -95,7 +95,7 @@ async fn purged_at(context: &Context, node: &NodeId) -> GtidSet {
 /// Asks the servers of members whose agents are down. Those that do not answer are left out.
 pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(NodeId, String, u16)>) {
     let (user, password, tls) =
-        (&context.replication_user, &context.replication_password, context.replication_ssl);
+        (&context.replication_user, &context.replication_password, &context.replication_tls);
     let answers = futures_util::stream::iter(servers).map(|(node, host, port)| async move {
         let source = source_at(&host, port, user, password, tls, SOURCE_TIMEOUT).await.ok()?;
         Some((node, source))

@@ -11,7 +11,7 @@ use xenon_api::{Call, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
 use xenon_channel::{ChannelError, Client};
 use xenon_config::{Config, SysVars};
 use xenon_election::NodeId;
-use xenon_mysql::{KitPlaces, MysqlClient, MysqldOptions, Secret};
+use xenon_mysql::{KitPlaces, MysqlClient, MysqldOptions, PeerTls, Secret};
 use xenon_node::Caller;
 
 /// Lookups of names at a time: one that hangs cannot be ended.
@@ -30,7 +30,7 @@ pub(crate) struct Context {
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) replication_user: String,
     pub(crate) replication_password: Secret,
-    pub(crate) replication_ssl: bool,
+    pub(crate) replication_tls: PeerTls,
     pub(crate) primary_variables: Vec<(String, String)>,
     pub(crate) replica_variables: Vec<(String, String)>,
     /// How long the marker may wait for its acknowledgements when no replica is seen to come.
@@ -58,7 +58,7 @@ impl Context {
             inputs,
             replication_user: config.replication.user.clone(),
             replication_password: config.replication.passwd.expose().into(),
-            replication_ssl: config.replication.ssl,
+            replication_tls: PeerTls::new(config.replication.ssl, config.replication.ssl_ca.as_deref()),
             primary_variables: variables(&config.mysql.master_sysvars),
             replica_variables: variables(&config.mysql.slave_sysvars),
             marker_timeout: MARKER_TIMEOUT_MIN.max(election.saturating_mul(3)),

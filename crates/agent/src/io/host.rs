@@ -84,9 +84,9 @@ impl Host for RealHost<'_> {
     }
 
     async fn grants_at(&self, donor: &DonorFacts) -> Result<Vec<String>, SqlError> {
-        let Context { replication_user: user, replication_password: password, replication_ssl, .. } =
+        let Context { replication_user: user, replication_password: password, replication_tls, .. } =
             self.context;
-        rights_at(&donor.host, donor.port, user, password, *replication_ssl, SQL_TIMEOUT).await
+        rights_at(&donor.host, donor.port, user, password, replication_tls, SQL_TIMEOUT).await
     }
 
     async fn write_empty_transactions(&self, gtids: &GtidSet) -> Result<(), SqlError> {

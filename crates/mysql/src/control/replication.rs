@@ -9,7 +9,7 @@ use xenon_plan::observation::{ReceiverState, Replication, ServerState, SourceAdd
 use super::Control;
 use crate::link::{named, text, until};
 use crate::literal::{quoted, quoted_line};
-use crate::{Secret, SqlError, mariadb, mysql57, observe};
+use crate::{PeerTls, Secret, SqlError, mariadb, mysql57, observe};
 
 /// The server gave up waiting for its receiver to stop; it stops later.
 const STOP_TIMED_OUT: u16 = 1876;
@@ -374,7 +374,7 @@ impl Control {
         source: &SourceAddress,
         user: &str,
         password: &Secret,
-        ssl: bool,
+        tls: &PeerTls,
         full: bool,
         deadline: Duration,
     ) -> Result<(), SqlError> {
@@ -382,7 +382,7 @@ impl Control {
         // By the time that this server leads again, another may have applied them.
         self.mysql_client.resting().take();
         if self.dialect()?.is_mariadb() {
-            return self.mariadb_point_at(source, user, password, ssl, deadline).await;
+            return self.mariadb_point_at(source, user, password, tls, deadline).await;
         }
         let until = until(deadline);
         let link = self.link()?;
@@ -405,13 +405,15 @@ impl Control {
         let mut options =
             format!("{prefix}HOST = {}, {prefix}PORT = {}", quoted_line(&what, &source.host)?, source.port);
         if full {
-            let ssl = u8::from(ssl);
+            let (tls_options, asks_for_key) = (tls.source_options(&what, prefix)?, u8::from(!tls.is_on()));
             options.push_str(&format!(
-                ", {prefix}USER = {}, {prefix}PASSWORD = {}, {prefix}AUTO_POSITION = 1, {prefix}SSL = {ssl}{}",
+                ", {prefix}USER = {}, {prefix}PASSWORD = {}, {prefix}AUTO_POSITION = 1, {tls_options}{}",
                 quoted_line(&what, user)?,
                 quoted_line(&what, password.reveal())?,
                 // Without TLS the password is encrypted with the source's key, which must be asked for.
-                words.public_key_option.map_or(String::new(), |option| format!(", {option} = {}", 1 - ssl)),
+                words
+                    .public_key_option
+                    .map_or(String::new(), |option| format!(", {option} = {asks_for_key}")),
             ));
             // Once a second, for ever: a source that restarts or is not up yet is found again without the agent. The
             // default gives up after ten attempts since 8.4. Heartbeats keep a link with an idle source from being

@@ -16,7 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::{CopyError, CopyProgress};
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::{quoted, quoted_line};
-use crate::{MysqlClient, Secret, SqlError};
+use crate::{MysqlClient, PeerTls, Secret, SqlError};
 
 /// Pause between two readings of the progress.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -63,8 +63,8 @@ pub struct Donor {
     pub user: String,
     /// Its password.
     pub password: Secret,
-    /// Nothing goes over an unencrypted connection. Without it TLS is used where both can.
-    pub require_tls: bool,
+    /// The protection of the connection. With `Off`, CLONE still uses TLS where both servers can.
+    pub tls: PeerTls,
 }
 
 /// How fast a copy may be, and how long it may take.
@@ -225,7 +225,7 @@ impl CloneRequest {
             return Ok(format!("CLONE LOCAL DATA DIRECTORY = {to}"));
         };
         check_host(what, &donor.host)?;
-        let tls = if donor.require_tls { " REQUIRE SSL" } else { "" };
+        let tls = if donor.tls.is_on() { " REQUIRE SSL" } else { "" };
         Ok(format!(
             "CLONE INSTANCE FROM {}@{}:{} IDENTIFIED BY {} DATA DIRECTORY = {to}{tls}",
             quoted_line(what, &donor.user)?,
@@ -256,30 +256,32 @@ fn check_host(what: &str, host: &str) -> Result<(), CopyError> {
 async fn set_limits(link: &mut Link, order: &CloneRequest) -> Result<String, CopyError> {
     let what = "setting the limits of CLONE";
     let sql = "SELECT @@global.clone_max_data_bandwidth, @@global.clone_max_network_bandwidth, \
-               @@global.clone_valid_donor_list";
+               @@global.clone_valid_donor_list, @@global.clone_ssl_ca";
     let sets = link.ask(what, sql, until(QUERY_TIMEOUT)).await?;
     let row = sets.first().and_then(|rows| rows.first());
     let column = |index| row.and_then(|row| text(row, index)).unwrap_or_default();
     let number = |index| column(index).parse::<u64>().unwrap_or(0);
     // An empty list is refused, and NULL is the default.
-    let before = match column(2) {
-        list if list.is_empty() => "DEFAULT".to_owned(),
-        list => quoted(&list),
+    let literal = |index| match column(index) {
+        value if value.is_empty() => "DEFAULT".to_owned(),
+        value => quoted(&value),
     };
-    let set = |data: u64, network: u64, donors: &str| {
+    let (before, ca_before) = (literal(2), literal(3));
+    let set = |data: u64, network: u64, donors: &str, ca: &str| {
         format!(
             "SET GLOBAL clone_max_data_bandwidth = {data}, GLOBAL clone_max_network_bandwidth = {network}, \
-             GLOBAL clone_valid_donor_list = {donors}"
+             GLOBAL clone_valid_donor_list = {donors}, GLOBAL clone_ssl_ca = {ca}"
         )
     };
-    let donors = match &order.from {
-        CloneFrom::Local => before.clone(),
-        CloneFrom::Donor(donor) => quoted(&format!("{}:{}", donor.host, donor.port)),
+    let (donors, ca) = match &order.from {
+        CloneFrom::Local => (before.clone(), None),
+        CloneFrom::Donor(donor) => (quoted(&format!("{}:{}", donor.host, donor.port)), donor.tls.ca()),
     };
+    let ca = ca.map_or_else(|| ca_before.clone(), |ca| quoted(&ca.to_string_lossy()));
     let limits = order.limits;
-    let wanted = set(limits.data_mib_per_s.into(), limits.network_mib_per_s.into(), &donors);
+    let wanted = set(limits.data_mib_per_s.into(), limits.network_mib_per_s.into(), &donors, &ca);
     link.run(what, wanted, until(QUERY_TIMEOUT)).await?;
-    Ok(set(number(0), number(1), &before))
+    Ok(set(number(0), number(1), &before, &ca_before))
 }
 
 async fn restore_limits(link: &mut Link, before: &str) {
@@ -392,7 +394,7 @@ mod tests {
             port: 3306,
             user: "re'pl".to_owned(),
             password: r"p'\s".into(),
-            require_tls: true,
+            tls: PeerTls::Unverified,
         });
         CloneRequest { from, to: to.into(), limits: CloneLimits::default() }
     }

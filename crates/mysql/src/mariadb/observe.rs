@@ -28,7 +28,7 @@ const STATEMENTS: &str = "SHOW SLAVE STATUS FOR CHANNEL ''; \
      @@global.read_only, @@pid_file, @@datadir, @@global.log_bin, @@global.log_slave_updates, \
      @@global.relay_log_recovery, @@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit, \
      @@global.sync_relay_log, @@global.slave_skip_errors, @@global.slave_exec_mode, @@global.relay_log_index, \
-     @@global.init_connect, @@global.gtid_domain_id; \
+     @@global.init_connect, @@global.gtid_domain_id, @@global.binlog_format; \
      SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'; \
      SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
      'Rpl_semi_sync_master_status', 'Rpl_semi_sync_slave_status', 'Threads_connected', 'Binlog_snapshot_file', \
@@ -96,6 +96,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         commits: commit_sync(&column(11), &column(12)),
         unlogged: String::new(),
         undecided_xa: Default::default(),
+        logs_statements: column(19) == "STATEMENT",
         passes_over: passes_over(&column(14), &column(15)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file: status.get("binlog_snapshot_file").cloned().unwrap_or_default(),

@@ -18,7 +18,7 @@ use super::relay_logs::{Backlog, ScanFor, backlog};
 use crate::control::{Applied, Control};
 use crate::link::{Link, named, text, until};
 use crate::literal::{quoted, quoted_line};
-use crate::{Secret, SqlError, observe};
+use crate::{PeerTls, Secret, SqlError, observe};
 
 const LEFT: &str = "received transactions are not applied yet, and would be lost";
 
@@ -208,7 +208,7 @@ impl Control {
         source: &SourceAddress,
         user: &str,
         password: &Secret,
-        ssl: bool,
+        tls: &PeerTls,
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = format!("following {source}");
@@ -225,19 +225,18 @@ impl Control {
             return Err(SqlError::unsupported(&what, LEFT));
         }
         let position = Position::of(&what, link.ask(&what, Position::SQL, until).await?.first())?;
-        // A server that was a primary has none, or an old one, and would get everything from the first binlog on. Its own
-        // certificate proves a source by the account's password (11.4 and later), or there is none.
+        // A server that was a primary has none, or an old one, and would get everything from the first binlog on.
         let sql = format!(
             "SET GLOBAL gtid_slave_pos = {}; \
              CHANGE MASTER TO MASTER_HOST = {}, MASTER_PORT = {}, MASTER_USER = {}, MASTER_PASSWORD = {}, \
-             MASTER_USE_GTID = slave_pos, MASTER_SSL = {}, MASTER_SSL_VERIFY_SERVER_CERT = 0, \
+             MASTER_USE_GTID = slave_pos, {}, \
              MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 1",
             quoted(&positions(&position.until(replication.is_some()))),
             quoted_line(&what, &source.host)?,
             source.port,
             quoted_line(&what, user)?,
             quoted_line(&what, password.reveal())?,
-            u8::from(ssl),
+            tls.source_options(&what, "MASTER_")?,
         );
         link.run(&what, sql, until).await
     }

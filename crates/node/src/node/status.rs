@@ -220,6 +220,7 @@ impl Node {
             monitor: server.is_monitored(),
             last_error: server.mysqld_error().to_owned(),
             starts: server.starts(),
+            primary_failures: server.primary_failures(self.now),
         }
     }
 

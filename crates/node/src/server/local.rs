@@ -96,6 +96,8 @@ pub(crate) struct Local {
     pub(super) failures: u32,
     /// D1: since when writes are being closed.
     pub(super) closing_since: Option<Instant>,
+    /// The stopping agent has killed mysqld to fence it, and has not started it again yet.
+    pub(super) killed_while_stopping: bool,
     /// When the primary here died or hung.
     failed_at: VecDeque<Instant>,
     pub(super) retry_at: Option<Instant>,
@@ -245,6 +247,7 @@ impl Local {
             drain_timed_out: false,
             offline_is_ours: true,
             failures: 0,
+            killed_while_stopping: false,
             failed_at: VecDeque::new(),
             closing_since: None,
             retry_at: None,

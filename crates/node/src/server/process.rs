@@ -37,6 +37,7 @@ impl Server {
     pub(crate) fn start_mysqld(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.in_transit = true;
         self.local.start_at = None;
+        self.local.killed_while_stopping = false;
         out.log(EventKind::Mysqld, "starting mysqld, read-only");
         out.act(Action::StartMysqld { data_dir: self.watch.data_dir(), agent_purges: cx.agent_purges });
         self.local.starts += 1;
@@ -180,6 +181,11 @@ impl Server {
         self.local.corrupt_starts >= CORRUPT_STARTS
     }
 
+    /// Returns how often mysqld has recently ended or hung as the primary.
+    pub(crate) fn primary_failures(&self, now: Instant) -> u32 {
+        self.local.recent_failures(now)
+    }
+
     /// The warning about a crash loop, with the time of the next start.
     pub(crate) fn crash_loop(&self, now: Instant, core: &Election) -> Option<String> {
         let (exits, within_ms) = self.local.crash_loop?;
@@ -220,6 +226,12 @@ impl Server {
         self.local.start_if_needed_at = Some(cx.now + after.min(NEEDED_START_DELAY));
     }
 
+    /// Returns whether the agent restarts a mysqld that is down. A stopping agent only undoes its own kill, so that
+    /// `kill mysqld; kill xenon` leaves both stopped.
+    pub(super) fn restarts_mysqld(&self, cx: &ServerContext) -> bool {
+        self.local.monitor && (!cx.is_stopping || self.local.killed_while_stopping)
+    }
+
     /// When a server that is down is to be started.
     pub(super) fn next_start(&self, core: &Election) -> Option<Instant> {
         // An open primary whose commits wait for want of replicas serves nobody either.
@@ -241,6 +253,7 @@ impl Server {
             );
         };
         let pid = mysqld.pid;
+        self.local.killed_while_stopping = cx.is_stopping && self.local.health.verdict() != Verdict::Dying;
         out.act(Action::KillMysqld { pid });
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) killed: {why}"));
     }

@@ -31,7 +31,7 @@ impl Server {
             Process::Running
         } else if cx.rebuild_holds_mysqld {
             Process::Down
-        } else if local.monitor
+        } else if self.restarts_mysqld(cx)
             && !local.in_transit
             && self.next_start(cx.core).is_some_and(|at| at <= now)
             && cx.is_recovered
@@ -49,6 +49,7 @@ impl Server {
             address: cx.address,
             replication_user: cx.config.replication.user.clone(),
             replication_ssl: cx.config.replication.ssl,
+            replication_ca: cx.config.replication.ssl_ca.as_ref().map(|ca| ca.display().to_string()),
             account_checked: local.account.is_checked(cx.now_ms(), &members),
             members,
             history_applied: local.leader_history.is_applied(),
@@ -394,11 +395,13 @@ impl Server {
             return true;
         }
         if cx.core.leader().is_none() {
-            return false;
+            // An election may need this agent's vote.
+            let nobody_is_elected = cx.core.is_paused() || cx.core.has_the_only_data();
+            return nobody_is_elected && !self.local.is_running() && !self.restarts_mysqld(cx);
         }
         if !self.local.is_running() {
             let is_started_again =
-                self.local.monitor && self.local.start_at.is_some() && self.local.crash_loop.is_none();
+                self.restarts_mysqld(cx) && self.local.start_at.is_some() && self.local.crash_loop.is_none();
             return !is_started_again || cx.rebuild_holds_mysqld;
         }
         let waits = self.local.clients_first.is_some_and(|until| until > cx.now);

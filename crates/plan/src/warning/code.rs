@@ -55,6 +55,8 @@ codes! {
     SlowStart "slow-start" Warning;
     /// mysqld exits repeatedly.
     CrashLoop "crash-loop" Critical;
+    /// Primaries have failed several times in the last minutes.
+    PrimariesFailing "primaries-failing" Warning;
     /// The agent cannot connect or log in to mysqld.
     AgentLockedOut "agent-locked-out" Critical;
     /// mysqld answers probes, but the agent's status queries fail.

@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{
     CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, MysqlClient, MysqldOptions,
-    Scratch, ScratchOptions, Secret, Swap, SwapState, while_kept_down,
+    PeerTls, Scratch, ScratchOptions, Secret, Swap, SwapState, while_kept_down,
 };
 use xenon_node::Told;
 use xenon_plan::rebuild::OnDisk;
@@ -66,7 +66,7 @@ pub(crate) struct CopyRequest {
     pub(crate) port: u16,
     pub(crate) user: String,
     pub(crate) password: Secret,
-    pub(crate) require_tls: bool,
+    pub(crate) tls: PeerTls,
     pub(crate) throttle_mib_s: u32,
     pub(crate) places: CopyPaths,
     /// Names the old data's folder.
@@ -142,7 +142,7 @@ async fn clone(
             port: order.port,
             user: order.user.clone(),
             password: order.password.clone(),
-            require_tls: order.require_tls,
+            tls: order.tls.clone(),
         }),
         to,
         limits: CloneLimits {

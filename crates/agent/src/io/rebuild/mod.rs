@@ -138,7 +138,7 @@ fn copy_order(context: &Context, order: &PhaseRequest, places: CopyPaths) -> cop
         port: donor.map(|donor| donor.port).unwrap_or_default(),
         user: context.replication_user.clone(),
         password: context.replication_password.clone(),
-        require_tls: context.replication_ssl,
+        tls: context.replication_tls.clone(),
         throttle_mib_s: journal.throttle_mib_s.unwrap_or(config.backup.throttle_mib_s),
         places,
         stamp: format!("{}-{}", journal.started_unix_ms, journal.tries),
