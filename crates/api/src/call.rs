@@ -123,6 +123,8 @@ pub enum Request {
     },
     /// T4: elections again: at the leader; or at any node when there is none.
     Resume,
+    /// Let the leader accept writes without fencing the old primary.
+    SkipFencing,
     /// Take this node out until a time; `None` ends that.
     Maintenance {
         /// When it ends by itself, milliseconds since 1970.
@@ -307,6 +309,7 @@ impl Request {
             Request::CancelSwitchover => "cluster switchover --cancel",
             Request::Pause | Request::PauseUntil { .. } => "cluster pause",
             Request::Resume => "cluster resume",
+            Request::SkipFencing => "cluster skip-fencing",
             Request::Maintenance { until_unix_ms: Some(_) } => "maintenance",
             Request::Maintenance { until_unix_ms: None } => "maintenance --end",
             Request::InMaintenance(_) => "in maintenance",

@@ -10,6 +10,7 @@ mod client_port;
 mod data;
 mod doctor;
 mod event;
+mod fencing;
 mod history;
 mod job;
 mod legacy;
@@ -36,6 +37,7 @@ pub use client_port::{DrainId, PinnedSession, ServerThread, SessionQuestion};
 pub use data::{DataSummary, FormationFacts, ServerData};
 pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compare_nodes};
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
+pub use fencing::{Leadership, Leaderships};
 pub use history::History;
 pub use job::{
     BackupOptions, BlockCause, BlockedRepair, DonorFacts, GivenCopy, JobKind, JobState, JobStatus,
@@ -98,4 +100,7 @@ pub struct Envelope {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "remark")]
     pub metadata: Option<Box<TraceMetadata>>,
+    /// The leaderships that the sender knows of. Empty unless it has a fencing command.
+    #[serde(default, skip_serializing_if = "Leaderships::is_empty")]
+    pub leaderships: Leaderships,
 }

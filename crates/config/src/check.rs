@@ -41,6 +41,7 @@ pub(crate) fn check(config: &mut Config, given: &GivenKeys, findings: &mut Findi
     check.backup(config);
     check.client(config);
     check.webhook(config);
+    check.failover(config);
 }
 
 struct Check<'a> {
@@ -146,6 +147,14 @@ impl Check<'_> {
     }
 
     fn secrets(&mut self, config: &Config) {
+        for (key, file) in [
+            ("mysql.passwd", &config.mysql.passwd_file),
+            ("replication.passwd", &config.replication.passwd_file),
+        ] {
+            if file.is_some() && self.gives(key) {
+                self.error(&format!("{key}-file"), format!("given together with {key}"), "keep one of them");
+            }
+        }
         let server = &config.server;
         if server.secret.is_some() && server.secret_file.is_some() {
             self.error("server.secret-file", "given together with server.secret", "keep one of them");
@@ -362,7 +371,7 @@ impl Check<'_> {
             let what =
                 "section not given, so replicas connect as repl with the password that everybody knows";
             self.warn("replication", what, "give replication.user and replication.passwd");
-        } else if !self.gives("replication.passwd") {
+        } else if !self.gives("replication.passwd") && replication.passwd_file.is_none() {
             let what = "not given, so it is the one that everybody knows";
             self.warn("replication.passwd", what, "give a random password");
         }
@@ -477,6 +486,19 @@ impl Check<'_> {
         }
     }
 
+    fn failover(&mut self, config: &Config) {
+        self.time("failover.fence-timeout", config.failover.fence_timeout_ms);
+        self.time("failover.report-timeout", config.failover.report_timeout_ms);
+        if self.gives("failover.on-fence-failure") && !config.has_fencing() {
+            self.warn("failover.on-fence-failure", "has no effect", "give failover.fence-command");
+        }
+        let hook = config.raft.leader_start_command.command().or(config.raft.leader_stop_command.command());
+        if hook.is_some() && config.mha.master_ip_failover_script.command().is_some() {
+            let what = "replaces raft.leader-start-command and raft.leader-stop-command";
+            self.error("mha.master-ip-failover-script", what, "keep either the script or those commands");
+        }
+    }
+
     fn webhook(&mut self, config: &Config) {
         let webhook = &config.webhook;
         let Some(url) = &webhook.url else {
@@ -485,6 +507,13 @@ impl Check<'_> {
             }
             return;
         };
+        if webhook.proxy.as_ref().is_some_and(|proxy| proxy.is_tls || proxy.has_path()) {
+            self.error(
+                "webhook.proxy",
+                "is not the URL of an HTTP proxy",
+                "write it like \"http://proxy:3128\"",
+            );
+        }
         if webhook.events.is_empty() {
             self.warn(
                 "webhook.events",

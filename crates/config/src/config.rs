@@ -7,7 +7,7 @@ use crate::sysvars::SysVars;
 use crate::tokens::ApiToken;
 use crate::vip::Vip;
 use crate::webhook::{WebhookBody, WebhookEvent, WebhookUrl};
-use crate::words::{Hook, LogFormat, LogLevel};
+use crate::words::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 use std::path::PathBuf;
 
 section! {
@@ -103,6 +103,8 @@ section! {
         "admin" admin: String = "root".to_owned(),
         /// Password of `admin`.
         "passwd" passwd: Secret = Secret::default(),
+        /// A file that holds the password instead of `passwd`. A relative path starts at the directory of xenon.json.
+        "passwd-file" passwd_file: Option<PathBuf> = None,
         /// Where the agent reaches mysqld.
         "host" host: String = "localhost".to_owned(),
         /// Port of mysqld, for the agent and for replicas.
@@ -144,6 +146,8 @@ section! {
         "user" user: String = "repl".to_owned(),
         /// Password of `user`.
         "passwd" passwd: Secret = Secret::from("repl"),
+        /// A file that holds the password instead of `passwd`. A relative path starts at the directory of xenon.json.
+        "passwd-file" passwd_file: Option<PathBuf> = None,
         /// Accepted from files of the Go tool, not used: a copy of another node's data brings its own.
         "gtid-purged" gtid_purged: String = String::new(),
         /// Replicas connect with TLS.
@@ -248,6 +252,51 @@ section! {
         "token-file" token_file: Option<PathBuf> = None,
         /// JSON to send instead of the event: `{text}`, `{node}` and its other fields are filled in.
         "body" body: Option<WebhookBody> = None,
+        /// The kind of receiver, which determines escaping, length limit and error replies. `auto` uses the host of `url`.
+        "service" service: WebhookService = WebhookService::Auto,
+        /// An HTTP proxy, `http://host:port`. Proxy variables in the environment are ignored.
+        "proxy" proxy: Option<WebhookUrl> = None,
+        /// `user:password` for a proxy that requires basic authentication.
+        "proxy-login" proxy_login: Option<Secret> = None,
+    }
+}
+
+section! {
+    /// Commands that fence an unreachable old primary and receive failover reports.
+    Failover = "failover" {
+        /// Run with `bash -c` on a new leader, before it accepts writes, if the old primary's agent is unreachable.
+        "fence-command" fence_command: Hook = Hook::Nothing,
+        /// How long one fencing attempt may run before it is killed as failed, milliseconds.
+        "fence-timeout" fence_timeout_ms: u64 = 30_000,
+        /// The policy when fencing fails: `continue` accepts writes anyway, `wait` stays read-only and retries.
+        "on-fence-failure" on_fence_failure: FencePolicy = FencePolicy::Continue,
+        /// Run with `bash -c` for each report of this node, with the report as JSON on standard input.
+        "report-command" report_command: Hook = Hook::Nothing,
+        /// How long `report-command` or `mha.report-script` may run, milliseconds.
+        "report-timeout" report_timeout_ms: u64 = 60_000,
+    }
+}
+
+section! {
+    /// Scripts written for MHA, which are called with MHA's arguments.
+    Mha = "mha" {
+        /// Moves the primary's address. It replaces `raft.leader-start-command` and `raft.leader-stop-command`, and also
+        /// runs as part of fencing.
+        "master-ip-failover-script" master_ip_failover_script: Hook = Hook::Nothing,
+        /// Powers off an unreachable old primary as part of fencing.
+        "shutdown-script" shutdown_script: Hook = Hook::Nothing,
+        /// Runs on the new primary after a failover.
+        "report-script" report_script: Hook = Hook::Nothing,
+        /// The scripts' `--ssh_user`.
+        "ssh-user" ssh_user: String = "root".to_owned(),
+        /// The SSH port of the database hosts.
+        "ssh-port" ssh_port: u16 = 22,
+        /// The scripts' `--ssh_options`.
+        "ssh-options" ssh_options: Option<String> = None,
+        /// The shutdown script's `--pid_file`.
+        "master-pid-file" master_pid_file: Option<String> = None,
+        /// The report script's `--conf`: the path of MHA's application file.
+        "conf" conf: Option<String> = None,
     }
 }
 
@@ -277,6 +326,10 @@ pub struct Config {
     pub log: Log,
     /// Messages about events, sent to a chat or to whatever else takes HTTP POST.
     pub webhook: Webhook,
+    /// Commands that fence an unreachable old primary and receive failover reports.
+    pub failover: Failover,
+    /// Scripts written for MHA, which are called with MHA's arguments.
+    pub mha: Mha,
     /// What stood in `server.secret-file`.
     #[schemars(skip)]
     pub(crate) file_secret: Option<Secret>,
@@ -289,6 +342,13 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns whether any command is configured to run against an unreachable old primary.
+    pub fn has_fencing(&self) -> bool {
+        [&self.failover.fence_command, &self.mha.master_ip_failover_script, &self.mha.shutdown_script]
+            .iter()
+            .any(|hook| hook.command().is_some())
+    }
+
     /// The secret that all agents of the cluster share.
     ///
     /// # Errors
@@ -338,6 +398,8 @@ impl Config {
             .chain(of(&self.rpc))
             .chain(of(&self.log))
             .chain(of(&self.webhook))
+            .chain(of(&self.failover))
+            .chain(of(&self.mha))
             .collect()
     }
 }

@@ -40,10 +40,20 @@ pub fn load(path: &Path) -> Result<Loaded, Findings> {
     remark.into_iter().for_each(|remark| loaded.warnings.push(remark));
     open_to_others(&metadata, &mut loaded);
     read_secret(&mut loaded);
+    read_passwords(&mut loaded);
     read_tokens(&mut loaded);
     read_webhook_token(&mut loaded);
     loaded.warnings.sort();
     if loaded.warnings.has_errors() { Err(loaded.warnings) } else { Ok(loaded) }
+}
+
+/// Reads another program's configuration file with the size limit and encodings of [`load`]. Invalid bytes become U+FFFD.
+///
+/// # Errors
+/// The file is unreadable, too large or not a regular file.
+pub fn read_text(path: &Path) -> Result<String, String> {
+    let (bytes, _) = read_bytes(path, TEXT_LIMIT_BYTES as u64).map_err(|finding| finding.what)?;
+    Ok(decoded(bytes).0)
 }
 
 /// The text of a configuration as editors save it: with a mark of its coding (UTF-8 or UTF-16), or without one. Notes
@@ -145,6 +155,7 @@ fn open_to_others(metadata: &Metadata, loaded: &mut Loaded) {
         ("mysql.passwd", !config.mysql.passwd.is_empty()),
         ("replication.passwd", loaded.source.gives("replication.passwd")),
         ("backup.ssh-passwd", !config.backup.ssh_passwd.is_empty()),
+        ("webhook.proxy-login", config.webhook.proxy_login.is_some()),
         ("webhook.url", config.webhook.url.as_ref().is_some_and(WebhookUrl::has_path)),
     ];
     let file = loaded.source.path.display().to_string();
@@ -188,6 +199,21 @@ fn read_secret(loaded: &mut Loaded) {
     let Some(secret) = secret_of(&path, KEY, "write a random text of 32 characters", loaded) else { return };
     loaded.warnings.list_weak(&secret, KEY, loaded.source.place(KEY));
     loaded.config.file_secret = Some(secret);
+}
+
+/// Fills in the passwords that have their own files.
+fn read_passwords(loaded: &mut Loaded) {
+    const IF_EMPTY: &str = "write the password into it";
+    if let Some(path) = loaded.config.mysql.passwd_file.clone()
+        && let Some(password) = secret_of(&path, "mysql.passwd-file", IF_EMPTY, loaded)
+    {
+        loaded.config.mysql.passwd = password;
+    }
+    if let Some(path) = loaded.config.replication.passwd_file.clone()
+        && let Some(password) = secret_of(&path, "replication.passwd-file", IF_EMPTY, loaded)
+    {
+        loaded.config.replication.passwd = password;
+    }
 }
 
 /// Fills in the token of the receiver of messages from its file.

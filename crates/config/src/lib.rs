@@ -37,9 +37,11 @@ mod webhook;
 mod words;
 
 pub use address::{AddressError, Endpoint, ListenAddress};
-pub use config::{Address, Backup, Client, Config, Log, Mysql, Raft, Replication, Rpc, Server, Webhook};
+pub use config::{
+    Address, Backup, Client, Config, Failover, Log, Mha, Mysql, Raft, Replication, Rpc, Server, Webhook,
+};
 pub use explain::{Origin, Setting, explain, schema};
-pub use file::load;
+pub use file::{load, read_text};
 pub use finding::{Finding, Findings, Place, Severity};
 pub use legacy_peers::{LegacyPeers, LegacyPeersError, legacy_peers};
 pub use locate::{DEFAULT_PATH, ENVIRONMENT, LocateError, POINTER, locate};
@@ -52,4 +54,4 @@ pub use timers::Timers;
 pub use tokens::{ApiRole, ApiToken};
 pub use vip::{Vip, VipError};
 pub use webhook::{WebhookBody, WebhookEvent, WebhookUrl, WebhookUrlError};
-pub use words::{Hook, LogFormat, LogLevel};
+pub use words::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};

@@ -71,6 +71,11 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
     }
     let root = match Node::parse(text, &places) {
         Ok(root) => root,
+        Err(_) if is_mha_file(text) => {
+            let what = "this is a configuration file of MHA";
+            let hint = format!("convert it: xenoncli init --from-mha {} --address THIS_HOST", path.display());
+            return fail(findings, Finding::new(Severity::Error, None, "", what, hint));
+        }
         Err(error) => return fail(findings, syntax::finding(&error, &places)),
     };
 
@@ -96,6 +101,8 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
         &mut client.tls_cert,
         &mut client.tls_key,
         &mut webhook.token_file,
+        &mut config.mysql.passwd_file,
+        &mut config.replication.passwd_file,
     ]
     .into_iter()
     .flatten()
@@ -103,6 +110,11 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
         *file = folder.join(&*file);
     }
     Ok(Loaded { config, warnings: findings, source: Source { path: path.to_owned(), given } })
+}
+
+/// MHA's sections are `[server default]`, `[server1]` and so on. A plain `[server]` belongs to a MySQL option file.
+fn is_mha_file(text: &str) -> bool {
+    text.lines().filter_map(|line| line.trim().strip_prefix("[server")).any(|rest| !rest.starts_with(']'))
 }
 
 pub(crate) fn too_large(bytes: u64) -> Finding {

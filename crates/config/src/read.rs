@@ -28,8 +28,10 @@ fn key_list<S: Section>() -> KeyList {
 }
 
 /// All sections, in the order of the documentation.
-pub(crate) fn sections() -> [KeyList; 10] {
-    use crate::config::{Address, Backup, Client, Log, Mysql, Raft, Replication, Rpc, Server, Webhook};
+pub(crate) fn sections() -> [KeyList; 12] {
+    use crate::config::{
+        Address, Backup, Client, Failover, Log, Mha, Mysql, Raft, Replication, Rpc, Server, Webhook,
+    };
     [
         key_list::<Server>(),
         key_list::<Raft>(),
@@ -41,6 +43,8 @@ pub(crate) fn sections() -> [KeyList; 10] {
         key_list::<Rpc>(),
         key_list::<Log>(),
         key_list::<Webhook>(),
+        key_list::<Failover>(),
+        key_list::<Mha>(),
     ]
 }
 
@@ -121,6 +125,8 @@ impl Reader<'_> {
             "client" => self.section(member, &mut config.client),
             "backup" => self.section(member, &mut config.backup),
             "rpc" => self.section(member, &mut config.rpc),
+            "failover" => self.section(member, &mut config.failover),
+            "mha" => self.section(member, &mut config.mha),
             "log" => self.section(member, &mut config.log),
             _ => self.section(member, &mut config.webhook),
         }

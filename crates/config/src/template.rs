@@ -42,6 +42,10 @@ pub struct InitOptions {
     pub secret: Secret,
     /// Folder of the agent's durable record.
     pub meta_datadir: PathBuf,
+    /// `raft.priority`, unless the default applies.
+    pub priority: Option<u32>,
+    /// Further sections, as JSON objects by name.
+    pub extra_sections: Vec<(&'static str, serde_json::Value)>,
 }
 
 impl Default for InitOptions {
@@ -64,6 +68,8 @@ impl Default for InitOptions {
             repl_password: Secret::default(),
             secret: Secret::default(),
             meta_datadir: PathBuf::from("/var/lib/xenon"),
+            priority: None,
+            extra_sections: Vec::new(),
         }
     }
 }
@@ -79,6 +85,13 @@ pub fn template(options: &InitOptions) -> String {
         format!("{}:{}", options.address, options.port)
     };
     let service = service_address(options);
+    let priority =
+        options.priority.map_or(String::new(), |priority| format!("\n    \"priority\": {priority},"));
+    let extra_sections: String = options
+        .extra_sections
+        .iter()
+        .map(|(name, keys)| format!("\n\"{name}\": {keys:#},").replace('\n', "\n  ") + "\n")
+        .collect();
     let socket = options.socket.as_ref().map_or(String::new(), |path| {
         format!("\n    // The agent connects here, and to host and port when this line is gone.\n    \"socket\": {},", json_path(path))
     });
@@ -107,7 +120,7 @@ pub fn template(options: &InitOptions) -> String {
 
   "raft": {{
     // The agent's durable record: on a disk that survives a restart.
-    "meta-datadir": {meta_datadir},
+    "meta-datadir": {meta_datadir},{priority}
     // A leader shows itself so often; without one for election-timeout another node campaigns.
     "heartbeat-timeout": 200,
     "election-timeout": 1000,
@@ -138,7 +151,7 @@ pub fn template(options: &InitOptions) -> String {
   }},
 
   "backup": {{{datadir}}},
-
+{extra_sections}
   "log": {{
     "level": "INFO"
   }}

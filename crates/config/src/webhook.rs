@@ -79,7 +79,7 @@ impl FromStr for WebhookUrl {
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') {
-            return refuse("holds a login", "put a token into a file, and name it in webhook.token-file");
+            return refuse("holds a login", "use webhook.token-file, or webhook.proxy-login for a proxy");
         }
         let (host, port) = match authority.rsplit_once(':') {
             // A colon within the brackets of an IPv6 address.
@@ -201,8 +201,11 @@ pub struct WebhookBody(pub serde_json::Value);
 impl Field for WebhookBody {
     fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
         let example = "write it like {\"text\": \"{node}: {text}\"}";
-        if !matches!(node.value, Value::Object(_)) {
-            return Err(Mismatch::new(format!("expected an object, found {}", node.kind()), example));
+        if !matches!(node.value, Value::Object(_) | Value::List(_)) {
+            return Err(Mismatch::new(
+                format!("expected an object or a list, found {}", node.kind()),
+                example,
+            ));
         }
         let body = json_of(node);
         if !body.to_string().contains("{text}") {
@@ -240,6 +243,6 @@ impl JsonSchema for WebhookBody {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"type": "object"})
+        json_schema!({"type": ["object", "array"]})
     }
 }

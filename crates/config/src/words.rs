@@ -67,6 +67,65 @@ impl LogFormat {
     }
 }
 
+/// The reaction of a new leader to a failed fencing attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FencePolicy {
+    /// Accept writes, and warn.
+    Continue,
+    /// Stay read-only and retry.
+    Wait,
+}
+
+impl FencePolicy {
+    const WORDS: [(&'static str, Self); 2] = [("continue", Self::Continue), ("wait", Self::Wait)];
+
+    fn as_str(self) -> &'static str {
+        word_of(self, &Self::WORDS)
+    }
+}
+
+/// The kind of a webhook's receiver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WebhookService {
+    /// Derived from the host of the URL.
+    Auto,
+    /// No escaping and no length limit.
+    Generic,
+    /// Slack.
+    Slack,
+    /// Discord.
+    Discord,
+    /// PagerDuty.
+    PagerDuty,
+    /// DingTalk.
+    DingTalk,
+    /// WeCom.
+    WeCom,
+    /// Feishu.
+    Feishu,
+}
+
+impl WebhookService {
+    const WORDS: [(&'static str, Self); 8] = [
+        ("auto", Self::Auto),
+        ("generic", Self::Generic),
+        ("slack", Self::Slack),
+        ("discord", Self::Discord),
+        ("pagerduty", Self::PagerDuty),
+        ("dingtalk", Self::DingTalk),
+        ("wecom", Self::WeCom),
+        ("feishu", Self::Feishu),
+    ];
+
+    fn as_str(self) -> &'static str {
+        word_of(self, &Self::WORDS)
+    }
+}
+
+fn word_of<T: PartialEq>(value: T, words: &[(&'static str, T)]) -> &'static str {
+    words.iter().find(|(_, known)| *known == value).map_or("", |(word, _)| word)
+}
+
 macro_rules! word_field {
     ($type:ty, $name:literal) => {
         impl fmt::Display for $type {
@@ -101,6 +160,8 @@ macro_rules! word_field {
     };
 }
 
+word_field!(FencePolicy, "FencePolicy");
+word_field!(WebhookService, "WebhookService");
 word_field!(LogLevel, "LogLevel");
 word_field!(LogFormat, "LogFormat");
 

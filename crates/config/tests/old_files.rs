@@ -177,7 +177,12 @@ fn every_key_can_be_given() {
         backup: {backupdir: '/d', 'xtrabackup-bindir': '/x', 'backup-iops-limits': 1, 'backup-use-memory': '1M',
             'backup-parallel': 1, 'throttle-mib-s': 50, 'mysqld-monitor-interval': 1, 'max-allowed-local-trx-count': 0},
         rpc: {'request-timeout': 1}, log: {level: 'warning', format: 'JSON'},
-        webhook: {url: 'https://h/x', events: ['job'], 'token-file': 'token', body: {text: '{text}'}},
+        webhook: {url: 'https://h/x', events: ['job'], 'token-file': 'token', body: {text: '{text}'},
+            service: 'slack', proxy: 'http://p:3128', 'proxy-login': 'u:p'},
+        failover: {'fence-command': 'off', 'fence-timeout': 1, 'on-fence-failure': 'wait', 'report-command': 'mail',
+            'report-timeout': 1},
+        mha: {'master-ip-failover-script': 'nop', 'shutdown-script': 'off', 'report-script': 'mail', 'ssh-user': 'u',
+            'ssh-port': 2222, 'ssh-options': '-4', 'master-pid-file': '/p', conf: '/c'},
     }"#;
     let loaded = match parse(text, Path::new("/etc/xenon/xenon.json")) {
         Ok(loaded) => loaded,
@@ -193,6 +198,8 @@ fn every_key_can_be_given() {
         "server.secret",
         "raft.admit-defeat-hearbeat-count",
         "raft.candidate-wait-for-2nodes",
+        "mysql.passwd-file",
+        "replication.passwd-file",
         "replication.ssl-ca",
         "backup.ssh-host",
         "backup.ssh-user",

@@ -282,3 +282,21 @@ fn a_file_in_another_coding() {
     let told = told(folder.path(), &load(&folder.path().join("gbk")));
     assert!(told.contains(wanted), "{told}");
 }
+
+#[test]
+fn passwords_are_read_from_their_own_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let load_with = |mysql: &str| {
+        let path = folder.path().join("xenon.json");
+        std::fs::write(&path, format!("{{mysql: {{{mysql}}}, replication: {{'passwd-file': 'repl'}}}}"))
+            .unwrap();
+        xenon_config::load(&path).map_err(|findings| findings.to_string())
+    };
+    std::fs::write(folder.path().join("admin"), "first secret\r\n").unwrap();
+    std::fs::write(folder.path().join("repl"), "second secret").unwrap();
+    let config = load_with("'passwd-file': 'admin'").unwrap().config;
+    assert_eq!(config.mysql.passwd.expose(), "first secret");
+    assert_eq!(config.replication.passwd.expose(), "second secret");
+    assert!(load_with("'passwd-file': 'missing'").unwrap_err().contains("no such file"));
+    assert!(load_with("'passwd-file': 'admin', passwd: 'x'").unwrap_err().contains("keep one of them"));
+}

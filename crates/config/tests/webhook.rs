@@ -98,8 +98,10 @@ fn what_cannot_be_meant_is_told() {
         ),
         (
             "url: 'http://h/', body: 'text'",
-            "webhook.body: expected an object, found text; write it like {\"text\": \"{node}: {text}\"}\n",
+            "webhook.body: expected an object or a list, found text; write it like {\"text\": \"{node}: {text}\"}\n",
         ),
+        ("url: 'http://h/', body: [{text: '{text}'}]", ""),
+        ("url: 'http://h/', proxy: 'https://p'", "webhook.proxy: is not the URL of an HTTP proxy"),
         ("ulr: 'http://h/'", "webhook.ulr: unknown key; did you mean \"url\"?\n"),
     ] {
         assert!(told(webhook).contains(wanted), "{webhook}: {}", told(webhook));

@@ -268,6 +268,7 @@ fn options(arguments: InitArguments) -> Outcome<InitOptions> {
         datadir: arguments.datadir,
         secret,
         meta_datadir: arguments.meta_datadir,
+        ..InitOptions::default()
     })
 }
 

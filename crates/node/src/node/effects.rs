@@ -145,7 +145,14 @@ impl Node {
         let metadata =
             self.reports.metadata_for(&context!(self), &self.out, &message, self.switchover.is_stopping());
         let from = self.core.id().clone();
-        let envelope = Envelope { version: PROTOCOL_VERSION, from, cluster, message, metadata };
+        let envelope = Envelope {
+            version: PROTOCOL_VERSION,
+            from,
+            cluster,
+            message,
+            metadata,
+            leaderships: Default::default(),
+        };
         self.out.act(Action::Send { to: to.clone(), envelope: Box::new(envelope) });
         self.peers.forget_non_members(&self.core);
     }
