@@ -177,7 +177,9 @@ impl MysqlClient {
         let sql = format!("SELECT @@global.read_only{more}, @@session.sql_log_bin, @@global.log_bin");
         let sets = link.ask(what, sql, until).await?;
         let row = sets.first().and_then(|rows| rows.first());
-        let is = |index: usize| row.and_then(|row| text(row, index)).as_deref() == Some("1");
+        let is = |index: usize| {
+            row.and_then(|row| text(row, index)).is_some_and(|value| crate::observe::is_on(&value))
+        };
         if is(0) {
             return Err(AccountError::NotPrimary("it is read-only"));
         }

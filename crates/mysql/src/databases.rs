@@ -81,7 +81,9 @@ impl MysqlClient {
         if link.dialect().is_mariadb() {
             // The first one who opens a MEMORY table after a start writes that it is empty, and on a replica that
             // transaction would end replication. A primary has to tell its replicas.
-            link.run("listing tables", "SET SESSION sql_log_bin = NOT @@GLOBAL.read_only", until).await?;
+            // MariaDB 12 shows read_only as a word.
+            let sql = "SET SESSION sql_log_bin = (CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF'))";
+            link.run("listing tables", sql, until).await?;
         }
         let sql = format!(
             "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), DATE_FORMAT(CREATE_TIME, '%Y-%m-%d') \

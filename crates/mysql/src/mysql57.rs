@@ -46,7 +46,7 @@ pub(crate) fn dependency_tracking(version: ServerVersion, defaults: &Defaults) -
 }
 
 /// What L5 wants besides, behind everything else on the command line.
-pub(crate) const FORCED: [&str; 4] = [
+pub(crate) const FORCED: [&str; 6] = [
     // In files, both can be older than the data after a crash; and only with tables there is a second channel (W2).
     "--master-info-repository=TABLE",
     "--relay-log-info-repository=TABLE",
@@ -54,6 +54,9 @@ pub(crate) const FORCED: [&str; 4] = [
     "--show-compatibility-56=OFF",
     // On by default since 8.0: else nobody sees which session's locks a handover would wait for.
     "--performance-schema-instrument=wait/lock/metadata/sql/mdl=ON",
+    // Also on by default since 8.0: a switchover waits for the XA transactions that these two show.
+    "--performance-schema-instrument=transaction=ON",
+    "--performance-schema-consumer-events-transactions-current=ON",
 ];
 
 /// On a copy of another server's data a server of 5.7 goes on under another `server_id`, from its next start on: it has to

@@ -331,8 +331,9 @@ pub(crate) fn semi_sync_replica(
     Some(SemiSyncReplica { enabled: is_on(enabled), operational })
 }
 
+/// Reads a boolean variable. MariaDB 12 has two further values for `read_only`, both stricter than `ON`.
 pub(crate) fn is_on(value: &str) -> bool {
-    value == "1" || value.eq_ignore_ascii_case("ON")
+    ["1", "ON", "NO_LOCK", "NO_LOCK_NO_ADMIN"].iter().any(|on| value.eq_ignore_ascii_case(on))
 }
 
 fn number<T: FromStr>(row: &Row, names: &[&str]) -> Result<T, SqlError> {

@@ -88,6 +88,14 @@ pub const SETTINGS: &[Setting] = &[
         risk: "elections compare domain 0",
         ..setting("gtid-domain", "gtid_domain_id", "0", Error)
     },
+    // MariaDB 12.3 and later.
+    Setting {
+        flavors: &[MariaDb],
+        accepts: Accepts::AnyOf(&["", "NULL"]),
+        fix: Fix::Other("remove binlog_storage_engine from the option file, and restart the server"),
+        risk: "a binary log inside InnoDB supports no semi-sync, and the agent cannot read its files",
+        ..setting("binlog-engine", "binlog_storage_engine", "", Error)
+    },
     // ROW is the default of MySQL, which deprecates the option.
     Setting {
         in_file: &[MariaDb],

@@ -147,7 +147,9 @@ fn cannot_be_entered(seen: &Seen) -> Option<&'static str> {
     match &seen.faults.locked_out {
         Some(LockedOut::Full) => Some("its clients have taken every connection"),
         // While it is known how it was, closing is tried: a session from before may still do.
-        Some(LockedOut::Refused(_)) if seen.server.is_none() => Some("it does not let this agent in"),
+        Some(LockedOut::Refused(_) | LockedOut::Unsupported(_)) if seen.server.is_none() => {
+            Some("it does not let this agent in")
+        }
         Some(LockedOut::NoWay(_)) if seen.server.is_none() => Some("this agent cannot connect to it"),
         _ => None,
     }

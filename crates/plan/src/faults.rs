@@ -39,6 +39,8 @@ pub enum LockedOut {
     Refused(String),
     /// The server has answered an agent before, and listens at no address that this agent knows.
     NoWay(String),
+    /// The agent does not support this server, for this reason.
+    Unsupported(String),
 }
 
 /// What is wrong, of what probes do not show.
@@ -156,6 +158,9 @@ impl Faults {
                  of mysql.admin the password of mysql.passwd again (ALTER USER), or correct the file and restart the \
                  agent"
             )).about("login")),
+            Some(LockedOut::Unsupported(why)) => warnings.push(
+                Code::AgentLockedOut.warning(format!("this agent cannot manage mysqld: {why}")).about("version"),
+            ),
             Some(LockedOut::NoWay(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
                 "mysqld runs, but this agent cannot connect to it, and can neither observe nor change it: {why}. If \
                  its socket's file was removed, restart mysqld; else set mysql.socket, or mysql.host and mysql.port, \

@@ -29,6 +29,7 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     let Some(server) = &seen.server else {
         return Some(match &seen.faults.locked_out {
             Some(LockedOut::Refused(_)) => "its mysqld does not let its agent in".to_owned(),
+            Some(LockedOut::Unsupported(_)) => "its mysqld is not supported".to_owned(),
             _ => "its mysqld has not answered yet".to_owned(),
         });
     };

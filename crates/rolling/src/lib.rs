@@ -10,6 +10,7 @@ mod plan;
 mod switchover;
 #[cfg(test)]
 mod tests;
+mod versions;
 mod work;
 
 pub use handover::{OPENS_WITHIN, last_event, serves, wait_for_primary};

@@ -3,7 +3,7 @@
 use super::doubt::{self, Settling, Unfit};
 use super::order::{self, Step};
 use super::work::Steps;
-use super::{Agents, CHANGE_TIMEOUT, Failed, Kind, Outcome, ask, leader, plan_switchover};
+use super::{Agents, CHANGE_TIMEOUT, Failed, Kind, Outcome, ask, leader, plan_switchover, versions};
 use std::time::Duration;
 use xenon_api::{Assignment, CheckedGlobal, NodeStatus, Request, Response};
 use xenon_election::NodeId;
@@ -69,7 +69,7 @@ impl Plan {
     /// Looks at the cluster, and asks every server whether it takes the values. Nothing is changed.
     ///
     /// # Errors
-    /// Nobody leads, a node has no server, no replica could take over, or a server refuses a value.
+    /// Nobody leads, a node has no server, an agent is too old, no replica could take over, or a server refuses a value.
     pub async fn of(agents: &impl Agents, work: Work) -> Outcome<Plan> {
         let answers = agents.cluster().await;
         let Some(leader) = leader(&answers).cloned() else {
@@ -81,11 +81,14 @@ impl Plan {
         let (nodes, settings, steps) = match work {
             Work::Restart(only) => {
                 let steps = order::restarts(&leader, &only)?;
-                (restarted(&steps), Vec::new(), steps)
+                let nodes = restarted(&steps);
+                versions::check(&answers, &nodes)?;
+                (nodes, Vec::new(), steps)
             }
             Work::Set(settings) => {
                 let with_data = leader.members.iter().filter(|member| !member.witness);
                 let nodes: Vec<String> = with_data.map(|member| member.id.to_string()).collect();
+                versions::check(&answers, &nodes)?;
                 let settings = check(agents, &nodes, settings, leader.id.as_str()).await?;
                 let restarts = settings.iter().any(|one| one.assignment.at_start);
                 let steps = if restarts { order::restarts(&leader, &[])? } else { Vec::new() };

@@ -166,3 +166,14 @@ fn commits_must_not_wait_for_who_restarts() {
     pair.remove(1);
     assert_eq!(of(&pair), None);
 }
+
+#[test]
+fn refuses_only_agents_of_the_first_release() {
+    let released = |id, settings: &str| {
+        there(NodeStatus { version: "0.1.0".to_owned(), settings: settings.to_owned(), ..replica(id) })
+    };
+    let answers = [released(SECOND, ""), released(THIRD, "LogLevel:[INFO]")];
+    assert_eq!(super::versions::check(&answers, &[THIRD.to_owned()]), Ok(()));
+    let failed = super::versions::check(&answers, &[SECOND, THIRD].map(str::to_owned)).expect_err("too old");
+    assert!(failed.what.contains(SECOND) && !failed.what.contains(THIRD), "{failed:?}");
+}

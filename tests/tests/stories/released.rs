@@ -1,6 +1,6 @@
 //! Agents of earlier releases are replaced one by one while clients write, and the mixed cluster changes its primary.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use assert_cmd::Command;
 use std::path::PathBuf;
 use xenon_testkit::{Bins, Node, Options, Signal};
@@ -79,6 +79,26 @@ async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
     switch_to(&story, last).await?;
     replace(last).await?;
     story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_rolling_operations_refuse_agents_of_the_first_release() -> Result<()> {
+    let Some(old) = released("XENON_RELEASED_BIN_DIR") else { return Ok(()) };
+    let (story, primary) = Story::begin_with(Options { bins: old, ..options(2)? }, COMES_UP).await?;
+    let node = story.cluster.node(primary)?;
+    for words in [
+        ["restart", &node.endpoint, "--dry-run"],
+        ["restart", &node.endpoint, "--yes"],
+        ["set", "max_connections=400", "--yes"],
+    ] {
+        let mut command = Command::new(Bins::find()?.xenoncli);
+        let output =
+            command.arg("-c").arg(node.config()).arg("rolling").args(words).timeout(HEALS).output()?;
+        let error = String::from_utf8_lossy(&output.stderr);
+        ensure!(!output.status.success() && error.contains("too old for rolling operations"), "{output:?}");
+    }
+    ensure!(story.cluster.wait_for_leader(HEALS).await?.value == primary, "the primary has changed");
+    story.end(1, Vec::new()).await.map(drop)
 }
 
 /// Gives a node its name. Agents of the first release do not start with one, and leave out what others say of theirs.

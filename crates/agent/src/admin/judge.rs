@@ -7,6 +7,7 @@ pub(super) mod mariadb;
 pub(super) mod mysql57;
 pub(super) mod now;
 pub(super) mod rights;
+mod series;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -86,6 +87,7 @@ pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Be
             "on the primary, as an administrator: ALTER USER … PASSWORD EXPIRE NEVER for that account",
         );
     }
+    series::check(settings, found);
     variables::check(settings, beside, found);
     if settings.is_mariadb() {
         return mariadb::server(settings, beside, found);

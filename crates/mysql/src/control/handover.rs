@@ -18,7 +18,7 @@ const WHAT: &str = "closing writes for a switchover";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Lists the XA transactions that belong to a session. MySQL 5.7 does not record them by default.
+/// Lists the XA transactions that belong to a session. MySQL 5.7 records them if the agent has started it.
 const OPEN_XA: &str = "SELECT CONCAT(THREAD_ID, ':', EVENT_ID) FROM performance_schema.events_transactions_current \
      WHERE STATE = 'ACTIVE' AND XID_GTRID IS NOT NULL AND XA_STATE IN ('ACTIVE', 'IDLE')";
 

@@ -211,6 +211,7 @@ impl Server {
                         LockedOut::NoWay(answer.to_string())
                     }
                     SqlError::TooManyConnections { .. } => LockedOut::Full,
+                    SqlError::Unsupported { why, .. } => LockedOut::Unsupported(why.clone()),
                     _ => LockedOut::Refused(answer.to_string()),
                 };
                 let since = self.watch.turned_away.take().map_or(cx.now, |(since, _)| since);

@@ -98,7 +98,7 @@ impl Switchover {
         if !stopping.begun {
             return Some(ToStop::HandOver(HAND_OVER));
         }
-        if let Some(LockedOut::Refused(_)) = &cx.server.faults().locked_out {
+        if let Some(LockedOut::Refused(_) | LockedOut::Unsupported(_)) = &cx.server.faults().locked_out {
             // Perhaps it is restarted with the right password: then it leads on, and no client notices (T3).
             self.leave_open(cx, out, "mysqld does not let this agent in");
             return None;

@@ -2,6 +2,7 @@
 
 use super::credentials::{Credential, Secret};
 use super::handshake::{FIXED_PART, Greeting, Handshake, auth_switch};
+use super::old_tls;
 use super::origin::{Origin, proxy_header};
 use super::{CLEAR_TEXT, KEY_WANTED, PACKET_MAX, PASSWORD_WANTED, PROOF_ACCEPTED, UNKNOWN_METHOD};
 use crate::link::Link;
@@ -24,17 +25,25 @@ const OTHER_METHOD: Failure = Failure::Unsupported("the account needs another au
 /// Connects and reads the greeting. With `proxied`, the server is told the client's address.
 pub(crate) async fn connect(target: &Target, proxied: Option<Origin>) -> Result<Server, Failure> {
     with_deadline(async {
-        let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
-        listener::tune(&stream);
-        let node_address = stream.local_addr()?.ip();
-        let mut link = Link::new(Box::new(stream));
-        if let Some(origin) = proxied {
-            link.put(proxy_header(origin.client, origin.port).as_bytes());
-            link.flush().await?;
+        let mut server = open(target, proxied).await?;
+        if old_tls::is_too_old(&server.greeting, &server.target).await? {
+            server.greeting.capabilities.remove(Flags::CLIENT_SSL);
         }
-        read_greeting(link, target, node_address).await
+        Ok(server)
     })
     .await
+}
+
+pub(super) async fn open(target: &Target, proxied: Option<Origin>) -> Result<Server, Failure> {
+    let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
+    listener::tune(&stream);
+    let node_address = stream.local_addr()?.ip();
+    let mut link = Link::new(Box::new(stream));
+    if let Some(origin) = proxied {
+        link.put(proxy_header(origin.client, origin.port).as_bytes());
+        link.flush().await?;
+    }
+    read_greeting(link, target, node_address).await
 }
 
 pub(super) async fn read_greeting(

@@ -22,7 +22,7 @@ fn until_nul<'a>(rest: &mut ParseBuf<'a>) -> &'a [u8] {
 /// A server's greeting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Greeting {
-    version: Vec<u8>,
+    pub(super) version: Vec<u8>,
     pub(crate) id: u32,
     pub(super) nonce: Vec<u8>,
     pub(super) capabilities: Flags,

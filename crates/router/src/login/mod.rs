@@ -6,6 +6,7 @@ mod credentials;
 mod handshake;
 mod key;
 mod native;
+mod old_tls;
 mod origin;
 mod relay;
 

@@ -57,7 +57,11 @@ impl AgentAccount {
         let server = match &self.socket {
             Some(path) => {
                 let link = Link::new(Box::new(UnixStream::connect(path).await?));
-                read_greeting(link, &self.target, Ipv4Addr::LOCALHOST.into()).await?
+                let server = read_greeting(link, &self.target, Ipv4Addr::LOCALHOST.into()).await?;
+                if super::old_tls::may_use_yassl(&server.greeting.version) {
+                    handshake.capabilities.remove(CapabilityFlags::CLIENT_SSL);
+                }
+                server
             }
             None => connect(&self.target, None).await?,
         };
