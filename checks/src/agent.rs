@@ -87,10 +87,14 @@ impl Cluster {
             node.told = LocalView::clone(view);
         }
         let config = node.core.record().config.clone();
+        let was_applying = node.core.backlog().is_some();
         let effects = node.core.step(event);
         let new_leader = node.core.leader().is_some() && node.led_in < node.term();
         if new_leader {
             node.led_in = node.term();
+        }
+        if was_applying {
+            state.note_yield(at, &effects);
         }
         let mut answers = Vec::new();
         self.carry_out(state, at, effects, &mut answers);
@@ -172,6 +176,11 @@ impl Cluster {
     fn view(&self, state: &State, at: usize) -> LocalView {
         let mut view = state.view(at);
         view.server.iter_mut().for_each(|server| server.waits_for_one = self.waits_for_one);
+        let source = state.nodes.get(at).and_then(|node| state.nodes.get(node.mysqld.source?));
+        if self.waits_for_one && source.is_some_and(|source| source.mysqld.has_backlog) {
+            // MariaDB rejects a replica that is ahead of its binary log.
+            view.server.iter_mut().for_each(|server| server.receiver_errno = 1236);
+        }
         if self.broken_applier == Some(at) {
             view.unfit = Some("its applier has stopped".to_owned());
             view.server.iter_mut().for_each(|server| server.cannot_apply = true);
@@ -396,7 +405,7 @@ impl Cluster {
                     mysqld.source = source;
                     return None;
                 }
-                if mysqld.source.is_some() && mysqld.primary.is_none() {
+                if (mysqld.source.is_some() || mysqld.has_backlog) && mysqld.primary.is_none() {
                     mysqld.promoting = Some(primary);
                     return None;
                 }

@@ -148,6 +148,11 @@ impl Cluster {
             || self.elections == Elections::Timed
     }
 
+    /// T5: returns whether the search begins with busy appliers.
+    pub(crate) fn has_backlogs(&self) -> bool {
+        self.prelude.actions.iter().any(|action| matches!(action, Action::Lag(_)))
+    }
+
     /// C6: the term in which those that are left go on, later than any that the lost can have reached.
     pub(crate) fn forced_term(&self) -> Term {
         self.bounds.terms + 10

@@ -6,7 +6,7 @@ use crate::model::Action;
 use crate::mysqld::{Item, Primary, ServerUuid, as_set, marker, uuid_of};
 use crate::network::Envelope;
 use crate::state::{Armed, Node, State, index, name};
-use xenon_election::{Event, Message, Replaced, Request, State as Shown, Term, Timer};
+use xenon_election::{Backlog, Event, Message, Replaced, Request, State as Shown, Term, Timer};
 use xenon_plan::forgot_numbers;
 use xenon_plan::observation::{CommitSync, RedoSync};
 use xenon_plan::rewind::RunHistory;
@@ -60,7 +60,10 @@ impl Cluster {
         }
         if node.rescue.is_some() && !node.mysqld.down {
             let is_broken = self.broken_applier == Some(node.rescue_of);
-            let donor = state.nodes.get(node.rescue_of).filter(|donor| donor.mysqld.down || is_broken);
+            let donor = state
+                .nodes
+                .get(node.rescue_of)
+                .filter(|donor| donor.mysqld.down || is_broken || donor.mysqld.has_backlog);
             let next = donor.and_then(|donor| node.mysqld.next_from(&donor.mysqld));
             may(next.is_some(), Action::Fetch(at));
             may(donor.is_some() && next.is_none(), Action::Rescued(at));
@@ -88,7 +91,9 @@ impl Cluster {
             return may(self.rewindable(state, at).is_some(), Action::Rewind(at));
         }
         may(mysqld.fence_ordered, Action::Fenced(at));
-        may(mysqld.promoting.is_some(), Action::Promote(at));
+        may(mysqld.promoting.is_some() && !mysqld.has_backlog, Action::Promote(at));
+        may(mysqld.has_backlog && node.leads(), Action::Applied(at));
+        may(mysqld.has_backlog && node.leads(), Action::SlowPromotion(at));
         if state.spent.power_losses < self.bounds.power_losses {
             for lost in 1..=self.may_be_lost(state, at) {
                 may(true, Action::LosePower(at, lost));
@@ -117,7 +122,7 @@ impl Cluster {
         may(state.spent.crashes < self.bounds.crashes, Action::Crash(at));
         if let Some(source) = mysqld.source.and_then(|source| state.nodes.get(source)) {
             let more = !source.mysqld.down && mysqld.next_from(&source.mysqld).is_some();
-            may(more, Action::Receive(at));
+            may(more && !source.mysqld.has_backlog, Action::Receive(at));
         }
         may(mysqld.writable && mysqld.marker_due().is_some(), Action::Mark(at));
         if let Some(Primary { term, open: false, marks_later, .. }) = mysqld.primary {
@@ -362,6 +367,14 @@ impl Cluster {
                 let primary = mysqld.promoting?;
                 mysqld.promote(primary);
             }
+            Action::Lag(at) | Action::Applied(at) => {
+                state.node(at)?.mysqld.has_backlog = action == Action::Lag(at);
+                self.observe(state, at);
+            }
+            Action::SlowPromotion(at) => {
+                let backlog = Backlog { source: Some((String::new(), 0)), pins_source: self.waits_for_one };
+                self.step(state, at, Event::Applying(Some(backlog)));
+            }
             Action::Write(at) => {
                 state.spent.writes += 1;
                 let item = state.node(at)?.mysqld.write();
@@ -455,6 +468,12 @@ impl Cluster {
                 mysqld.log.truncate(begin);
                 if self.duties.keep(Duty::NewServerUuid) {
                     mysqld.uuid.generation += 1;
+                }
+                if self.has_backlogs() {
+                    // MariaDB's recovery may also roll back a transaction that the leader has.
+                    mysqld.log.pop_if(|item| self.waits_for_one && matches!(item, Item::Client { .. }));
+                    let by = Replaced::Rewound { server_uuid: uuid_of(mysqld.uuid) };
+                    self.step(state, at, Event::DataReplaced { by, reason: "a rewind".to_owned() });
                 }
                 self.start_server(state, at)?;
             }

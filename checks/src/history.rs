@@ -3,7 +3,7 @@
 use crate::mysqld::{Item, marker};
 use crate::state::{State, index};
 use std::collections::{BTreeMap, BTreeSet};
-use xenon_election::{ConfigId, GroupConfig, NodeId, Term};
+use xenon_election::{ConfigId, Effect, GroupConfig, Message, NodeId, Term};
 use xenon_gtid::GtidSet;
 
 /// What the invariants need to know of the past.
@@ -36,6 +36,8 @@ pub(crate) struct History {
     pub(crate) rescuers: BTreeSet<usize>,
     /// A target of a handover has stood.
     pub(crate) target_stood: bool,
+    /// T5 is broken: a leader yielded to a node that had not executed all of its transactions.
+    pub(crate) yielded_in_vain: bool,
 }
 
 impl History {
@@ -64,6 +66,17 @@ impl History {
 }
 
 impl State {
+    /// T5: checks the successor, if these effects of a leader with a backlog name one.
+    pub(crate) fn note_yield(&mut self, at: usize, effects: &[Effect]) {
+        let target = effects.iter().find_map(|effect| match effect {
+            Effect::Send { to, message: Message::TimeoutNow { .. } } => self.nodes.get(index(to)?),
+            _ => None,
+        });
+        let (Some(leader), Some(target)) = (self.nodes.get(at), target) else { return };
+        let is_lacked = |item: &Item| matches!(item, Item::Client { .. }) && !target.mysqld.has(*item);
+        self.history.yielded_in_vain |= target.mysqld.has_backlog || leader.mysqld.log.iter().any(is_lacked);
+    }
+
     pub(crate) fn note_leader(&mut self, at: usize, config: ConfigId) {
         let Some(node) = self.nodes.get(at) else { return };
         let term = node.term();

@@ -55,6 +55,12 @@ pub enum Action {
     Fenced(usize),
     /// Replication has been stopped, and L2 goes on.
     Promote(usize),
+    /// T5: the applier begins a long statement. This action occurs only in preludes.
+    Lag(usize),
+    /// T5: the applier finishes that statement.
+    Applied(usize),
+    /// T5: the agent tells its core that the promotion waits for the applier.
+    SlowPromotion(usize),
     /// A client's transaction is written, and waits.
     Write(usize),
     /// F2: somebody runs FLUSH, read-only or not.

@@ -5,8 +5,8 @@ use crate::duties::{Duties, Duty};
 use crate::finding::Run;
 use crate::model::Action;
 use crate::runs::{
-    alone, alone_with_a_tail, election_behind_a_handover, five_one_of_which_forgot,
-    fourth_that_waits_for_one, three_left_of_seven,
+    alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_one_of_which_forgot,
+    fourth_that_waits_for_one, rewound_too_far, three_left_of_seven,
 };
 use std::time::Duration;
 use xenon_election::{Rule, Rules, Standing};
@@ -16,6 +16,7 @@ pub fn mutants() -> Vec<Run> {
     let mut runs = of_elections();
     runs.extend(of_leading());
     runs.extend(of_handing_over());
+    runs.extend(of_yielding());
     runs.extend(of_config_changes());
     runs.extend(of_servers());
     runs
@@ -76,6 +77,14 @@ fn of_elections() -> Vec<Run> {
         mutant("V6 an idle member votes", Rule::OnlyVotersVote, with_idle, "I2"),
         mutant("L3 compares data only", Rule::CompareMarkers, three().terms(3), "I2"),
         mutant("L3 compares markers only", Rule::CompareData, plain(), "I2"),
+    ]
+}
+
+fn of_yielding() -> Vec<Run> {
+    let rewound = crash_behind_a_backlog(Action::Rewind(0));
+    vec![
+        mutant("T5 yields to a lagging replica", Rule::YieldToApplied, rewound, "T5 ready"),
+        mutant("T5 yields to an incomplete node", Rule::YieldToComplete, rewound_too_far(), "T5 ready"),
     ]
 }
 

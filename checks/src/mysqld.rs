@@ -52,6 +52,8 @@ pub(crate) struct Mysqld {
     pub(crate) rowless: BTreeSet<Item>,
     /// S3, I4: its host has lost power, and it the end of its binary log, which it does not sync.
     pub(crate) has_forgotten: bool,
+    /// T5: the applier is busy with a long statement, so a promotion cannot proceed.
+    pub(crate) has_backlog: bool,
     /// Whose log the receiver fetches, when it runs.
     pub(crate) source: Option<usize>,
     /// Its acknowledgements count (L4).
@@ -91,6 +93,7 @@ impl Mysqld {
             lost: BTreeSet::new(),
             rowless: BTreeSet::new(),
             has_forgotten: false,
+            has_backlog: false,
             source: None,
             acknowledges: false,
             promoting: None,

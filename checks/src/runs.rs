@@ -163,6 +163,20 @@ fn errant() -> Vec<Action> {
     vec![Action::Write(0), Action::Crash(0), Action::CampaignNow(1)]
 }
 
+/// T5: n1 crashed with an unacknowledged tail, and n2 was elected while both replicas apply an acknowledged write. Nobody
+/// campaigns unasked, so only a yield leads to term 3. `restart` starts the old primary.
+pub(crate) fn crash_behind_a_backlog(restart: Action) -> Cluster {
+    let written = [Action::Write(0), Action::Receive(1), Action::Receive(2), Action::Acknowledge(0)];
+    let crashed = [Action::Lag(1), Action::Lag(2), Action::Write(0), Action::Crash(0), restart];
+    let cluster = three().terms(3).writes(2).crashes(1).beats(1).once().only_stands(&[]);
+    cluster.after_hearing_of([written.to_vec(), crashed.to_vec()].concat())
+}
+
+/// T5, MariaDB: the rewind has also removed the acknowledged write, which n1 fetches from the leader.
+pub(crate) fn rewound_too_far() -> Cluster {
+    Cluster { waits_for_one: true, ..crash_behind_a_backlog(Action::Rewind(0)).rescues(1) }
+}
+
 fn test() -> Vec<Named> {
     vec![
         ("elections and writes", three().writes(1).slow().only_stands(&[1])),
@@ -187,6 +201,7 @@ fn test() -> Vec<Named> {
             "a handover, prepared",
             three().writes(1).handover_prepared().then(vec![Action::Write(0)]).once().only_stands(&[1]),
         ),
+        ("a yield with a tail", crash_behind_a_backlog(Action::Recover(0)).only_ways(&[(0, 1), (1, 0)])),
         ("a rescue from a relay log", only_in_a_relay_log()),
         ("a rescue", alone_with_a_tail().terms(3).rescues(1).once()),
         ("a majority is gone for good", three().loses(&[1, 2], 1).returns(1).once().only_stands(&[0, 1])),
@@ -229,6 +244,9 @@ fn usual() -> Vec<Named> {
         ("an election behind a late handover", election_behind_a_late_handover()),
         ("a power loss behind a handover", power_loss_behind_a_handover()),
         ("a config change behind a handover", change_behind_a_handover()),
+        ("a yield with a tail", crash_behind_a_backlog(Action::Recover(0))),
+        ("a yield after a rewind", crash_behind_a_backlog(Action::Rewind(0))),
+        ("a yield after a fetch", rewound_too_far()),
         ("a handover of five", five_handing_over()),
         ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),
         ("a handover and a config change", three().handovers(1).changes(remove).once().only_stands(&[1])),

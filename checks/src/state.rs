@@ -189,7 +189,7 @@ impl State {
             ServerView {
                 server_uuid: uuid_of(mysqld.uuid),
                 received: mysqld.shown(),
-                unapplied: 0,
+                unapplied: u64::from(mysqld.has_backlog),
                 behind_ms: 0,
                 acknowledging: mysqld.source.is_some() && mysqld.acknowledges,
                 acknowledging_clients: u32::try_from(clients.count()).unwrap_or(u32::MAX),

@@ -117,6 +117,12 @@ fn a_rescue_from_a_relay_log() {
 }
 
 #[test]
+fn a_leader_with_a_backlog_yields() {
+    holds("a yield with a tail");
+    are_found(&["T5 yields to a lagging replica", "T5 yields to an incomplete node"]);
+}
+
+#[test]
 fn a_rescue() {
     holds("a rescue");
 }

@@ -59,6 +59,9 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
             orders::undone_handovers_leave_it_open(state)
         }));
     }
+    if cluster.has_backlogs() {
+        properties.push(Property::always("T5 ready", |_, state: &State| !state.history.yielded_in_vain));
+    }
     if cluster.bounds.depth == 0 {
         properties.extend(reachable(cluster));
     }
@@ -80,6 +83,14 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
         properties.push(Property::sometimes("a write acknowledged in term 1", |_, state: &State| {
             acknowledged_write(state, 1)
         }));
+    }
+    if cluster.has_backlogs() {
+        properties.push(Property::sometimes("the old primary open before a backlog", |_, state: &State| {
+            state.nodes.split_first().is_some_and(|(old, replicas)| {
+                old.mysqld.writable && replicas.iter().all(|node| node.mysqld.has_backlog)
+            })
+        }));
+        return properties;
     }
     if cluster.bounds.terms >= 2 && (cluster.bounds.writes > 1 || cluster.bounds.writes > 0 && from_the_start)
     {

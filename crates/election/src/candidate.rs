@@ -190,6 +190,11 @@ impl Election {
         if let Some(why) = unfit {
             return out.note(Note::MayNotCampaign { why });
         }
+        self.begin_campaign(why, told, out);
+    }
+
+    /// Starts the campaign of a node that is known to be eligible.
+    pub(crate) fn begin_campaign(&mut self, why: String, told: bool, out: &mut Out) {
         let term = self.record.term + 1;
         self.adopt_term(term, &why, out);
         self.record.vote = Some(self.id.clone());

@@ -14,6 +14,7 @@ use crate::rescue::Rescues;
 use crate::reserves::Rest;
 use crate::rules::{Rule, Rules};
 use crate::voter::{Asker, Freezing};
+use crate::yielding::YieldAttempts;
 use std::collections::BTreeMap;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -74,6 +75,7 @@ pub struct Election {
     pub(crate) rest: Option<Rest>,
     /// W2: rescues that failed one after the other, and refusals to let pass before the next.
     pub(crate) rescues: Rescues,
+    pub(crate) yield_attempts: YieldAttempts,
     /// Why the local mysqld may not write, until a leader is followed or leadership won.
     pub(crate) fenced: Option<String>,
     /// Fenced, and not observed since: the GTID set may have grown until the fence was up (F2).
@@ -200,6 +202,7 @@ impl Election {
             last_ticket: 0,
             rest: None,
             rescues: Rescues::default(),
+            yield_attempts: YieldAttempts::default(),
             fenced: None,
             observe_first: false,
             directive: Directive::Hold,
@@ -250,6 +253,7 @@ impl Election {
             Event::Frozen { ticket, result } => self.on_frozen(ticket, result, out),
             Event::Observed(view) => self.on_observed(*view, out),
             Event::Promoted { term } => self.on_promoted(term, out),
+            Event::Applying(backlog) => self.on_applying(backlog, out),
             Event::CannotServe { term, reason } => self.on_cannot_serve(term, reason, out),
             Event::Quiesced { ticket, result } => self.on_quiesced(ticket, result, out),
             Event::CaughtUp { ticket, result } => self.on_caught_up(ticket, result, out),

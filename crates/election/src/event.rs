@@ -5,6 +5,7 @@ use crate::ids::{NodeId, Term, Ticket};
 use crate::message::{Message, Wish};
 use crate::position::Position;
 use crate::series::Series;
+use crate::yielding::Backlog;
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -45,6 +46,8 @@ pub enum Event {
         /// The term of the leader.
         term: Term,
     },
+    /// T5: the promotion is delayed by this backlog, or no longer is.
+    Applying(Option<Backlog>),
     /// L6: the primary cannot serve (dead, hung, a step of L2 failed).
     CannotServe {
         /// The term of the leader; an event of an older term is ignored.

@@ -79,6 +79,8 @@ impl Election {
             purged: Box::new(server.map(|server| server.purged.clone()).unwrap_or_default()),
             series: server.and_then(|server| server.series),
             targets: self.record.targets.clone(),
+            trusted: self.leader_applying().is_some() && self.record.possible_loss.is_none(),
+            offers_tail: self.offers_tail(),
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::group::{ConfigId, GroupConfig};
 use crate::ids::{NodeId, Term};
 use crate::message::{LeaderInfo, Message};
 use crate::rules::Rule;
+use crate::yielding::YieldAttempts;
 use xenon_gtid::{GtidSet, mariadb};
 
 impl Election {
@@ -80,6 +81,9 @@ impl Election {
         self.chosen_by_operator = false;
         // T4: an open leader ends a pause for all, or none is ended.
         self.resumed_here &= !info.open;
+        if info.open {
+            self.yield_attempts = YieldAttempts::default();
+        }
         if let Some(target) = info.target {
             self.note_target(target);
         }
@@ -89,6 +93,7 @@ impl Election {
         self.rank = rank;
         self.compare_with_leader(out);
         self.recover_from_possible_loss(out);
+        self.fetch_from_backlog(out);
         out.arm(Timer::LeaderFresh, Delay::ElectionBase);
         out.arm(Timer::Election, Delay::Election { rank });
         let mine = self.config().map(|config| config.id).unwrap_or_default();

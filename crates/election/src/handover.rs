@@ -110,6 +110,9 @@ impl Election {
         {
             return out.answer(format!("{target} leads already"));
         }
+        if let (Some(target), Some(_)) = (&target, self.backlog()) {
+            return self.yield_on_request(target.clone(), out);
+        }
         match self.plan_handover(target.as_ref()) {
             Err(refused) => out.0.push(Effect::Answer(Err(refused))),
             Ok(HandoverPlan { behind: Some(refused), .. }) => out.0.push(Effect::Answer(Err(refused))),
@@ -467,6 +470,13 @@ impl Election {
         {
             // Refused again, since the answer may have been lost. Whoever asks has opened again, or will.
             return out.send(&from, Message::TimeoutNowRefused { term, reason, attempt });
+        }
+        if after.is_none() && self.offers_tail() && self.leader() == Some(&from) {
+            return self.begin_campaign(
+                format!("{from} yields, so this node keeps its unacknowledged tail"),
+                true,
+                out,
+            );
         }
         // T1 names one that may lead; T2 and V7 the one that has most.
         let unfit = if after.is_some() { self.unfit() } else { self.unfit_whatever_its_priority() };

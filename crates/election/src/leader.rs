@@ -12,6 +12,7 @@ use crate::position::{Led, Position};
 use crate::reserves::Checkpoints;
 use crate::rules::Rule;
 use crate::waiting::Hardening;
+use crate::yielding::{Backlog, YieldAttempts};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::GtidSet;
@@ -29,6 +30,8 @@ pub(crate) struct Leader {
     pub(crate) suspended: Option<String>,
     /// The server is open, behind the marker of this term.
     pub(crate) open: bool,
+    /// T5: the relay logs that delay the opening.
+    pub(crate) backlog: Option<Backlog>,
     /// received(leader) at its election: valid before the first observation, too.
     pub(crate) elected_at: GtidSet,
     pub(crate) peers: BTreeMap<NodeId, Peer>,
@@ -108,6 +111,7 @@ impl Leader {
             suspended: None,
             // T3: the marker of this term was seen in the local server, which is open.
             open: resuming,
+            backlog: None,
             elected_at,
             peers: BTreeMap::new(),
             checkpoints: Checkpoints::default(),
@@ -250,7 +254,8 @@ impl Election {
             let hands_over_here = leader.prepares_for() == Some(id);
             let target = leader.target_server().filter(|_| !hands_over_here);
             let of_targets = Box::new(leader.reported_of_targets(id));
-            let mut info = LeaderInfo { hands_over_here, target, of_targets, ..info.clone() };
+            let applying = leader.applying_for(id);
+            let mut info = LeaderInfo { applying, hands_over_here, target, of_targets, ..info.clone() };
             if let Some((host, port)) = below.filter(|_| leader.is_to_hang_below(id)) {
                 // T1: it replicates from the target already, and follows this leader all the same.
                 info.primary = Some(Box::new((info.source_host, info.source_port)));
@@ -296,6 +301,7 @@ impl Election {
             reserves: self.reserves(leader),
             hands_over_here: false,
             primary: None,
+            applying: None,
             target: None,
             of_targets: Box::default(),
             received_by_all: self.received_by_all().map(Box::new),
@@ -331,6 +337,7 @@ impl Election {
         self.watch_partner(out);
         self.advance_config(out);
         self.go_on_preparing(out);
+        self.yield_if_possible(out);
     }
 
     /// L1: the lease counts from the sending of the newest round that a majority has answered.
@@ -384,6 +391,8 @@ impl Election {
             return;
         }
         leader.open = true;
+        leader.backlog = None;
+        self.yield_attempts = YieldAttempts::default();
         if leader.round == 0 {
             // T1: without the stamp, which every member would save on the disks for which the first commits wait.
             self.begin_round(Delay::ClientsFirst, out);
@@ -445,7 +454,13 @@ impl Election {
     }
 
     /// V8: the place of a node among equally recent ones; the least comes first.
-    fn place(&self, leader: &Leader, config: &GroupConfig, id: &NodeId, report: &Report) -> impl Ord + use<> {
+    pub(crate) fn place(
+        &self,
+        leader: &Leader,
+        config: &GroupConfig,
+        id: &NodeId,
+        report: &Report,
+    ) -> impl Ord + use<> {
         (
             // Whoever cannot replicate from it acknowledges nothing to it.
             self.too_old_for(leader, id).len(),

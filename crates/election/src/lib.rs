@@ -35,6 +35,7 @@ mod unsaved;
 mod view;
 mod voter;
 mod waiting;
+mod yielding;
 
 pub use crate::core::{Election, Start};
 pub use effect::{Delay, Directive, Effect, KnownLeader, Note, Refused};
@@ -43,8 +44,9 @@ pub use explain::{Explained, ExplainedNode};
 pub use group::{ConfigId, Forced, GroupConfig, MEMBERS_MAX, Member, NotOneVoterApart, Rejoin, Standing};
 pub use handover::HandoverPlan;
 pub use ids::{NodeId, Term, Ticket};
-pub use message::{FinalSet, LeaderInfo, Message, Refusal, Report, Reserves, Wish};
+pub use message::{Applying, FinalSet, LeaderInfo, Message, Refusal, Report, Reserves, Wish};
 pub use position::{Led, Position, Recency};
 pub use record::{PossibleLoss, Record};
 pub use rules::{Rule, Rules};
 pub use series::Series;
+pub use yielding::Backlog;

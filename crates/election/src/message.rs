@@ -50,6 +50,9 @@ pub struct LeaderInfo {
     /// MariaDB: the transactions that every other member with data is known to have received (W6).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub received_by_all: Option<Box<GtidSet>>,
+    /// T5: the leader's promotion is delayed by its applier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applying: Option<Applying>,
 }
 
 impl LeaderInfo {
@@ -57,6 +60,13 @@ impl LeaderInfo {
     pub fn server(&self) -> (&str, u16) {
         self.primary.as_deref().map_or((&self.source_host, self.source_port), |(host, port)| (host, *port))
     }
+}
+
+/// T5: a leader's notice that it would yield to a voter that has executed its backlog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Applying {
+    /// The backlog came from the server of the node that gets this notice.
+    pub from_recipient: bool,
 }
 
 /// Who is called upon to acknowledge where voters without errant transactions are too few for that (L4).
@@ -294,6 +304,12 @@ pub struct Report {
     /// T1: [`crate::Record::targets`]; empty from an older agent.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub targets: BTreeSet<Uuid>,
+    /// T5: the node is not in doubt (S3). It says so only to a leader that is applying.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trusted: bool,
+    /// T5: the node is the old primary, and is unfit only because of its unacknowledged tail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub offers_tail: bool,
 }
 
 /// What a node's own configuration says of its place in the group. The leader puts it into the config of all.

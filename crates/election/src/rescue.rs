@@ -68,7 +68,7 @@ impl Election {
     /// Returns whether candidates may fetch transactions from the running server of this node. Logs with gaps are not
     /// offered, because a later marker would hide the gap on the candidate (S3).
     pub fn offers_logs(&self) -> bool {
-        self.local.server.as_ref().is_some_and(|server| server.cannot_apply)
+        self.local.server.as_ref().is_some_and(|server| server.cannot_apply || self.backlog().is_some())
             && self.record.possible_loss.as_ref().is_none_or(|loss| !loss.holes && !loss.rows)
     }
 
@@ -144,7 +144,7 @@ impl Election {
     /// Whatever was fetched counts from the next freeze on: the position is read, never reckoned.
     pub(crate) fn on_rescued(&mut self, ticket: Ticket, result: Result<(), String>, out: &mut Out) {
         let Role::Candidate(Candidate { stage: Stage::Voting { rescue, .. }, told }) = &self.role else {
-            return;
+            return self.on_fetched(ticket, result, out);
         };
         let Some(Donor { id: from, .. }) = rescue.donor.clone().filter(|_| rescue.ticket == Some(ticket))
         else {

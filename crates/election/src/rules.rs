@@ -52,6 +52,10 @@ pub enum Rule {
     OthersWriteOn,
     /// T3: leadership is taken up again only after a majority has answered.
     MajorityToResume,
+    /// T5: a leader yields only to a node that has nothing left to apply.
+    YieldToApplied,
+    /// T5: a leader yields only to a node that has everything that the leader and enough voters have received.
+    YieldToComplete,
     /// C1: one voter in or out at a time.
     OneVoterAtATime,
     /// C1: a change settles on a majority before the next begins.

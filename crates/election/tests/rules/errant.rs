@@ -148,6 +148,7 @@ fn f2_what_a_leader_lacks_at_its_election_it_lacks_for_good() {
         target: None,
         of_targets: Box::default(),
         received_by_all: None,
+        applying: None,
     };
     node.hear(
         "n2",

@@ -271,6 +271,7 @@ impl Node {
             target: None,
             of_targets: Box::default(),
             received_by_all: None,
+            applying: None,
         };
         self.hear(from, Message::Heartbeat { term, round: 1, config, members, info, rank: 1 })
     }

@@ -155,6 +155,7 @@ fn s3_where_commits_wait_for_two_replicas_a_node_that_may_have_lost_some_waits_u
             target: None,
             of_targets: Box::default(),
             received_by_all: None,
+            applying: None,
             source_host: "n2".to_owned(),
             source_port: 3306,
             server_uuid: Some(show::server_uuid(2)),

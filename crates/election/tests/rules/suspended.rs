@@ -49,6 +49,7 @@ fn d4_a_suspended_leader_is_no_reason_to_wait_with_an_election() {
         target: None,
         of_targets: Box::default(),
         received_by_all: None,
+        applying: None,
     };
     let heartbeat =
         Message::Heartbeat { term: 1, round: 9, config: three().id, members: None, info, rank: 0 };
