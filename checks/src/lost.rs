@@ -43,7 +43,7 @@ impl Cluster {
         let members = record.config.as_ref()?.members.keys();
         let lost = members.filter(|id| is_lost(state, id)).cloned().collect();
         let term = if self.duties.keep(Duty::GoOnInLaterTerm) { self.forced_term() } else { record.term };
-        self.step(state, at, Event::Request(Request::ForceMajority { lost, term }));
+        self.step(state, at, Event::Request(Request::ForceMajority { lost, term, repair: false }));
         Some(())
     }
 }

@@ -34,6 +34,9 @@ pub struct SurvivorFacts {
     pub has_holes: bool,
     /// Why its server could not be the primary now.
     pub unfit: Option<String>,
+    /// The effect on the node's data of the repair that would make it fit; `None` if no repair is needed or possible.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair: Option<String>,
     /// The primary that it knows of last.
     pub primary: Option<LastPrimary>,
     /// How long ago it heard each other member, milliseconds; those that it has not heard since its agent started are

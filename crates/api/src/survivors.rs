@@ -49,7 +49,12 @@ impl<'a> Survivors<'a> {
             // A replica whose own writes have stopped its applier does not recover, so it is better to remove it.
             let is_stuck = has_diverged && facts.unfit.is_some();
             let cost = (is_stuck, self.diverged_from(position).count());
-            let soundness = (facts.incomplete.is_none(), facts.unfit.is_none(), position.errant.is_empty());
+            let soundness = (
+                facts.incomplete.is_none(),
+                facts.unfit.is_none(),
+                facts.repair.is_some(),
+                position.errant.is_empty(),
+            );
             (Reverse(cost), soundness, self.voters.get(id), Some(*id) == preferred, Reverse(*id))
         });
         best.map(|(id, ..)| id)

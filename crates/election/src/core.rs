@@ -383,7 +383,7 @@ impl Election {
             Request::Rejoin(rejoin) => self.set_rejoin(rejoin, out),
             Request::Prefer { node, priority } => self.prefer(&node, priority, out),
             Request::LeadWithErrant => self.lead_with_errant(out),
-            Request::ForceMajority { lost, term } => self.force_majority(&lost, term, out),
+            Request::ForceMajority { lost, term, repair } => self.force_majority(&lost, term, repair, out),
             Request::Disable => self.disable(out),
             Request::Enable => self.enable(out),
         }

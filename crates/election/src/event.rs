@@ -163,6 +163,8 @@ pub enum Request {
         lost: Vec<NodeId>,
         /// Later than any term that they can have reached.
         term: Term,
+        /// The server is unfit only because of conflicts in its data, which it repairs as the leader.
+        repair: bool,
     },
     /// Take no part any more (state STOPPED).
     Disable,

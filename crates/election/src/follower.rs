@@ -137,8 +137,12 @@ impl Election {
             );
         }
         let is_forced = self.config().is_some_and(|mine| members.forced_in() > mine.forced_in());
+        let was_given_up = self.config().is_some_and(|mine| mine.given_up().any(|id| *id == self.id));
         self.record.config = Some(members);
         self.dirty = true;
+        if is_forced || was_given_up {
+            self.expect_repaired_data(out);
+        }
         if is_forced {
             self.needs_all_that_are_left();
         }

@@ -20,7 +20,7 @@ const ROUNDS_BETWEEN_NOTICES: u64 = 50;
 impl Election {
     /// `term` is later than any that the lost can have reached. Whether they are gone, and whether one of the others
     /// has more than this node, is for the caller to find out.
-    pub(crate) fn force_majority(&mut self, lost: &[NodeId], term: Term, out: &mut Out) {
+    pub(crate) fn force_majority(&mut self, lost: &[NodeId], term: Term, repair: bool, out: &mut Out) {
         let Some(mut next) = self.record.config.clone() else {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");
         };
@@ -31,7 +31,7 @@ impl Election {
             let what = format!("{leader} leads, so a majority is there");
             return out.refuse(what, "remove members through it: xenoncli cluster remove");
         }
-        if let Some(why) = self.unfit_server() {
+        if let Some(why) = self.unfit_server().filter(|_| !repair) {
             return out
                 .refuse(format!("this node cannot be the primary: {why}"), "repair that, and try again");
         }
@@ -69,7 +69,11 @@ impl Election {
         next.id.version += 1;
         next.paused = false;
         let lost = lost.iter().cloned().chain(next.given_up().cloned()).collect();
-        next.forced = Some(Forced { term: self.record.term, lost });
+        // A node that still awaits its rebuild after an earlier repair differs from the node that was repaired.
+        let differs =
+            next.repaired().is_some() && self.record.possible_loss.as_ref().is_some_and(|loss| loss.rows);
+        let repaired = (repair || differs || self.may_repair_data()).then(|| self.id.clone());
+        next.forced = Some(Forced { term: self.record.term, lost, repaired });
         let count = next.members.len();
         out.note(Note::Config { what: format!("{why}: {count} member(s) are left (config {})", next.id) });
         for id in next.members.keys().filter(|id| **id != self.id) {
@@ -85,6 +89,23 @@ impl Election {
         self.chosen_by_operator = true;
         self.campaign(why, true, out);
         out.answer(format!("{count} member(s) go on{without}"));
+    }
+
+    /// Returns whether an operator has allowed this node to repair its data. The permission ends with the next marker.
+    pub fn may_repair_data(&self) -> bool {
+        let Some(config) = self.config().filter(|config| config.repaired() == Some(&self.id)) else {
+            return false;
+        };
+        self.received().is_some_and(|received| received.last_number(&config.cluster) < config.forced_in())
+    }
+
+    /// Marks this node for a rebuild if another node was chosen with a repair, which replication does not carry.
+    pub(crate) fn expect_repaired_data(&mut self, out: &mut Out) {
+        let config = self.config().filter(|config| config.members.contains_key(&self.id));
+        if let Some(chosen) = config.and_then(|config| config.repaired()).filter(|id| **id != self.id) {
+            let reason = format!("an operator has chosen the repaired data of {chosen}");
+            self.possible_loss(&reason, PossibleLoss::of_rows, out);
+        }
     }
 
     /// Until this node has caught up with a leader of the forced config.

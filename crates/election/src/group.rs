@@ -108,6 +108,9 @@ pub struct Forced {
     pub term: Term,
     /// Who was given up, then and earlier, and has not been taken in again. One that comes back all the same is told.
     pub lost: BTreeSet<NodeId>,
+    /// The chosen node, if it must repair its data outside the binary log. All other members are rebuilt from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repaired: Option<NodeId>,
 }
 
 /// The member list with its order and the cluster that it belongs to.
@@ -169,6 +172,16 @@ impl GroupConfig {
     /// C5: beside three or more servers, a witness's vote would raise W although the witness cannot acknowledge.
     pub(crate) fn needs_witness(&self) -> bool {
         self.data_voters().count() < 3
+    }
+
+    /// C5: returns the witness that still votes beside exactly three servers.
+    pub(crate) fn surplus_witness(&self) -> Option<&NodeId> {
+        self.voters().find(|id| self.is_witness(id)).filter(|_| self.data_voters().count() == 3)
+    }
+
+    /// C6: returns the node whose repaired data replaces that of the other members.
+    pub(crate) fn repaired(&self) -> Option<&NodeId> {
+        self.forced.as_ref()?.repaired.as_ref()
     }
 
     /// C5: no majority is without any one voter, so none is without the leader: whatever only the leader has is seen

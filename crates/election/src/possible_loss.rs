@@ -91,6 +91,8 @@ impl Election {
             // MariaDB: what a server had yet to apply and refuses for ever since its marker was no part of that term.
             let lost = applicable(received, &server.received).subtract(&server.received);
             let lost = lost.subtract(&self.record.errant).subtract(&self.local.harmless);
+            // C6: a repair removes the GTIDs of this replica's own writes.
+            let lost = if self.may_repair_data() { lost.without_uuid(uuid) } else { lost };
             if *uuid == server.server_uuid && !lost.is_empty() {
                 let reason = format!("{} received transaction(s) are gone", lost.count());
                 self.possible_loss(&reason, PossibleLoss::with_holes, out);
@@ -167,7 +169,7 @@ impl Election {
         }
     }
 
-    fn possible_loss(&mut self, reason: &str, kind: fn(String) -> PossibleLoss, out: &mut Out) {
+    pub(crate) fn possible_loss(&mut self, reason: &str, kind: fn(String) -> PossibleLoss, out: &mut Out) {
         if self.record.config.is_none() || self.record.term == 0 || self.is_witness() {
             return;
         }
@@ -280,7 +282,7 @@ impl PossibleLoss {
         PossibleLoss { holes: true, ..PossibleLoss::of_the_end(reason) }
     }
 
-    fn of_rows(reason: String) -> PossibleLoss {
+    pub(crate) fn of_rows(reason: String) -> PossibleLoss {
         PossibleLoss { rows: true, ..PossibleLoss::of_the_end(reason) }
     }
 }

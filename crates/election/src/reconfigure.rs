@@ -143,7 +143,7 @@ impl Election {
     }
 
     /// A majority has this config and this term: no older one wins an election any more (I7).
-    fn has_quorum(&self, leader: &Leader) -> bool {
+    pub(crate) fn has_quorum(&self, leader: &Leader) -> bool {
         let Some(config) = self.config() else { return false };
         let have = config
             .voters()
@@ -172,7 +172,9 @@ impl Election {
             let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
             position.is_some_and(|p| p.marker >= wanted.marker && p.data.contains_set(&wanted.data))
         };
-        config.voters().filter(|id| **id == self.id || has(id)).count() >= config.majority()
+        // C5: the next change takes the vote of a surplus witness, so a majority of the servers is enough.
+        let needed = config.majority() - usize::from(config.surplus_witness().is_some());
+        config.voters().filter(|id| **id == self.id || has(id)).count() >= needed
     }
 
     /// Whether a node without a vote may still acknowledge commits. Its acknowledgement would count towards
@@ -388,7 +390,9 @@ impl Election {
     fn next_config(&self) -> Option<(GroupConfig, String, Vec<NodeId>)> {
         let (config, Role::Leader(leader)) = (self.config()?, &self.role) else { return None };
         let mut next = config.clone();
-        for (id, member) in &config.members {
+        // C5: commits have waited for one replica, which is too few for any other change of these four voters.
+        let witness = config.surplus_witness();
+        for (id, member) in config.members.iter().filter(|(id, _)| witness.is_none_or(|it| it == *id)) {
             match member.standing {
                 Standing::Leaving => {
                     next.members.remove(id);

@@ -56,7 +56,10 @@ impl Election {
 
     /// L4, C5: how commits are to wait now.
     pub(crate) fn wait(&self, leader: &Leader, config: &GroupConfig) -> Wait {
-        let strict = config.acknowledgements().max(leader.previous_acknowledgements.unwrap_or(0));
+        // C5: every majority of three servers and a witness includes one of any two servers.
+        let two_copies_suffice = config.surplus_witness().is_some() && self.has_quorum(leader);
+        let strict = if two_copies_suffice { 1 } else { config.acknowledgements() };
+        let strict = strict.max(leader.previous_acknowledgements.unwrap_or(0));
         let strict = strict.max(leader.next_acknowledgements.unwrap_or(0));
         if leader.hardening.is_some() {
             return Wait { acknowledgements: strict.max(1), only_while_connected: false };

@@ -117,6 +117,7 @@ impl Members {
                     .own_write_blocks_relay_log()
                     .then(|| "a write on this replica blocks its relay log".to_owned())
             }),
+            repair: None,
             primary: primary.map(|node| self.last_primary(cx, node.clone())),
             heard_ms_ago: cx.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }
@@ -213,6 +214,7 @@ pub(crate) fn on_survivors(
 ) -> Option<(Decision, CoreRequest)> {
     let SurvivorQuestion { mut lost, dry_run, by, caller } = question;
     let config = cx.core.record().config.clone()?;
+    let repair = own.repair.is_some();
     let left = Left::of(&config, cx.core.id(), own, answers);
     let term =
         left.last_term().saturating_add(if lost.is_empty() { TERMS_AHEAD_OF_ALL } else { TERMS_AHEAD });
@@ -235,7 +237,7 @@ pub(crate) fn on_survivors(
     }
     Some((
         Decision { lost: names(&lost), plan, by },
-        (Ask::ForceMajority { lost, term }, Asker::Caller(caller)),
+        (Ask::ForceMajority { lost, term, repair }, Asker::Caller(caller)),
     ))
 }
 
