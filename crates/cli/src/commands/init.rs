@@ -197,7 +197,8 @@ fn only_here(address: &str) -> Option<String> {
 fn converse(arguments: InitArguments) -> Outcome<InitArguments> {
     let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
     let mut talk = Talk { from: &mut from, to: &mut to };
-    ask::fill(arguments, &found::gather(), &mut talk, new_secret)
+    let found = found::gather(&arguments.basedir);
+    ask::fill(arguments, &found, &mut talk, new_secret)
 }
 
 /// The file is shown before it is written, without its secrets.

@@ -57,7 +57,8 @@ pub(super) fn fill(
     })?;
     // The values found belong to the server of that option file. For another server only its own file counts.
     let is_found = found.defaults_file.as_ref().is_none_or(|file| *file == arguments.defaults_file);
-    let other = found::of_file(&arguments.defaults_file);
+    let other =
+        found::of_file(&arguments.defaults_file, found.basedir.as_ref().unwrap_or(&arguments.basedir));
     let server = if is_found { found } else { &other };
     if !arguments.defaults_file.is_file() {
         talk.say("  there is no such file yet: create it before the agent starts")?;

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::net::UdpSocket;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use xenon_mysql::{Defaults, find_mysqld};
 
 /// Where distributions put the server's option file.
 const OPTION_FILES: [&str; 6] = [
@@ -14,8 +15,6 @@ const OPTION_FILES: [&str; 6] = [
     "/etc/my3306.cnf",
     "/etc/mysql/mariadb.cnf",
 ];
-/// At most this much of an option file is read, bytes.
-const LARGEST: u64 = 1 << 20;
 
 /// Values found on this host; `None` where nothing was found.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -29,13 +28,13 @@ pub(super) struct Found {
 }
 
 /// Searches processes, option files and addresses.
-pub(super) fn gather() -> Found {
+pub(super) fn gather(basedir: &Path) -> Found {
     let mut found = running(Path::new("/proc")).unwrap_or_default();
     if found.defaults_file.is_none() {
         found.defaults_file = OPTION_FILES.iter().map(PathBuf::from).find(|path| path.is_file());
     }
     if let Some(file) = &found.defaults_file {
-        let said = of_file(file);
+        let said = of_file(file, found.basedir.as_deref().unwrap_or(basedir));
         found.datadir = found.datadir.or(said.datadir);
         found.socket = found.socket.or(said.socket);
         found.port = found.port.or(said.port);
@@ -46,25 +45,23 @@ pub(super) fn gather() -> Found {
 }
 
 /// The values in a server's option file.
-pub(super) fn of_file(file: &Path) -> Found {
-    let text = read(file);
-    let path = |name: &str| option(&text, name).map(PathBuf::from);
+pub(super) fn of_file(file: &Path, basedir: &Path) -> Found {
+    let options = options_in(file, basedir).unwrap_or_default();
+    let path = |name: &str| options.path(name).map(Path::to_owned);
     Found {
         address: None,
         defaults_file: Some(file.to_owned()),
         datadir: path("datadir"),
         socket: path("socket"),
-        port: option(&text, "port").and_then(|port| port.parse().ok()),
+        port: options.value("port").and_then(|port| port.parse().ok()),
         basedir: path("basedir"),
     }
 }
 
-fn read(file: &Path) -> String {
-    use std::io::Read;
-    let mut text = Vec::new();
-    // An unreadable file counts as empty.
-    let _ = std::fs::File::open(file).and_then(|file| file.take(LARGEST).read_to_end(&mut text));
-    String::from_utf8_lossy(&text).into_owned()
+/// Returns the options that the server installed in `basedir` reads from `file`.
+pub(super) fn options_in(file: &Path, basedir: &Path) -> std::io::Result<Defaults> {
+    let missing = || std::io::Error::other(format!("there is no mysqld in {}", basedir.display()));
+    Defaults::read(&find_mysqld(basedir).ok_or_else(missing)?, file, &[])
 }
 
 /// The values in the arguments of a running mysqld.
@@ -97,38 +94,6 @@ fn of_arguments(cmdline: &[u8]) -> Option<Found> {
     })
 }
 
-/// An option of the server's option file, with or without a value.
-pub(super) fn line_of(file: &Path, name: &str) -> Option<String> {
-    line(&read(file), name)
-}
-
-/// The last value of an option in the group of the server.
-fn option(text: &str, name: &str) -> Option<String> {
-    line(text, name).filter(|value| !value.is_empty())
-}
-
-fn line(text: &str, name: &str) -> Option<String> {
-    let mut in_group = false;
-    let mut found = None;
-    for line in text.lines().map(str::trim) {
-        if let Some(group) = line.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
-            let group = group.trim();
-            let is_version = ["mysqld-", "mariadb-", "mariadbd-"].iter().any(|name| group.starts_with(name));
-            let is_program = ["mariadb-client", "mariadbd-safe", "mariadb-backup"].contains(&group);
-            in_group =
-                is_version && !is_program || matches!(group, "mysqld" | "server" | "mariadb" | "mariadbd");
-        } else if in_group
-            && let (key, value) = line.split_once('=').unwrap_or((line, ""))
-            && xenon_options::option_name(key) == name
-        {
-            let is_quoted = value.trim().starts_with(['"', '\'']);
-            let value = value.split_once('#').filter(|_| !is_quoted).map_or(value, |(value, _)| value);
-            found = Some(value.trim().trim_matches(['"', '\'']).to_owned());
-        }
-    }
-    found
-}
-
 /// The source address of this host's default route. Nothing is sent: connecting a datagram socket only looks up the
 /// route.
 fn own_address() -> Option<String> {
@@ -156,15 +121,5 @@ mod tests {
         for other in [&b""[..], b"/usr/bin/mysqld_safe\0", b"mysql\0--port=1\0", b"\0\0", b"\xff\xfe\0"] {
             assert_eq!(of_arguments(other), None);
         }
-    }
-
-    #[test]
-    fn an_option_file() {
-        let text = "[client]\nsocket=/no\n[mysqld]\ndata-dir=/x\ndatadir = /a\n# datadir=/c\nsocket='/s'\ndatadir=\"/b\"\nport=\n[mysql]\ndatadir=/d\n";
-        assert_eq!(option(text, "datadir").as_deref(), Some("/b"));
-        assert_eq!(option(text, "socket").as_deref(), Some("/s"));
-        assert_eq!(option(text, "port"), None);
-        let text = "[mariadb-client]\nport=1\n[mariadb]\nport=2\n[mariadbd-safe]\nport=3\n";
-        assert_eq!(option(text, "port").as_deref(), Some("2"));
     }
 }

@@ -1,18 +1,25 @@
 //! The lines of the recommended option file that this host's file lacks.
 
-use super::found::line_of;
+use super::found::options_in;
 use super::mariadb;
 use std::net::IpAddr;
 use std::path::Path;
 use xenon_config::InitOptions;
+use xenon_mysql::Defaults;
 use xenon_options::Flavor;
 
 /// Returns the missing lines as text for a terminal, or `None` if the file has them all.
 pub(super) fn proposal(options: &InitOptions) -> Option<String> {
-    let lines = missing_lines(options, flavor_below(&options.basedir));
+    let present = options_in(&options.defaults_file, &options.basedir);
+    let unread = present
+        .as_ref()
+        .err()
+        .map(|error| format!(", unless it has them (it was not read: {error})"))
+        .unwrap_or_default();
+    let lines = missing_lines(options, &present.unwrap_or_default(), flavor_below(&options.basedir));
     (!lines.is_empty()).then(|| {
         format!(
-            "\nAdd these lines to the section [mysqld] of {}, unless a file that it includes has them:\n     {}",
+            "\nAdd these lines to the section [mysqld] of {}{unread}:\n     {}",
             options.defaults_file.display(),
             lines.join("\n     ")
         )
@@ -31,12 +38,11 @@ fn flavor_below(basedir: &Path) -> Flavor {
 }
 
 /// A server that has data keeps its `server_id` and the name of its binary log, so any value of those is accepted.
-fn missing_lines(options: &InitOptions, flavor: Flavor) -> Vec<String> {
+fn missing_lines(options: &InitOptions, present: &Defaults, flavor: Flavor) -> Vec<String> {
     let mut lines = Vec::new();
     let mut propose = |name: &str, value: &str, accepts: &dyn Fn(&str) -> bool| {
-        let found = line_of(&options.defaults_file, name);
         // An option without a value is switched on.
-        if !found.is_some_and(|found| accepts(if found.is_empty() { "ON" } else { &found })) {
+        if !present.has(name) || !accepts(present.value(name).unwrap_or("ON")) {
             lines.push(format!("{name:<30} = {value:<8}{}", comment(name)).trim_end().to_owned());
         }
     };
@@ -78,9 +84,15 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let defaults_file = folder.path().join("my.cnf");
         std::fs::write(&defaults_file, format!("[mysqld]\n{file}")).expect("written");
+        let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
+        let present = options_in(&defaults_file, Path::new(&basedir)).expect("a server in MYSQL_BASEDIR");
         let (address, socket) = ("10.0.0.11".to_owned(), socket.map(Into::into));
-        missing_lines(&InitOptions { address, defaults_file, socket, ..InitOptions::default() }, flavor)
-            .join("\n")
+        missing_lines(
+            &InitOptions { address, defaults_file, socket, ..InitOptions::default() },
+            &present,
+            flavor,
+        )
+        .join("\n")
     }
 
     #[test]
