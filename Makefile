@@ -55,7 +55,7 @@ PREFIX ?= /usr/local
 WITH_MYSQL = MYSQL_BASEDIR=$$(scripts/mysql basedir) && export MYSQL_BASEDIR XENON_BIN_DIR='$(BIN_DIR)'
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play test servers nightly chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play test servers guides nightly chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -91,7 +91,7 @@ test: setup ## Run the main test suite, real servers included (`make nightly` ru
 		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" && \
 	scripts/skipped '$(TARGET)/nextest/$(NEXTEST_PROFILE)/junit.xml'
 
-servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQL 8.0 and 8.4
+servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQL 8.0 and 8.4; then `make guides`
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	on() { \
@@ -101,7 +101,14 @@ servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQ
 		done; \
 	} && failed=0 && \
 	on mariadb MARIADB_BASEDIR "$$MARIADB_BASEDIR" servers && on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" 'servers mariadb' && \
-	on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" 'servers mysql' && on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR" servers && exit $$failed
+	on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" 'servers mysql' && on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR" servers && \
+	$(MAKE) --no-print-directory guides && exit $$failed
+
+guides: setup ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.20 and 8.0.20 (as root)
+	@scripts/mysql older 5.7.20 >/dev/null && scripts/mysql older 8.0.20 >/dev/null && \
+	cargo build --profile $(PROFILE) --workspace --bins --tests && \
+	XENON_BIN_DIR='$(BIN_DIR)' cargo nextest run --workspace --cargo-profile $(PROFILE) --profile guides $(ARGS) && \
+	scripts/skipped '$(TARGET)/nextest/guides/junit.xml'
 
 nightly: ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
 	@scripts/setup nightly

@@ -38,6 +38,7 @@ pub(crate) fn check(config: &mut Config, given: &GivenKeys, findings: &mut Findi
     check.address(config);
     check.mysql(config);
     check.replication(config);
+    check.ssl_fallback(config);
     check.backup(config);
     check.client(config);
     check.webhook(config);
@@ -78,6 +79,16 @@ impl Check<'_> {
 
     fn warn(&mut self, key: &str, what: impl Into<String>, hint: impl Into<String>) {
         self.tell(Severity::Warning, key, what, hint);
+    }
+
+    /// An operator who asks for TLS gets no clear text by default.
+    fn ssl_fallback(&mut self, config: &mut Config) {
+        let (key, replication) = ("replication.ssl-fallback", &mut config.replication);
+        if !self.gives(key) {
+            replication.ssl_fallback = !self.gives("replication.ssl") && replication.ssl_ca.is_none();
+        } else if replication.ssl_fallback && replication.ssl_ca.is_some() {
+            self.error(key, "would bypass replication.ssl-ca", "remove one of the two keys");
+        }
     }
 
     fn server(&mut self, config: &Config) {

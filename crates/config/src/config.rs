@@ -155,6 +155,9 @@ section! {
         /// Absolute path of a PEM file with the CA that signs the servers' certificates. With it, replication and CLONE
         /// verify the other server. Without it, they accept any certificate.
         "ssl-ca" ssl_ca: Option<PathBuf> = None,
+        /// MySQL 5.7 replicates without TLS from a source that has no certificate. The default is `false` if the file
+        /// sets `ssl` or `ssl-ca`.
+        "ssl-fallback" ssl_fallback: bool = true,
         /// Host where the other nodes reach this node's mysqld, at `mysql.port`; without it the endpoint's host.
         "host" host: Option<String> = None,
     }

@@ -201,6 +201,7 @@ fn every_key_can_be_given() {
         "mysql.passwd-file",
         "replication.passwd-file",
         "replication.ssl-ca",
+        "replication.ssl-fallback",
         "backup.ssh-host",
         "backup.ssh-user",
         "backup.ssh-passwd",

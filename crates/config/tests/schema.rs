@@ -153,6 +153,7 @@ replication.passwd-file=
 replication.gtid-purged=
 replication.ssl=true
 replication.ssl-ca=
+replication.ssl-fallback=true
 replication.host=
 client.listen=
 client.read-listen=
