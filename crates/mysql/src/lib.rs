@@ -74,10 +74,10 @@ pub use control::{
     StillWriting, Stopped,
 };
 pub use copy::{
-    CloneFrom, CloneLimits, CloneRequest, Cloned, CopyError, CopyProgress, Donor, FolderFacts, Layout,
-    LeftOut, LogsOutside, Scratch, ScratchOptions, ServerFacts, Swap, SwapState, WorkFolder, check_complete,
-    clone_missing, folder_facts, keep_settings, own_like, strip_identity, sync_all, sync_made_at_start,
-    while_kept_down,
+    CloneFrom, CloneLimits, CloneRequest, Cloned, CopyError, CopyProgress, Donor, FolderFacts, Keyring,
+    Layout, LeftOut, LogsOutside, Scratch, ScratchOptions, ServerFacts, Swap, SwapState, WorkFolder,
+    check_complete, check_keys, clone_missing, folder_facts, keep_settings, own_like, strip_identity,
+    sync_all, sync_made_at_start, while_kept_down,
 };
 pub use databases::{Databases, Tables};
 pub use dialect::{Dialect, Family, ServerVersion, Words};

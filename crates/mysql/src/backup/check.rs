@@ -73,7 +73,7 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupRoom, Cop
             layout.data.display()
         ));
     }
-    let data_bytes = copied_bytes(&layout.data)?;
+    let data_bytes = copied_bytes(&layout.data)? + layout.outside_bytes();
     let space = rustix::fs::statvfs(&parent)
         .map_err(|error| CopyError::io("cannot access", &parent, error.into()))?;
     let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
@@ -129,7 +129,7 @@ mod tests {
         std::fs::create_dir_all(data.join("d")).expect("create");
         std::fs::write(data.join("d/t.ibd"), vec![1; 100_000]).expect("write");
         std::fs::write(data.join("binlog.000001"), vec![1; 100_000]).expect("write");
-        let layout = Layout { data, inside: false, logs: vec![], subfolders: vec![] };
+        let layout = Layout { data, inside: false, logs: vec![], subfolders: vec![], engine: vec![] };
         for name in ["backup", "full"] {
             std::fs::create_dir(root.join(name)).expect("create");
         }

@@ -65,6 +65,9 @@ pub struct Manifest {
     pub page_bytes: u32,
     /// Tables of applications.
     pub tables: u64,
+    /// The encryption keys that the data needs. Older manifests omit them, so a restore checks the files themselves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
     /// When it began, milliseconds since 1970.
     pub started_unix_ms: u64,
     /// When it was proved, milliseconds since 1970.
@@ -195,6 +198,7 @@ pub(super) fn example() -> Manifest {
         gtid_executed: "aaaaaaaa-0000-4000-8000-000000000001:1-7".parse().expect("set"),
         page_bytes: 16384,
         tables: 1,
+        keys: vec![],
         started_unix_ms: 1,
         ended_unix_ms: 2,
         bytes: 0,

@@ -43,10 +43,9 @@ struct Form {
 impl PageCheck {
     pub(super) fn new(path: &Path) -> Self {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let is_tablespace = name.ends_with(".ibd")
-            || name.ends_with(".ibu")
-            || name.starts_with("ibdata")
-            || name.starts_with("undo");
+        // Further files of the system tablespace have no header that gives their page format.
+        let is_tablespace =
+            name.ends_with(".ibd") || name.ends_with(".ibu") || name == "ibdata1" || name.starts_with("undo");
         Self { state: is_tablespace.then_some(State::Beginning) }
     }
 

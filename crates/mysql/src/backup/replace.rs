@@ -115,6 +115,7 @@ mod tests {
             gtid_executed: GtidSet::default(),
             page_bytes: 16384,
             tables: 0,
+            keys: vec![],
             started_unix_ms: 0,
             ended_unix_ms: 0,
             bytes: 0,

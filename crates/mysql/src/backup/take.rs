@@ -228,6 +228,7 @@ async fn make(
         sum(&summed, &told, &cancel)
     })
     .await?;
+    let keys = blocking(move || crate::copy::required_keys(&data)).await?;
     tell(progress, BackupPhase::Keep, 0, 0);
     let manifest = Manifest {
         format: Manifest::FORMAT,
@@ -244,6 +245,7 @@ async fn make(
         gtid_executed: facts.executed,
         page_bytes: facts.page_bytes,
         tables: facts.tables,
+        keys,
         started_unix_ms,
         ended_unix_ms: unix_ms(),
         bytes: files.iter().map(|file| file.bytes).sum(),

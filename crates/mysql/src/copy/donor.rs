@@ -74,7 +74,7 @@ impl MysqlClient {
                 false => ("FILE_NAME", "FILES WHERE FILE_TYPE = 'TABLESPACE'"),
             };
             format!(
-                "SELECT {name} FROM information_schema.{files} AND {name} LIKE '/%' \
+                "SELECT {name} FROM information_schema.{files} AND {name} LIKE '/%.ibd' \
                  AND LEFT({name}, CHAR_LENGTH(@@datadir)) <> @@datadir ORDER BY {name} LIMIT {NAMED_MAX}"
             )
         };

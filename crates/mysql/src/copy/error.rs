@@ -70,6 +70,18 @@ pub enum CopyError {
         /// What is wrong with it, and what to try.
         why: String,
     },
+    /// The node's keyring cannot decrypt the copy.
+    #[error(
+        "the copy needs the encryption key(s) {}, and a server with this node's keyring cannot read it ({cause}). \
+         Nothing was replaced: give this node the keys of the server that the copy comes from",
+        keys.join(", ")
+    )]
+    Keys {
+        /// The names of all keys that the copy needs.
+        keys: Vec<String>,
+        /// The server's error.
+        cause: String,
+    },
     /// A file or folder.
     #[error("{doing} {path}: {source}")]
     Io {

@@ -160,9 +160,9 @@ pub fn check_complete(data: &Path) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// The folder has MariaDB's data: every server of it keeps this file, and none of MySQL does. Blocking.
+/// The folder has MariaDB's data: no MySQL server has either file. Blocking.
 pub(crate) fn is_of_mariadb(data: &Path) -> bool {
-    data.join("aria_log_control").exists()
+    data.join("aria_log_control").exists() || data.join("mysql/global_priv.frm").exists()
 }
 
 /// The folder has the data of MySQL 5.7, whose dictionary is in files: those of performance schema, too. Blocking.
@@ -189,19 +189,18 @@ pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
 }
 
 /// Gives a folder and all in it to the owner and group of `model`, and the folder itself the model's mode. Links are
-/// neither followed nor changed. Only root gives files away; without that right the owner must be right already.
+/// neither followed nor changed. An agent that may not change owners keeps the files.
 /// Blocking.
 ///
 /// # Errors
-/// When it has another owner and cannot be given away.
+/// When a file cannot be accessed.
 pub fn own_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
     let like = std::fs::metadata(model).map_err(|error| CopyError::io("cannot access", model, error))?;
     let give = |path: &Path, meta: &std::fs::Metadata| {
         if meta.is_symlink() || (meta.uid(), meta.gid()) == (like.uid(), like.gid()) {
             return Ok(());
         }
-        // A link that stands there by now is not followed: mysqld's user can write here.
-        std::os::unix::fs::lchown(path, Some(like.uid()), Some(like.gid()))
+        set_owner(path, like.uid(), like.gid())
             .map_err(|error| CopyError::io("cannot change the owner of", path, error))
     };
     walk(folder, &mut |path, meta| give(path, meta))?;
@@ -210,6 +209,19 @@ pub fn own_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
     give(folder, &meta)?;
     std::fs::set_permissions(folder, std::fs::Permissions::from_mode(like.mode() & 0o7777))
         .map_err(|error| CopyError::io("cannot change the mode of", folder, error))
+}
+
+/// Sets the owner and the group, each if this process may. An unprivileged agent runs as mysqld's user, so mysqld can
+/// use its files whoever owns the data directory. Does not follow links, because mysqld's user can create them.
+pub(crate) fn set_owner(path: &Path, uid: u32, gid: u32) -> std::io::Result<()> {
+    for (uid, gid) in [(Some(uid), Some(gid)), (None, Some(gid))] {
+        match std::os::unix::fs::lchown(path, uid, gid) {
+            // The second kind reports an ID that the user namespace does not map.
+            Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) => {}
+            outcome => return outcome,
+        }
+    }
+    Ok(())
 }
 
 /// Syncs every file and folder, so that a copy survives a loss of power. Blocking.

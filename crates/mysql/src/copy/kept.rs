@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::CopyError;
 use super::facts::{is_of_57, is_of_mariadb};
+use super::keyring::is_component_file;
 use super::work_folder::sync_folder;
 use crate::process::close_at_start;
 
@@ -11,33 +12,14 @@ use crate::process::close_at_start;
 /// the server start read-only, whoever starts it (L5).
 pub(super) const PERSISTED: &str = "mysqld-auto.cnf";
 
-/// Which components this server loads, a keyring among them: without that it cannot read what is encrypted.
-const MANIFEST: &str = "mysqld.my";
-/// Prefix of the files with a component's configuration.
-const COMPONENT: &str = "component_";
-/// The longest of them that is read, bytes.
-const COMPONENT_BYTES_MAX: u64 = 64 * 1024;
-
 /// It belongs to the node. `name`: of a file in the data folder.
 fn is_the_nodes_own(name: &Path) -> bool {
     let (text, extension) = (name.to_string_lossy(), name.extension().unwrap_or_default());
-    text == PERSISTED
-        || text == MANIFEST
-        || extension == "pem"
-        || extension == "cnf" && text.starts_with(COMPONENT)
-}
-
-/// The keys that a component of this configuration keeps in the data folder itself: their name there.
-fn keys_of(config: &Path, folder: &Path) -> Option<PathBuf> {
-    let is_short = std::fs::metadata(config).is_ok_and(|meta| meta.len() <= COMPONENT_BYTES_MAX);
-    let text = std::fs::read(config).ok().filter(|_| is_short)?;
-    let config: serde_json::Value = serde_json::from_slice(&text).ok()?;
-    let path = folder.join(config.get("path")?.as_str()?);
-    (path.parent() == Some(folder)).then(|| path.file_name().map(PathBuf::from)).flatten()
+    text == PERSISTED || extension == "pem" || is_component_file(&text)
 }
 
 /// Copies from `old` to `copy`, with owner and mode: persisted variables, certificates (clients may check those that
-/// they know), and the keyring with what configures it. What is not there is left out. Blocking.
+/// they know), and the configuration of components. What is not there is left out. Blocking.
 ///
 /// # Errors
 /// When one is there and cannot be copied.
@@ -47,25 +29,29 @@ pub fn keep_settings(old: &Path, copy: &Path) -> Result<(), CopyError> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return close_copy(copy),
         Err(error) => return Err(CopyError::io("cannot read", old, error)),
     };
-    let is_file = |entry: &std::fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_file());
+    let is_file =
+        |entry: &std::fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_file() || kind.is_symlink());
     let mut names: Vec<PathBuf> =
         entries.flatten().filter(is_file).map(|entry| PathBuf::from(entry.file_name())).collect();
-    let keys: Vec<PathBuf> = names
-        .iter()
-        .filter(|name| name.to_string_lossy().starts_with(COMPONENT))
-        .filter_map(|name| keys_of(&old.join(name), old))
-        .collect();
-    names.retain(|name| is_the_nodes_own(name) || keys.contains(name));
+    names.retain(|name| is_the_nodes_own(name));
     for name in names {
         let (path, to) = (old.join(&name), copy.join(&name));
         let copied = match std::fs::remove_file(&to) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            _ => std::fs::copy(&path, &to),
+            _ => copy_entry(&path, &to),
         };
         copied.map_err(|error| CopyError::io("cannot copy", &path, error))?;
     }
     close_copy(copy)?;
     sync_folder(copy)
+}
+
+/// Copies a file, or recreates a link, such as one to a mounted secret.
+pub(super) fn copy_entry(from: &Path, to: &Path) -> std::io::Result<()> {
+    match from.read_link() {
+        Ok(target) => std::os::unix::fs::symlink(target, to),
+        Err(_) => std::fs::copy(from, to).map(drop),
+    }
 }
 
 /// L5: a server on the copy starts read-only, whoever starts it, and the agent opens it. MariaDB and MySQL 5.7 read no such file.
@@ -97,7 +83,7 @@ mod tests {
         std::fs::create_dir(&old).expect("create");
         let keyring = r#"{"path": "keys", "read_only": false}"#;
         std::fs::write(old.join("component_keyring_file.cnf"), keyring).expect("write");
-        for name in ["mysqld-auto.cnf", "server-key.pem", "auto.cnf", "ibdata1", "mysqld.my", "keys"] {
+        for name in ["mysqld-auto.cnf", "server-key.pem", "auto.cnf", "ibdata1", "mysqld.my"] {
             std::fs::write(old.join(name), "old").expect("write");
         }
         let persisted =
@@ -112,7 +98,7 @@ mod tests {
         assert!(kept.contains(r#""max_connections":{"Value":"9"}"#) && !kept.contains("OFF"), "{kept}");
         assert_eq!(text("server-key.pem"), "old");
         assert_eq!((text("ibdata1"), text("auto.cnf")), ("new".to_owned(), String::new()));
-        assert_eq!((text("mysqld.my"), text("keys")), ("old".to_owned(), "old".to_owned()));
+        assert_eq!(text("mysqld.my"), "old");
         assert_eq!(text("component_keyring_file.cnf"), keyring);
         let mode = std::fs::metadata(copy.join("server-key.pem")).expect("there").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);

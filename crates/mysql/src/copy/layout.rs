@@ -1,15 +1,17 @@
 //! Where a node's data is, and what of it lies outside of the data folder: known before anything is moved.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags};
 use serde::{Deserialize, Serialize};
 
 use super::CopyError;
+use super::engine_files::{EngineFiles, FileKind};
 use crate::MysqldOptions;
 use crate::process::Defaults;
 
-const WHAT: &str = "replacing the data folder";
+const WHAT: &str = "locating the server's files";
 
 /// Part of the name of a data folder that was moved aside.
 pub(super) const OLD: &str = "xenon-old";
@@ -17,22 +19,13 @@ pub(super) const OLD: &str = "xenon-old";
 /// Longest list of mounts that is read, bytes.
 const MOUNTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Folders for parts of the engines that would have to be replaced with the data folder.
-const ENGINE_FOLDERS: [&str; 5] = [
-    "innodb_data_home_dir",
-    "innodb_log_group_home_dir",
-    "innodb_undo_directory",
-    "innodb_doublewrite_dir",
-    "aria_log_dir_path",
-];
-
 /// Where a node's data is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
     /// The data folder itself, links resolved. It may be missing: then a copy just takes its place.
     pub data: PathBuf,
     /// The data folder cannot be renamed, for it is a mount point, or the folder above it is not this user's to change
-    /// (as `/var/lib` above `/var/lib/mysql`): its content is moved instead.
+    /// (as `/var/lib` above `/var/lib/mysql`), or a new one could not get its owner: its content is moved instead.
     #[serde(alias = "is_mount")]
     pub inside: bool,
     /// Binary and relay logs in other folders. They go with the old data: a server that found them beside a copy would
@@ -42,6 +35,9 @@ pub struct Layout {
     /// copy must have them, empty, before it starts.
     #[serde(default)]
     pub subfolders: Vec<PathBuf>,
+    /// Engine files that are not at the top level of the data directory.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) engine: Vec<EngineFiles>,
 }
 
 /// The files of one log outside of the data folder.
@@ -57,7 +53,7 @@ impl Layout {
     /// Reads it from the option file and the arguments that the node's mysqld is started with. Blocking.
     ///
     /// # Errors
-    /// [`CopyError::Impossible`] when the option file names no data folder, or keeps parts of its engines elsewhere.
+    /// [`CopyError::Impossible`] when the option file names no data folder, or has a layout that cannot be replaced.
     pub fn of(options: &MysqldOptions) -> Result<Self, CopyError> {
         let file = options.defaults_file.display();
         let defaults = Defaults::of(options)
@@ -71,21 +67,12 @@ impl Layout {
             return Err(CopyError::impossible(WHAT, why));
         };
         let data = resolved(&data)?;
-        for option in ENGINE_FOLDERS {
-            if let Some(folder) = defaults.value(option)
-                && resolved(&data.join(folder))? != data
-            {
-                let why = format!(
-                    "{file} has {option}={folder}, outside of the data folder {}; move it inside (remove the option), \
-                     or replace the data by hand",
-                    data.display()
-                );
-                return Err(CopyError::impossible(WHAT, why));
-            }
-        }
+        let engine = engine_files(&defaults, &data)?;
         if let Some(files) = defaults.value("innodb_data_file_path").filter(|files| files.contains('/')) {
-            let why =
-                format!("{file} has innodb_data_file_path={files}, with files outside of the data folder");
+            let why = format!(
+                "{file} has innodb_data_file_path={files}, which names directories; keep these files in one \
+                 directory, and name it in innodb_data_home_dir"
+            );
             return Err(CopyError::impossible(WHAT, why));
         }
         let (mut logs, mut subfolders) = (Vec::new(), Vec::new());
@@ -104,7 +91,7 @@ impl Layout {
             }
         }
         let above = data.parent().unwrap_or(&data);
-        let may_rename = may_change(above);
+        let may_rename = write_access(above).is_ok();
         if !may_rename && !data.exists() {
             let why = format!(
                 "{} is gone, and the agent's user may not create it again in {}: create it, empty, for that user",
@@ -113,7 +100,38 @@ impl Layout {
             );
             return Err(CopyError::impossible(WHAT, why));
         }
-        Ok(Self { inside: !may_rename || is_mount(&data), data, logs, subfolders })
+        let user = rustix::process::geteuid();
+        let has_other_owner =
+            !user.is_root() && data.metadata().is_ok_and(|meta| meta.uid() != user.as_raw());
+        Ok(Self { inside: !may_rename || has_other_owner || is_mount(&data), data, logs, subfolders, engine })
+    }
+
+    /// Checks that the agent may rename files in every directory that a swap changes. Blocking.
+    ///
+    /// # Errors
+    /// Names the first directory that is missing, read-only or forbidden.
+    pub fn check_writable(&self) -> Result<(), CopyError> {
+        let logs = self.logs.iter().map(|log| log.folder.as_path());
+        let engine = self.engine_outside().map(|files| files.directory.as_path());
+        logs.chain(engine).chain([self.beside()]).try_for_each(|directory| {
+            write_access(directory)
+                .map_err(|error| CopyError::io("the agent cannot write to", directory, error))
+        })
+    }
+
+    pub(super) fn engine_outside(&self) -> impl Iterator<Item = &EngineFiles> {
+        self.engine.iter().filter(|files| !files.directory.starts_with(&self.data))
+    }
+
+    /// Estimates the size of the system and undo tablespaces outside of the data directory. Blocking.
+    pub fn outside_bytes(&self) -> u64 {
+        let tablespaces =
+            self.engine_outside().filter(|files| matches!(files.kind, FileKind::System(_) | FileKind::Undo));
+        let paths = tablespaces.flat_map(|files| {
+            let names = files.kind.names_in(&files.directory).unwrap_or_default();
+            names.into_iter().map(|name| files.directory.join(name))
+        });
+        paths.filter_map(|path| path.metadata().ok()).map(|meta| meta.len()).sum()
     }
 
     /// Where a copy must be made to take the place of the data folder by renaming: on the same file system.
@@ -165,13 +183,43 @@ fn resolved(path: &Path) -> Result<PathBuf, CopyError> {
     Ok(parent.join(name))
 }
 
-pub(super) fn log_folder(data: &Path, base: &str) -> Result<Option<LogsOutside>, CopyError> {
-    let (mut top, mut rest) = (data, Path::new(base));
-    // `../logs/binlog` of a data folder that is lost.
+fn engine_files(defaults: &Defaults, data: &Path) -> Result<Vec<EngineFiles>, CopyError> {
+    let mut engine = Vec::new();
+    for (kind, value) in FileKind::configured(defaults) {
+        let named = relative_to(data, &value);
+        let is_below = named.starts_with(data) && !named.iter().any(|part| part == "..");
+        let directory =
+            if is_below && !named.exists() { named.components().collect() } else { resolved(&named)? };
+        if directory == data {
+            continue;
+        }
+        // The link or mount point would move away with the old data.
+        let moves_away = if directory.starts_with(data) { is_mount(&directory) } else { is_below };
+        if moves_away {
+            let why = format!(
+                "the {} directory {} is a link or mount point inside the data directory; name a path outside of it in \
+                 the option file",
+                kind.name(),
+                named.display()
+            );
+            return Err(CopyError::impossible(WHAT, why));
+        }
+        engine.push(EngineFiles { kind, directory });
+    }
+    Ok(engine)
+}
+
+/// Resolves a leading `..` without the file system, because the data directory may be lost.
+fn relative_to(data: &Path, path: &str) -> PathBuf {
+    let (mut top, mut rest) = (data, Path::new(path));
     while let (Some(above), Ok(below)) = (top.parent(), rest.strip_prefix("..")) {
         (top, rest) = (above, below);
     }
-    let path = top.join(rest);
+    top.join(rest)
+}
+
+pub(super) fn log_folder(data: &Path, base: &str) -> Result<Option<LogsOutside>, CopyError> {
+    let path = relative_to(data, base);
     let (Some(folder), Some(base)) = (path.parent(), path.file_name()) else { return Ok(None) };
     let folder = resolved(folder)?;
     // The server drops an extension of the base name.
@@ -211,10 +259,10 @@ impl LogsOutside {
     }
 }
 
-/// Entries of the folder may be made, renamed and removed. Blocking.
-fn may_change(folder: &Path) -> bool {
+/// Checks that entries of the folder may be created, renamed and removed. Blocking.
+fn write_access(folder: &Path) -> std::io::Result<()> {
     let wanted = Access::WRITE_OK | Access::EXEC_OK;
-    rustix::fs::accessat(rustix::fs::CWD, folder, wanted, AtFlags::EACCESS).is_ok()
+    Ok(rustix::fs::accessat(rustix::fs::CWD, folder, wanted, AtFlags::EACCESS)?)
 }
 
 /// The folder is a mount point, of a part of the same file system, too. Blocking.
@@ -241,7 +289,7 @@ mod tests {
         std::fs::write(&defaults_file, format!("[mysqld]\n{text}\n")).expect("write");
         let options = MysqldOptions {
             data_dir: None,
-            mysqld: "mysqld".into(),
+            mysqld: crate::process::test_mysqld(),
             defaults_file,
             extra_args: vec![],
             user: None,
@@ -259,7 +307,7 @@ mod tests {
         assert!(why.contains("add datadir="), "{why}");
         let options = |data_dir: PathBuf| MysqldOptions {
             data_dir: Some(data_dir),
-            mysqld: "mysqld".into(),
+            mysqld: crate::process::test_mysqld(),
             defaults_file: root.join("my.cnf"),
             extra_args: vec![],
             user: None,
@@ -271,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_elsewhere_are_known_and_innodb_elsewhere_is_refused() {
+    fn finds_logs_and_refuses_unsupported_layouts() {
         let folder = tempfile::tempdir().expect("folder");
         let root = std::fs::canonicalize(folder.path()).expect("canonical");
         let (data, logs) = (root.join("data"), root.join("logs"));
@@ -279,7 +327,10 @@ mod tests {
         let datadir = format!("datadir = {}", data.display());
         // The data folder is lost.
         let layout = of(&datadir, &root).expect("layout");
-        assert_eq!(layout, Layout { data: data.clone(), inside: false, logs: vec![], subfolders: vec![] });
+        assert_eq!(
+            layout,
+            Layout { data: data.clone(), inside: false, logs: vec![], subfolders: vec![], engine: vec![] }
+        );
         assert_eq!(layout.beside(), root);
         let above = of(&format!("{datadir}\nlog-bin=../logs/binlog"), &root).expect("layout").logs;
         assert_eq!(above, [LogsOutside { folder: logs.clone(), base: "binlog".to_owned() }]);
@@ -312,10 +363,11 @@ mod tests {
         }
         let relay = ["relay.000002", "relay.000002.idx", "relay.state"].map(|name| logs.join(name));
         assert_eq!(found[1].files().expect("files"), relay);
+        std::os::unix::fs::symlink(&logs, data.join("link")).expect("link");
         for (text, says) in [
             ("port=1".to_owned(), "names no datadir"),
             ("datadir=data".to_owned(), "absolute"),
-            (format!("{datadir}\ninnodb-undo-directory={}", logs.display()), "innodb_undo_directory"),
+            (format!("{datadir}\ninnodb-undo-directory=link"), "link or mount point"),
             (format!("{datadir}\ninnodb_data_file_path=/x/ibdata1:12M"), "innodb_data_file_path"),
         ] {
             let error = of(&text, &root).expect_err(says);

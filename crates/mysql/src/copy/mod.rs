@@ -14,17 +14,21 @@
 
 mod clone;
 mod donor;
+mod engine_files;
 mod error;
 mod facts;
 mod kept;
 mod kept_down;
+mod keyring;
 mod layout;
 mod progress;
+mod required_keys;
 mod scratch;
 mod swap;
 mod work_folder;
 
 pub(crate) use facts::{is_of_57, is_of_mariadb, walk};
+pub(crate) use required_keys::required_keys;
 pub(crate) use scratch::blocking;
 pub(crate) use work_folder::{MARK, sync_folder};
 
@@ -37,8 +41,10 @@ pub use facts::{
 };
 pub use kept::keep_settings;
 pub use kept_down::while_kept_down;
+pub use keyring::Keyring;
 pub use layout::{Layout, LogsOutside};
 pub use progress::CopyProgress;
+pub use required_keys::check_keys;
 pub use scratch::{Scratch, ScratchOptions};
 pub use swap::{Swap, SwapState};
 pub use work_folder::WorkFolder;

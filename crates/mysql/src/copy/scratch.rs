@@ -1,6 +1,6 @@
 //! A mysqld of the agent's own, on a private socket: it receives a copy, or proves one by starting on it.
 //!
-//! It reads no option file: one that names a folder for redo logs or binary logs would make it write into those of the
+//! It skips the node's option file: one that names a folder for redo logs or binary logs would make it write into those of the
 //! real server. The few options that decide whether it can read the data at all are passed on one by one.
 
 use std::ffi::OsString;
@@ -12,13 +12,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::work_folder::sync_folder;
-use super::{CopyError, WorkFolder};
+use super::{CopyError, Keyring, WorkFolder};
 use crate::mariadb::copies::scratch_arguments;
 use crate::process::{Defaults, SafeSection, hold_all_below, joined, spawn, user, version_of};
 use crate::{Dialect, MysqlClient, MysqlClientOptions, Mysqld, MysqldOptions, Secret};
 
 /// What must be as in the node's own option file, or the data cannot be read, or CLONE refuses.
-const PASSED_ON: [&str; 13] = [
+const PASSED_ON: [&str; 12] = [
     "basedir",
     "plugin_dir",
     "lc_messages_dir",
@@ -30,12 +30,11 @@ const PASSED_ON: [&str; 13] = [
     "character_set_server",
     "collation_server",
     "early_plugin_load",
-    "keyring_file_data",
     "max_allowed_packet",
 ];
 
 /// An empty server's own data need not survive anything. CLONE syncs what it copies all the same.
-const QUICK: [&str; 2] = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
+pub(super) const QUICK: [&str; 2] = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
 
 /// Longest path of a socket that the kernel takes, bytes.
 const SOCKET_BYTES_MAX: usize = 107;
@@ -119,7 +118,26 @@ impl Scratch {
         Self::start(options, data.to_owned(), &more, until, deadline).await
     }
 
-    async fn start(
+    pub(super) async fn start(
+        options: &ScratchOptions,
+        data: PathBuf,
+        more: &[&str],
+        until: Instant,
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
+        let (mysqld, directory) = (options.mysqld.clone(), data.clone());
+        let keyring = blocking(move || {
+            let keyring = Keyring::of(&mysqld)?;
+            keyring.add_component(&directory).map(|()| keyring)
+        })
+        .await?;
+        let started = Self::launch(options, data.clone(), more, until, deadline).await;
+        // The server reads these files only while it starts.
+        blocking(move || keyring.remove_component(&data)).await?;
+        started
+    }
+
+    async fn launch(
         options: &ScratchOptions,
         data: PathBuf,
         more: &[&str],
@@ -214,7 +232,7 @@ impl Scratch {
     }
 }
 
-async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
+pub(super) async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
     let path = PathBuf::from(format!("/proc/{}", mysqld.pid()));
     mysqld.kill().map_err(|error| CopyError::io("cannot kill", &path, error))?;
     mysqld.gone(GONE_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
@@ -233,7 +251,7 @@ fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
 }
 
 /// All arguments but those of the occasion.
-async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
+pub(super) async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
     let dialect: Dialect = version_of(&options.mysqld.mysqld).await?;
     let (mysqld, work) = (options.mysqld.clone(), options.work.path().to_owned());
     let (passed, user) = blocking(move || {
@@ -253,7 +271,15 @@ async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, 
             Some(user) => Some(user),
             None => defaults.value("user").map(str::to_owned),
         };
-        let mut passed = defaults.arguments(&PASSED_ON);
+        let keyring = work.join("keyring.cnf");
+        let mut passed = match Keyring::of(&mysqld)?.write_option_file(&keyring)? {
+            true => vec![format!("--defaults-file={}", keyring.display())],
+            false => vec!["--no-defaults".to_owned()],
+        };
+        passed.extend(defaults.arguments(&PASSED_ON));
+        if dialect.is_57() {
+            passed.extend(defaults.arguments(&["innodb_undo_tablespaces"]));
+        }
         if dialect.is_mariadb() {
             passed.extend(scratch_arguments(&defaults));
         }
@@ -261,8 +287,7 @@ async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, 
     })
     .await?;
     let work = options.work.path();
-    let mut arguments = vec![OsString::from("--no-defaults")];
-    arguments.extend(passed.into_iter().map(OsString::from));
+    let mut arguments = passed.into_iter().map(OsString::from).collect::<Vec<_>>();
     arguments.push(joined("--datadir=", data));
     arguments.push(joined("--socket=", &socket(options)?));
     arguments.push(joined("--pid-file=", &work.join("scratch.pid")));
@@ -293,7 +318,7 @@ async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, 
     Ok(arguments)
 }
 
-fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
+pub(super) fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
     let work = options.work.path();
     let path = work.join("scratch.out");
     let open = || OpenOptions::new().create(true).append(true).open(&path);
@@ -305,7 +330,7 @@ fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyE
     Ok(spawn(&options.mysqld.mysqld, arguments, out, err, (log, length), &SafeSection::default())?)
 }
 
-fn too_slow(what: &str, after: Duration) -> CopyError {
+pub(super) fn too_slow(what: &str, after: Duration) -> CopyError {
     CopyError::TooSlow {
         what: what.to_owned(),
         state: "it is not finished",

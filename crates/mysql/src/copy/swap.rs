@@ -13,6 +13,7 @@
 //! all its tablespaces (seen on 9.7.4).
 
 mod aside;
+mod engine;
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -24,6 +25,7 @@ use rustix::fs::{CWD, RenameFlags};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
+use super::facts::set_owner;
 use super::kept::PERSISTED;
 use super::layout::OLD;
 use super::work_folder::sync_folder;
@@ -71,8 +73,8 @@ pub enum SwapState {
 
 impl Swap {
     /// Plans to put `new` in the place of the data folder. `stamp`, a time or a name, is part of the name under which
-    /// the old data is kept; it must be another one each time. Nothing is changed but that `new` gets the empty
-    /// folders that the options name. Blocking.
+    /// the old data is kept; it must be another one each time. The old data is not touched: `new` gets the empty
+    /// folders that the options name, and its engine files are staged. Blocking.
     ///
     /// # Errors
     /// When `new` is not there or is on another file system, or the name for the old data is taken.
@@ -111,7 +113,9 @@ impl Swap {
         }
         let had_data = layout.data.exists();
         let copy = inode(&new);
-        Ok(Self { layout, new, old, had_data, stamp: stamp.to_owned(), copy })
+        let swap = Self { layout, new, old, had_data, stamp: stamp.to_owned(), copy };
+        swap.stage_engine_files()?;
+        Ok(swap)
     }
 
     /// Where the old data is after the swap.
@@ -131,11 +135,14 @@ impl Swap {
 
     /// How far it is. Blocking.
     pub fn state(&self) -> SwapState {
+        let mut engine = self.layout.engine_outside();
         match self.state_of_data() {
             // A server on the old data would begin without its binlog, and roll back what only that has.
             SwapState::Before if self.layout.logs.iter().any(|log| self.log_aside(log).exists()) => {
                 SwapState::Between
             }
+            SwapState::Before if engine.any(|files| self.retired(files).exists()) => SwapState::Between,
+            SwapState::After if engine.any(|files| self.staged(files).exists()) => SwapState::Between,
             state => state,
         }
     }
@@ -166,8 +173,14 @@ impl Swap {
         // After the swap those in place are the new data's.
         if self.state() != SwapState::After {
             self.layout.logs.iter().try_for_each(|log| self.log_goes_aside(log))?;
+            self.layout.engine_outside().try_for_each(|files| self.retire(files))?;
         }
-        if self.layout.inside { self.forward_inside() } else { self.forward_beside() }
+        if self.layout.inside {
+            self.forward_inside()?;
+        } else {
+            self.forward_beside()?;
+        }
+        self.layout.engine_outside().try_for_each(|files| self.install(files))
     }
 
     /// A server that something else has started since (a unit that was left enabled, say) would go on in a folder that
@@ -252,9 +265,15 @@ impl Swap {
             return Err(CopyError::incomplete(&self.old, why));
         }
         self.nobody_works_here()?;
-        // First, so that old data that is in its place again has its binlog, whenever this ends.
+        self.layout.engine_outside().try_for_each(|files| self.uninstall(files))?;
+        // Before the data, so that old data that is in its place again has its binlog, whenever this ends.
         self.layout.logs.iter().try_for_each(|log| self.log_comes_back(log))?;
-        if self.layout.inside { self.undo_inside() } else { self.undo_beside() }
+        if self.layout.inside {
+            self.undo_inside()?;
+        } else {
+            self.undo_beside()?;
+        }
+        self.layout.engine_outside().try_for_each(|files| self.reinstate(files))
     }
 
     fn undo_beside(&self) -> Result<(), CopyError> {
@@ -365,10 +384,7 @@ use tests::step;
 fn make_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
     let made = std::fs::create_dir_all(folder).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
         std::fs::set_permissions(folder, like.permissions())?;
-        if rustix::process::geteuid().is_root() {
-            std::os::unix::fs::lchown(folder, Some(like.uid()), Some(like.gid()))?;
-        }
-        Ok(())
+        set_owner(folder, like.uid(), like.gid())
     });
     made.map_err(|error| CopyError::io("cannot create", folder, error))
 }

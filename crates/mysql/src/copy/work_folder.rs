@@ -30,15 +30,10 @@ impl WorkFolder {
         match DirBuilder::new().mode(0o700).create(&path) {
             Ok(()) => mark(&path)?,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                if path.join(MARK).is_file() {
-                    // As it was left.
-                } else if is_empty(&path) {
-                    // An agent was killed between making it and marking it, or between the last two steps of removing it.
+                Self::check_name(parent, name)?;
+                // An agent was killed between making it and marking it, or between the last two steps of removing it.
+                if is_empty(&path) {
                     mark(&path)?;
-                } else {
-                    let source =
-                        io::Error::new(io::ErrorKind::AlreadyExists, "it is there and not made by Xenon");
-                    return Err(CopyError::io("cannot use", &path, source));
                 }
             }
             Err(error) => return Err(CopyError::io("cannot create", &path, error)),
@@ -46,11 +41,25 @@ impl WorkFolder {
         if rustix::process::geteuid().is_root()
             && let Ok(meta) = std::fs::metadata(owner_of)
         {
-            std::os::unix::fs::chown(&path, Some(meta.uid()), Some(meta.gid()))
-                .map_err(|error| CopyError::io("cannot give away", &path, error))?;
+            super::facts::set_owner(&path, meta.uid(), meta.gid())
+                .map_err(|error| CopyError::io("cannot change the owner of", &path, error))?;
         }
         sync_folder(parent)?;
         Ok(Self { path })
+    }
+
+    /// Checks that [`WorkFolder::open`] may use this name. Changes nothing. Blocking.
+    ///
+    /// # Errors
+    /// Something else has the name.
+    pub fn check_name(parent: &Path, name: &str) -> Result<(), CopyError> {
+        let path = parent.join(name);
+        if path.symlink_metadata().is_err() || is_empty(&path) || path.join(MARK).is_file() {
+            return Ok(());
+        }
+        let source =
+            io::Error::new(io::ErrorKind::AlreadyExists, "it is there and not made by Xenon; move it away");
+        Err(CopyError::io("cannot use", &path, source))
     }
 
     /// Marks a folder that is known to be ours, so that it may be removed. Blocking.
@@ -145,7 +154,7 @@ fn is_empty(folder: &Path) -> bool {
     std::fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_none())
 }
 
-fn remove(path: &Path) -> Result<(), CopyError> {
+pub(super) fn remove(path: &Path) -> Result<(), CopyError> {
     let meta = match std::fs::symlink_metadata(path) {
         Ok(meta) => meta,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -74,11 +74,6 @@ pub(crate) fn scratch_arguments(defaults: &Defaults) -> Vec<String> {
     let mut arguments = defaults.arguments(&PASSED_ON);
     let plugins = defaults.arguments(&["plugin_load", "plugin_load_add"]);
     arguments.extend(plugins.into_iter().filter(|argument| argument.contains(KEYS)));
-    arguments.extend(defaults.arguments(&[
-        "file_key_management_filename",
-        "file_key_management_filekey",
-        "file_key_management_encryption_algorithm",
-    ]));
     arguments.push("--skip-ssl".to_owned());
     arguments
 }

@@ -39,6 +39,8 @@ const COMPLETED: &str = "completed OK!";
 #[derive(Debug)]
 struct Said {
     bytes: VecDeque<u8>,
+    /// The first line that reports an error. The last lines often show only its consequences.
+    first_error: Option<String>,
     last: Instant,
 }
 
@@ -82,7 +84,8 @@ impl Running {
         let run = |source| StreamError::Run { program: program.to_owned(), source };
         let mut child = command.spawn().map_err(run)?;
         let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        let said = Arc::new(Mutex::new(Said { bytes: VecDeque::new(), last: Instant::now() }));
+        let said =
+            Arc::new(Mutex::new(Said { bytes: VecDeque::new(), first_error: None, last: Instant::now() }));
         let listening = tokio::spawn(listen(child.stderr.take(), said.clone()));
         let name = program.file_name().unwrap_or(program.as_os_str()).to_string_lossy().into_owned();
         Ok(Self { name, child, group, said, listening, hidden })
@@ -97,13 +100,19 @@ impl Running {
         self.said.lock().unwrap_or_else(PoisonError::into_inner).last.elapsed()
     }
 
-    /// The end of its output: a few lines for a message.
+    /// Returns the last lines of the output and the first error, for a message.
     pub(super) fn said(&self) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         let last = lines.get(lines.len().saturating_sub(3)..).unwrap_or_default().join(" | ");
         let skip = last.chars().count().saturating_sub(TOLD);
         let last: String = last.chars().skip(skip).filter(|c| !c.is_control()).collect();
+        let first = self.said.lock().unwrap_or_else(PoisonError::into_inner).first_error.clone();
+        let first = self.redact(&first.unwrap_or_default());
+        let first: String = first.trim().chars().filter(|c| !c.is_control()).take(TOLD).collect();
+        if !last.contains(&first) {
+            return format!("{last}; its first error: {first}");
+        }
         if last.is_empty() { "none".to_owned() } else { last }
     }
 
@@ -112,7 +121,10 @@ impl Running {
             let said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
             said.bytes.iter().copied().collect()
         };
-        let text = String::from_utf8_lossy(&bytes);
+        self.redact(&String::from_utf8_lossy(&bytes))
+    }
+
+    fn redact(&self, text: &str) -> String {
         let text = text.lines().map(without_hash).collect::<Vec<_>>().join("\n");
         match self.hidden.as_ref().filter(|secret| !secret.is_empty()) {
             Some(secret) => text.replace(secret.reveal(), "***"),
@@ -185,12 +197,33 @@ fn without_hash(line: &str) -> &str {
     line.split_once(" IDENTIFIED ").map_or(line, |(before, _)| before)
 }
 
+/// Matches whole words, because the tools also list file names such as `error_log.frm`.
+fn reports_error(line: &str) -> bool {
+    let words = ["error", "fatal", "failed", "errcode", "errno"];
+    let mut found = line.split_whitespace().map(|word| word.trim_matches(['[', ']', '(', ':', ',', '.']));
+    found.any(|word| words.iter().any(|known| word.eq_ignore_ascii_case(known)))
+        && !line.contains("[Warning]")
+}
+
 async fn listen(stderr: Option<ChildStderr>, said: Arc<Mutex<Said>>) {
     let Some(mut stderr) = stderr else { return };
     let mut piece = [0_u8; 4096];
+    let mut line = Vec::new();
     while let Ok(read @ 1..) = stderr.read(&mut piece).await {
         let mut said = said.lock().unwrap_or_else(PoisonError::into_inner);
         said.bytes.extend(piece.iter().take(read));
+        for byte in piece.iter().take(if said.first_error.is_none() { read } else { 0 }) {
+            if *byte == b'\n' {
+                let text = String::from_utf8_lossy(&line);
+                if reports_error(&text) {
+                    said.first_error = Some(text.into_owned());
+                    break;
+                }
+                line.clear();
+            } else if line.len() < KEPT {
+                line.push(*byte);
+            }
+        }
         let over = said.bytes.len().saturating_sub(KEPT);
         said.bytes.drain(..over);
         said.last = Instant::now();

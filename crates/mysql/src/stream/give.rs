@@ -12,12 +12,14 @@ use super::child::{Running, Start, option};
 use super::option_file::OptionFile;
 use super::{Kit, StreamError, StreamLimits, Tool, end_marked};
 use crate::copy::blocking;
-use crate::{MysqlClient, WorkFolder};
+use crate::{MysqlClient, ServerVersion, WorkFolder};
 
 /// Read at once, bytes.
 const PIECE: usize = 64 << 10;
 /// What one unit of xtrabackup's `--throttle` stands for, MiB: one chunk a second (its documentation says 10 MB).
 const CHUNK_MIB: u32 = 10;
+/// Time for a statement before the tool starts. The recipient waits for the first byte meanwhile.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What is to be copied from here, and how.
 #[derive(Debug, Clone)]
@@ -68,7 +70,16 @@ impl Give {
             Ok(OptionFile::write(work.path(), &server, &password))
         })
         .await??;
-        let arguments = arguments(kit.tool, order, login.path(), &folder.join(TARGET));
+        let mut arguments = arguments(kit.tool, order, login.path(), &folder.join(TARGET));
+        match kit.tool {
+            Tool::Mariabackup => checkpoint(&order.mysql_client).await,
+            Tool::Xtrabackup => {
+                let has_backup_locks =
+                    kit.version.starts_with("2.") && has_backup_locks(&order.mysql_client).await;
+                arguments
+                    .extend(xtrabackup_flags(&kit.version, has_backup_locks).into_iter().map(Into::into));
+            }
+        }
         let start = Start {
             program: &kit.program,
             arguments,
@@ -181,6 +192,42 @@ fn arguments(tool: Tool, order: &ServeRequest, login: &Path, target: &Path) -> V
     all
 }
 
+/// Moves earlier DDL out of the redo log that mariadb-backup reads.
+///
+/// A crash during TRUNCATE, which `SET gtid_slave_pos` also runs, can leave two tablespace IDs for one file in that log.
+/// The tool then copies the file twice and fails with "File exists" until the next checkpoint. Its own
+/// `--innodb-log-checkpoint-now` chooses the starting point before it waits for the checkpoint.
+async fn checkpoint(client: &MysqlClient) {
+    let statement = "SET GLOBAL innodb_log_checkpoint_now = ON";
+    // Older servers lack the variable, and most copies succeed without a checkpoint.
+    if let Err(error) = client.ask("writing a checkpoint", statement, STATEMENT_TIMEOUT).await {
+        tracing::info!(%error, "the copy starts from the previous checkpoint");
+    }
+}
+
+/// Returns whether the server has Percona's `LOCK TABLES FOR BACKUP`. The tool reports an unreachable server itself.
+async fn has_backup_locks(client: &MysqlClient) -> bool {
+    let query = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'have_backup_locks' AND Value = 'YES'";
+    client.ask("looking for backup locks", query, STATEMENT_TIMEOUT).await.is_ok_and(|rows| !rows.is_empty())
+}
+
+/// Returns the flags that depend on the version of XtraBackup.
+///
+/// Version 2.4 aborts if an index is built during the copy, unless DDL is locked. `--lock-ddl-per-table` is no
+/// substitute for backup locks: it skips the global read lock that keeps the GTID position consistent with the data.
+fn xtrabackup_flags(version: &str, has_backup_locks: bool) -> Vec<&'static str> {
+    let version = ServerVersion::parse(version).map(|it| (it.major, it.minor, it.patch));
+    let mut flags = Vec::new();
+    // These series contact Percona by default.
+    if matches!(version, Some((2, ..) | (8, 0, _))) {
+        flags.push("--no-version-check");
+    }
+    if has_backup_locks && matches!(version, Some((2, 4, 8..))) {
+        flags.push("--lock-ddl");
+    }
+    flags
+}
+
 /// The tool's own limit keeps it from reading ahead; the exact speed is that of the stream ([`Give::next`]).
 fn throttle(tool: Tool, iops: u64, mib_s: u32) -> Option<u64> {
     let by_speed = match (tool, mib_s) {
@@ -195,6 +242,14 @@ fn throttle(tool: Tool, iops: u64, mib_s: u32) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn xtrabackup_stays_offline_and_locks_ddl_where_that_is_safe() {
+        assert_eq!(xtrabackup_flags("2.4.29", true), ["--no-version-check", "--lock-ddl"]);
+        for (version, has_backup_locks) in [("2.4.29", false), ("2.4.7", true), ("8.0.35-30", true)] {
+            assert_eq!(xtrabackup_flags(version, has_backup_locks), ["--no-version-check"], "{version}");
+        }
+    }
 
     #[test]
     fn throttle_is_in_chunks() {

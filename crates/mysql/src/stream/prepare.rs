@@ -32,8 +32,7 @@ pub async fn prepare_copy(
     let start = Start {
         program: &kit.program,
         arguments: vec![
-            // What the copy needs is in its own backup-my.cnf; this host's option files are for other data.
-            "--no-defaults".into(),
+            // The tools read the copy's backup-my.cnf instead of the host's option files. --no-defaults would skip it.
             "--prepare".into(),
             option("target-dir", folder),
             option("use-memory", memory_bytes.to_string()),

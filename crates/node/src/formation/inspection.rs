@@ -220,7 +220,10 @@ impl<H: Host> Inspection<'_, H> {
             }
             // It could never be a member.
             Err(error) => {
-                return Err(refusal(error.to_string(), "fix that, and repeat the command"));
+                return Err(refusal(
+                    error.to_string(),
+                    "check that node's server.endpoint, and that both agents have the same cluster secret or CA",
+                ));
             }
         };
         let until = self.host.running_for() + STARTS;
@@ -291,7 +294,7 @@ impl<H: Host> Inspection<'_, H> {
                     own.count(),
                     self.known.me
                 ),
-                "fix that, and repeat the command",
+                "check this server with xenoncli doctor, and repeat the command",
             )
         })
     }

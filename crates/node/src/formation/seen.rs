@@ -42,7 +42,7 @@ impl Seen {
         never.map_or(Ok(()), |(what, why)| {
             Err(refusal(
                 format!("the server of {} could never {what}: {why}. Nothing was changed", self.status.id),
-                "fix that, and repeat the command",
+                "run xenoncli doctor on that node, change the settings that it names, and repeat the command",
             ))
         })
     }

@@ -21,6 +21,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A node that turns INVALID repeatedly needs an operator, and each rebuild keeps another data directory.
 const KEPT_MAX: usize = 2;
 const SEE_STATUS: &str = "see: xenoncli status";
+/// The remedy for a data directory that cannot be replaced.
+pub const LAYOUT_HINT: &str =
+    "check that the directories in mysql.defaults-file exist, and that the agent's user may write to them";
 
 /// Decides whether a rebuild may begin, from which donor, and by which method.
 ///
@@ -171,7 +174,7 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
     }
     let space = host.disk_space().await.map_err(|why| {
         let detail = format!("this node's data folder cannot be replaced: {why}");
-        BlockedRepair::new(BlockCause::Disk, detail, "fix that")
+        BlockedRepair::new(BlockCause::Disk, detail, LAYOUT_HINT)
     })?;
     if request.automatic && space.kept >= KEPT_MAX {
         let detail = format!(

@@ -25,12 +25,7 @@ impl Rebuild {
         if !follows {
             return self.end_if_stuck(cx, out);
         }
-        self.enter(
-            cx,
-            out,
-            Phase::Clean,
-            "S16-S18  this node follows again and has caught up; the old data is removed".to_owned(),
-        );
+        self.enter(cx, out, Phase::Clean, "S16-S18  this node follows again and has caught up".to_owned());
     }
 
     /// An applier that stops on an error is started again every few seconds, and runs for a moment each time; but it

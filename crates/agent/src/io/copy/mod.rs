@@ -8,7 +8,7 @@ mod work;
 
 pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
-pub(crate) use room::{note_disk, room};
+pub(crate) use room::{note_disk, outside_bytes, room};
 pub(crate) use stream::{
     ServeRequest, StreamCopyRequest, donor_for_streams, forget_given, give, no_clone_here, tool_of, tools,
 };
@@ -183,6 +183,7 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
         Some(stream) => stream::make_whole(order, stream, tell).await?,
         None => GtidSet::new(),
     };
+    check_keys(&order.mysqld).await?;
     let (options, stamp) = (order.mysqld.clone(), order.stamp.clone());
     blocking(move || {
         let layout = Layout::of(&options)?;
@@ -191,6 +192,7 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
         xenon_mysql::check_complete(&copy)?;
         xenon_mysql::strip_identity(&copy)?;
         xenon_mysql::keep_settings(&layout.data, &copy)?;
+        xenon_mysql::Keyring::of(&options)?.keep_key_files(&copy)?;
         if had_data {
             xenon_mysql::own_like(&copy, &like)?;
         }
@@ -198,6 +200,22 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
         Ok(CopyPaths { swap: Some(Swap::plan(layout, &copy, &stamp)?), had_data, executed })
     })
     .await
+}
+
+/// Checks that this node's keyring decrypts the copy.
+async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
+    let mysqld = options.clone();
+    let (scratch, copy) = blocking(move || {
+        let layout = Layout::of(&mysqld)?;
+        let work = work::open(&layout)?;
+        let copy = work.path().join(COPY);
+        if layout.data.exists() {
+            xenon_mysql::own_like(&copy, &layout.data)?;
+        }
+        Ok((ScratchOptions { mysqld, work, buffer_pool_mib: SCRATCH_MIB }, copy))
+    })
+    .await?;
+    xenon_mysql::check_keys(&scratch, &copy).await.map_err(|error| error.to_string())
 }
 
 /// The old data aside, the copy in its place.
@@ -338,8 +356,12 @@ pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<B
         .possible_loss
         .as_ref()
         .map_or(String::new(), |possible_loss| format!(". When it was made: {possible_loss}"));
+    let keys = match manifest.keys.as_slice() {
+        [] => String::new(),
+        keys => format!("; it needs the encryption key(s) {}", keys.join(", ")),
+    };
     let line = format!(
-        "the backup is of {}, {} {}, {} MiB in {} files, with {}{possible_loss}",
+        "the backup is of {}, {} {}, {} MiB in {} files, with {}{keys}{possible_loss}",
         manifest.origin.node,
         manifest.server,
         manifest.server_version,

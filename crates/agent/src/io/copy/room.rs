@@ -18,14 +18,14 @@ impl CopyPaths {
     }
 }
 
-/// Checks that the data folder can be replaced, and measures the free space for it.
+/// Checks that the data folder can be replaced, and measures the free space for it. Changes nothing.
 pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace, String> {
     let options = options.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
         let beside = layout.beside().to_owned();
-        // Both a folder and the right to rename in it are wanted: tried rather than guessed.
-        work::open(&layout)?;
+        layout.check_writable()?;
+        work::check_name(&layout)?;
         let space = rustix::fs::statvfs(&beside).map_err(|error| CopyError::Io {
             doing: "cannot read the free space at",
             path: beside.clone(),
@@ -35,6 +35,11 @@ pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace, String> {
         Ok(DiskSpace { data: layout.data, free_bytes: space.f_bavail.saturating_mul(space.f_frsize), kept })
     })
     .await
+}
+
+/// Estimates the tablespaces that a copy includes from outside of the data directory; 0 if the layout is unknown.
+pub(crate) async fn outside_bytes(options: MysqldOptions) -> u64 {
+    blocking(move || Ok(Layout::of(&options)?.outside_bytes())).await.unwrap_or(0)
 }
 
 /// The server serves: its data is on the right disk.
@@ -83,7 +88,10 @@ mod tests {
             std::fs::create_dir(beside.join(name)).expect("create");
         }
         let kept = [room(&one).await.expect("room").kept, room(&two).await.expect("room").kept];
-        assert_eq!((kept, work_folders(beside)), ([1, 2], 2));
+        assert_eq!((kept, work_folders(beside)), ([1, 2], 0));
+        for node in [&one, &two] {
+            work::open_empty(node).await.expect("opened");
+        }
         work::remove(&one).await.expect("removed");
         assert_eq!(work_folders(beside), 1, "the other's copy is left alone");
     }

@@ -14,6 +14,11 @@ pub(super) fn open(layout: &Layout) -> Result<WorkFolder, CopyError> {
     WorkFolder::open(layout.beside(), &layout.own_name(WORK), &model(layout).0)
 }
 
+/// Checks that nothing else has its name. Blocking.
+pub(super) fn check_name(layout: &Layout) -> Result<(), CopyError> {
+    WorkFolder::check_name(layout.beside(), &layout.own_name(WORK))
+}
+
 /// Makes it, with nothing in it of an earlier try, or of an agent that was killed.
 pub(super) async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkFolder), String> {
     let options = options.clone();

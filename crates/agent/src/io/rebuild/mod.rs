@@ -254,9 +254,13 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
     };
     let answer = match checked {
         Ok((data_bytes, no_clone)) => {
+            let data_bytes = data_bytes + copy::outside_bytes(context.mysqld_options(Some(data_dir))).await;
             Reply::Ok(Response::Donor(DonorFacts { data_bytes, no_clone, ..facts }))
         }
-        Err(why) => Reply::refused(why, "name another donor with --from, or fix that"),
+        Err(why) => Reply::refused(
+            why,
+            "name another donor with --from; xenoncli doctor shows which nodes can be copied",
+        ),
     };
     context.answer(caller, answer).await;
 }

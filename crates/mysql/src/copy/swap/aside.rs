@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use super::engine::STAGED;
 use super::{Swap, SwapState, rename, step};
 use crate::copy::layout::log_folder;
 use crate::copy::work_folder::sync_folder;
@@ -15,7 +16,8 @@ impl Swap {
     /// What there is of the old data after the swap: its folder, and those of its logs that lay outside. Blocking.
     pub fn aside(&self) -> Vec<PathBuf> {
         let logs = self.layout.logs.iter().map(|log| self.log_aside(log));
-        std::iter::once(self.old.clone()).chain(logs).filter(|folder| folder.exists()).collect()
+        let engine = self.layout.engine_outside().map(|files| self.retired(files));
+        std::iter::once(self.old.clone()).chain(logs).chain(engine).filter(|folder| folder.exists()).collect()
     }
 
     /// The numbered files of one of the old data's logs, in order, where they are after the swap. `base` is what the option says of
@@ -56,12 +58,16 @@ impl Swap {
                 rename(&aside, &log.aside(REMOVED, &self.stamp))?;
             }
         }
+        for files in self.layout.engine_outside().filter(|files| self.retired(files).exists()) {
+            rename(&self.retired(files), &files.hidden(REMOVED, &self.stamp))?;
+        }
         self.layout.finish_removing()
     }
 }
 
 impl Layout {
-    /// Goes on where an agent was killed while it removed old data of this node. Blocking.
+    /// Goes on where an agent was killed while it removed old data of this node, and removes the staged files of an
+    /// abandoned copy. Blocking.
     ///
     /// # Errors
     /// When something cannot be removed; call it again.
@@ -71,7 +77,11 @@ impl Layout {
             .logs
             .iter()
             .map(|log| (log.folder.as_path(), format!(".{REMOVED}-"), format!("-{}", log.base)));
-        for (folder, begins, ends) in logs.chain([data]) {
+        let engine = self.engine_outside().flat_map(|files| {
+            [REMOVED, STAGED]
+                .map(|purpose| (files.directory.as_path(), format!(".{purpose}-"), files.suffix()))
+        });
+        for (folder, begins, ends) in logs.chain(engine).chain([data]) {
             let entries = match std::fs::read_dir(folder) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 entries => entries.map_err(|error| CopyError::io("cannot read", folder, error))?,

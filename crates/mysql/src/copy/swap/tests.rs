@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::*;
+use crate::copy::engine_files::{EngineFiles, FileKind};
 
 thread_local! {
     /// So many steps are taken before the next one fails.
@@ -86,7 +87,8 @@ impl Place {
 
     fn swap(&self) -> Swap {
         let logs = vec![LogsOutside { folder: self.root().join("logs"), base: "binlog".to_owned() }];
-        let layout = Layout { data: self.data(), inside: self.inside, logs, subfolders: vec![] };
+        let layout =
+            Layout { data: self.data(), inside: self.inside, logs, subfolders: vec![], engine: vec![] };
         Swap::plan(layout, &self.made_copy(), "2026").expect("plan")
     }
 
@@ -237,7 +239,8 @@ fn both_ways(place: &Place, swap: &Swap, before: &BTreeMap<String, String>, back
 #[test]
 fn what_is_in_the_way_is_told() {
     let place = Place::made(false, true);
-    let layout = Layout { data: place.data(), inside: false, logs: vec![], subfolders: vec![] };
+    let layout =
+        Layout { data: place.data(), inside: false, logs: vec![], subfolders: vec![], engine: vec![] };
     let plan =
         |new: &Path, stamp: &str| Swap::plan(layout.clone(), new, stamp).map_err(|error| error.to_string());
     assert!(plan(&place.root().join("nothing"), "1").expect_err("missing").contains("nothing"));
@@ -258,7 +261,8 @@ fn what_is_in_the_way_is_told() {
     data_is(&place, "old");
 
     let place = Place::made(true, true);
-    let layout = Layout { data: place.data(), inside: true, logs: vec![], subfolders: vec![] };
+    let layout =
+        Layout { data: place.data(), inside: true, logs: vec![], subfolders: vec![], engine: vec![] };
     let error = Swap::plan(layout, &place.root().join("logs"), "1").expect_err("outside").to_string();
     assert!(error.contains("cannot be renamed"), "{error}");
 }
@@ -278,6 +282,7 @@ fn two_logs_in_one_folder() {
         inside: false,
         logs: vec![log("binlog"), log("relay")],
         subfolders: vec![],
+        engine: vec![],
     };
     let swap = Swap::plan(layout, &place.made_copy(), "2026").expect("plan");
     swap.forward().expect("forward");
@@ -324,4 +329,70 @@ fn the_old_datas_log_is_found_where_it_is_now() {
             assert_eq!(files, if with_data { inside.to_vec() } else { vec![] });
         }
     }
+}
+
+/// The paths of the redo and undo files of [`with_engine_files`], relative to the `logs` directory.
+const ENGINE_FILES: [&str; 3] = ["#innodb_redo/#ib_redo1", "undo_001", "undo_002"];
+
+fn with_engine_files(place: &Place) -> Swap {
+    let directory = place.root().join("logs");
+    for name in ENGINE_FILES {
+        place.write(&directory.join(name), "old");
+        place.write(&place.made_copy().join(name), "new");
+    }
+    let engine =
+        [FileKind::Redo, FileKind::Undo].map(|kind| EngineFiles { kind, directory: directory.clone() });
+    Swap::plan(Layout { engine: engine.into(), ..place.swap().layout }, &place.made_copy(), "2026")
+        .expect("plan")
+}
+
+/// Engine files in place belong to the data in place, and none is missing unless the swap says so.
+fn assert_not_mixed(place: &Place, swap: &Swap) {
+    let files = place.files();
+    for name in ENGINE_FILES {
+        match files.get(&format!("logs/{name}")) {
+            Some(text) => data_is(place, text),
+            None => assert_eq!(swap.state(), SwapState::Between, "{files:?}"),
+        }
+    }
+}
+
+#[test]
+fn engine_files_survive_an_interruption_at_every_step() {
+    for inside in [false, true] {
+        for (forward, back) in [(true, true), (true, false), (false, true), (false, false)] {
+            for steps in 0.. {
+                let place = Place::made(inside, true);
+                let swap = with_engine_files(&place);
+                let before = place.files();
+                if !forward {
+                    swap.forward().expect("forward");
+                }
+                let ended = ends_after(steps, || if forward { swap.forward() } else { swap.undo() });
+                assert_not_mixed(&place, &swap);
+                both_ways(&place, &swap, &before, back);
+                assert_not_mixed(&place, &swap);
+                if back { swap.layout.finish_removing() } else { swap.remove_old() }.expect("removed");
+                let files = place.files();
+                assert!(
+                    files.contains_key("logs/other") && !files.keys().any(|name| name.starts_with("logs/.")),
+                    "{files:?}"
+                );
+                if ended.is_ok() {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn continues_from_the_record_of_a_released_version() {
+    let place = Place::made(false, true);
+    let record = serde_json::json!({
+        "layout": { "data": place.data(), "inside": false, "logs": [], "subfolders": [] },
+        "new": place.made_copy(), "old": place.root().join("data.xenon-old-1"), "had_data": true, "stamp": "1",
+    });
+    serde_json::from_value::<Swap>(record).expect("record").forward().expect("forward");
+    data_is(&place, "new");
 }
