@@ -140,3 +140,13 @@ fn the_manual_explains_every_code_and_state() {
         assert!(operate.contains(&format!("\n| {word} |")), "operate.md has no row for {word}");
     }
 }
+
+#[test]
+fn failures_of_primaries_add_up_across_nodes() {
+    let mut statuses = cluster(3);
+    statuses[1..].iter_mut().for_each(|status| status.mysqld.primary_failures = 1);
+    assert_eq!(health(&statuses).state, State::Healthy);
+    statuses[0].mysqld.primary_failures = 1;
+    let health = health(&statuses);
+    assert_eq!((health.state, codes(&health)), (State::Attention, vec![Code::PrimariesFailing]));
+}

@@ -341,6 +341,11 @@ async fn bad_orders_are_told_in_our_words() {
     };
     let error = try_from(&|donor| donor.password = "wrong-one".into(), &to).await;
     assert!(error.is_the_donors() && error.to_string().contains("1045"));
+    // A client certificate has signed nothing. The later attempts show that the setting does not outlast its copy.
+    let wrong_ca = server.data_dir().join("client-cert.pem");
+    assert!(wrong_ca.is_file());
+    let error = try_from(&|donor| donor.tls = PeerTls::Verified(wrong_ca.clone()), &to).await;
+    assert!(error.is_the_donors() && error.to_string().contains("certificate verify failed"));
     let nobody = free_port(&donor.host);
     let error = try_from(&|donor| donor.port = nobody, &to).await;
     assert!(error.is_the_donors() && error.to_string().contains("2003"));

@@ -33,6 +33,12 @@ cases! {
             DoctorError(On::Replica, "its replication filters leave out"),
         ],
     },
+    statement_based_logging: Case {
+        setting: "`binlog_format=STATEMENT`",
+        outcome: "Rows can differ between nodes. `cluster add` refuses it, and `xenoncli status` warns of a member that has it.",
+        options: &["binlog-format=STATEMENT"],
+        steps: &[Refused("binlog_format is STATEMENT")],
+    },
     nothing_measured: Case {
         setting: "`performance_schema=OFF`",
         outcome: "Not seen then: replicas outside the cluster that acknowledge in a voter's place, who holds a lock, commits that \

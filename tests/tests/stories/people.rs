@@ -279,7 +279,6 @@ async fn check_up(cluster: &LocalCluster, leader: usize, replica: usize, third: 
         ("admin-rights", 3),
         ("replication-account", 3),
         ("config-file", 3),
-        ("replication-tls", 3),
         ("cluster-secret", 3),
         ("names", 3),
         ("server-ids", 1),
