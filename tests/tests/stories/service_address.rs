@@ -49,14 +49,12 @@ fn it_follows_the_primary() -> Result<()> {
         story.old_primary_has_no_agent();
         let struck = story.strike(Fault::Stop(now, Whom::Agent)).await?;
         let next = watched.taken_over(&story, "SIGSTOP of the agent", &struck, now).await?;
+        watched.wait_gone(&story, now).await?;
+        let stopped = struck.at;
         story.heal(struck).await?;
         crate::service::whole(&story).await?;
         watched.serves(&story, next).await?;
-        let said = story.events(now).await?;
-        ensure!(
-            said.iter().any(|event| event.text.contains("guard removed the service address")),
-            "nobody says what the guard did: {said:#?}"
-        );
+        story.event(now, "guard removed the service address", stopped, HEALS).await?;
 
         // Somebody removes it by hand: it is back at once.
         crate::service::ip(

@@ -25,15 +25,43 @@ pub(super) async fn until_ended<F: Future<Output = bool>>(
             }
         }
     };
+    tokio::pin!(hear);
     tokio::select! {
-        () = hear => {}
+        () = &mut hear => {}
         Ok(()) = killed => {
             // One that has ended meanwhile is as good.
             let _ = child.start_kill();
+            // After a hang of the agent itself, the socket still holds the guard's report that it removed the address.
+            hear.await;
         }
     }
     match child.wait().await {
         Ok(status) => status.to_string(),
         Err(error) => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::RefCell;
+    use std::io::Write;
+    use std::os::fd::OwnedFd;
+
+    #[tokio::test]
+    async fn delivers_the_unread_answers_of_a_killed_guard() {
+        let (ours, mut theirs) = UnixStream::pair().unwrap();
+        ours.set_nonblocking(true).unwrap();
+        theirs.write_all(b"heard\nremoved 2\n").unwrap();
+        let guard = tokio::process::Command::new("cat").stdin(OwnedFd::from(theirs)).spawn().unwrap();
+        let (kill, killed) = oneshot::channel();
+        kill.send(()).unwrap();
+        let answers = RefCell::new(Vec::new());
+        until_ended(guard, ours, killed, |answer| {
+            answers.borrow_mut().push(answer);
+            std::future::ready(true)
+        })
+        .await;
+        assert_eq!(answers.into_inner(), [Answer::Heard, Answer::Removed(2)]);
     }
 }
