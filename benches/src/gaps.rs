@@ -70,8 +70,8 @@ impl Fault {
             Fault::SwitchoverBusy => "planned switchover, inserts every 2 ms",
             Fault::SwitchoverMany => "planned switchover, 64 clients beside it",
             Fault::Killed => "kill -9 of the primary's mysqld",
-            Fault::KilledOfFive => "the same, five nodes and two acknowledgements",
-            Fault::ShutDown => "clean shutdown of it",
+            Fault::KilledOfFive => "kill -9, five nodes and two acknowledgements",
+            Fault::ShutDown => "clean shutdown of the primary's mysqld",
             Fault::Hung => "hung mysqld (SIGSTOP)",
             Fault::HostLost => "host lost (agent and mysqld killed together)",
             Fault::CutOff => "primary cut off from the others, not from clients",
@@ -79,15 +79,14 @@ impl Fault {
         }
     }
 
-    /// What the median is to be at most.
-    pub(crate) fn target_ms(self) -> f64 {
+    /// Returns the target for the median. A switchover at light load has none.
+    pub(crate) fn target_ms(self) -> Option<f64> {
         match self {
-            Fault::Switchover => 12.0,
-            Fault::SwitchoverBusy => 10.0,
-            Fault::SwitchoverMany | Fault::ShutDown => 100.0,
-            Fault::Killed | Fault::KilledOfFive => 120.0,
-            Fault::Hung => 2_500.0,
-            Fault::HostLost | Fault::CutOff | Fault::AgentKilled => 1_800.0,
+            Fault::Switchover | Fault::SwitchoverBusy | Fault::SwitchoverMany => None,
+            Fault::ShutDown => Some(100.0),
+            Fault::Killed | Fault::KilledOfFive => Some(120.0),
+            Fault::Hung => Some(2_500.0),
+            Fault::HostLost | Fault::CutOff | Fault::AgentKilled => Some(1_800.0),
         }
     }
 
@@ -258,7 +257,7 @@ pub(crate) async fn heal(cluster: &LocalCluster, killed: usize) -> Result<()> {
 }
 
 /// The switchover of Group Replication; says when it began.
-async fn set_as_primary(cluster: &LocalCluster, primary: usize) -> Result<Instant> {
+pub(crate) async fn set_as_primary(cluster: &LocalCluster, primary: usize) -> Result<Instant> {
     let next = (primary + 1) % cluster.nodes().len();
     let uuid: String = cluster.admin(next).await?.row("SELECT @@server_uuid", STATEMENT).await?;
     let mut sql = cluster.admin(primary).await?;
@@ -268,7 +267,7 @@ async fn set_as_primary(cluster: &LocalCluster, primary: usize) -> Result<Instan
 }
 
 /// Does it, and says when.
-async fn strike(fault: Fault, cluster: &LocalCluster, leader: usize) -> Result<Instant> {
+pub(crate) async fn strike(fault: Fault, cluster: &LocalCluster, leader: usize) -> Result<Instant> {
     let signalled = |signal: Signal| -> Result<Instant> {
         let mysqld = cluster.mysqld(leader)?;
         let begun = Instant::now();

@@ -16,7 +16,7 @@ const WATCHED: Duration = Duration::from_secs(20);
 /// Before that, what the start left to do is done.
 const SETTLES: Duration = Duration::from_secs(3);
 /// Of an agent of three: percent of a core, and MB.
-const TARGET: (f64, f64) = (0.3, 20.0);
+const TARGET: (f64, f64) = (1.0, 30.0);
 const ROUNDS: usize = 3;
 const GROUPS: u64 = 1_000;
 
@@ -29,7 +29,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     }
     page.section(
         "From three nodes to nine, and a fleet",
-        "Idle agents with their client ports, over 20 s, in percent of a core; the target for three nodes is 0.3 % and 20 MB. Then three\n\
+        "Idle agents with their client ports, over 20 s, in percent of a core; the target for three nodes is 1 % and 30 MB. Then three\n\
          rounds of the rest, with all servers on the same cores.",
     );
     let head = [

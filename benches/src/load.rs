@@ -7,7 +7,7 @@ use mysql_async::{Conn, OptsBuilder};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use xenon_testkit::{Account, LocalCluster};
+use xenon_testkit::{Account, Family, LocalCluster};
 
 pub(crate) const TABLE: &str =
     "CREATE TABLE app.notes (id BIGINT AUTO_INCREMENT PRIMARY KEY, text VARCHAR(100))";
@@ -76,14 +76,13 @@ impl Served {
 
 /// Waits until every server has all that the primary has.
 pub(crate) async fn applied(cluster: &LocalCluster, primary: usize) -> Result<()> {
-    let executed: String =
-        cluster.admin(primary).await?.row("SELECT @@global.gtid_executed", ANSWER_TIMEOUT).await?;
-    for node in 0..cluster.nodes().len() {
-        cluster
-            .admin(node)
-            .await?
-            .run(&format!("DO WAIT_FOR_EXECUTED_GTID_SET('{executed}')"), ANSWER_TIMEOUT)
-            .await?;
+    let (position, wait) = match cluster.base().family {
+        Family::MySql => ("SELECT @@global.gtid_executed", "WAIT_FOR_EXECUTED_GTID_SET"),
+        Family::MariaDb => ("SELECT @@global.gtid_binlog_pos", "MASTER_GTID_WAIT"),
+    };
+    let executed: String = cluster.admin(primary).await?.row(position, ANSWER_TIMEOUT).await?;
+    for node in (0..cluster.nodes().len()).filter(|node| *node != primary) {
+        cluster.admin(node).await?.run(&format!("DO {wait}('{executed}')"), ANSWER_TIMEOUT).await?;
     }
     Ok(())
 }

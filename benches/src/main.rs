@@ -9,12 +9,14 @@ mod gaps;
 mod growth;
 mod latency;
 mod load;
+mod long_statement;
 mod numbers;
 mod page;
 mod phases;
 mod picture;
 mod pressure;
 mod rejoin;
+mod saturation;
 mod sysbench;
 mod system;
 mod through;
@@ -28,8 +30,18 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Base, Bins, Family, Options};
 
 /// What is measured beside the faults, in the order of the page.
-const SECTIONS: [&str; 8] =
-    ["pressure", "mariadb", "cost", "growth", "client-port", "sysbench", "rejoin", "status"];
+const SECTIONS: [&str; 10] = [
+    "saturation-mariadb",
+    "long-statement",
+    "pressure",
+    "mariadb",
+    "cost",
+    "growth",
+    "client-port",
+    "sysbench",
+    "rejoin",
+    "status",
+];
 
 /// Measures failover, switchover and running cost of real servers on this machine.
 #[derive(Parser)]
@@ -38,6 +50,15 @@ struct Arguments {
     /// Runs of every fault; four times as many of switchovers and under pressure.
     #[arg(long, default_value_t = 5, env = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     runs: u32,
+    /// Crashes of each system after 30 s at saturation.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
+    saturation_runs: u32,
+    /// Seconds at saturation before the late crash.
+    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    long_load: u64,
+    /// The agent of the previous release, whose outage after `kill -9` at light load is the target.
+    #[arg(long)]
+    previous: Option<PathBuf>,
     /// The Markdown file, with the picture beside it; docs/bench.md for a whole run, else target/bench.md.
     #[arg(long)]
     out: Option<PathBuf>,
@@ -80,7 +101,7 @@ fn section_of(name: &str) -> &str {
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let known: Vec<&str> =
-        Fault::ALL.map(Fault::name).into_iter().chain([waits::PEER]).chain(SECTIONS).collect();
+        Fault::ALL.map(Fault::name).into_iter().chain([waits::PEER, "saturation"]).chain(SECTIONS).collect();
     if arguments.list {
         println!("{}", known.join("\n"));
         return Ok(());
@@ -100,7 +121,7 @@ fn main() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let _busy = pressure::Busy::start(arguments.busy)?;
     let page = runtime.block_on(Box::pin(measure(&arguments, &options, &out)))?;
-    let text = page.over(&std::fs::read_to_string(&out).unwrap_or_default());
+    let text = page.merge_into(&std::fs::read_to_string(&out).unwrap_or_default(), &stamp(&arguments));
     write(&out, &text)?;
     println!("{text}");
     ensure!(page.failed.is_empty(), "not measured: {}", page.failed.join("; "));
@@ -109,13 +130,18 @@ fn main() -> Result<()> {
 
 async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result<Page> {
     let mut page = Page::default();
-    page.paragraph(&heading(arguments, &options.base));
-    let gaps = waits::on_mysql(&mut page, arguments, options).await?;
+    let mut gaps = Vec::new();
+    if arguments.wants("saturation") {
+        gaps = saturation::on_mysql(&mut page, arguments, options).await;
+    }
+    gaps.extend(waits::on_mysql(&mut page, arguments, options).await?);
     if !gaps.is_empty() {
         write(&out.with_extension("svg"), &picture::svg(&gaps, &options.base.version))?;
     }
     for name in SECTIONS.into_iter().filter(|name| arguments.wants(name)) {
         let done = match name {
+            "saturation-mariadb" => saturation::on_mariadb(&mut page, arguments, options).await,
+            "long-statement" => long_statement::measure(&mut page, options).await,
             "pressure" => pressure::measure(&mut page, arguments, options).await,
             "mariadb" => waits::on_mariadb(&mut page, arguments, options).await,
             "cost" => cost::measure(&mut page, options).await,
@@ -130,7 +156,8 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
     Ok(page)
 }
 
-fn heading(arguments: &Arguments, base: &Base) -> String {
+/// Returns the line that says when and where a section was measured.
+fn stamp(arguments: &Arguments) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
@@ -139,11 +166,10 @@ fn heading(arguments: &Arguments, base: &Base) -> String {
         threads => format!(" with {threads} threads a core that only compute"),
     };
     format!(
-        "# Measured\n\nOne run of `make bench` on {}: MySQL {} on one machine of {cores} cores ({}), which all servers, agents and\n\
-         clients share{busy}. Cells have the median, and in brackets the least and the greatest value. **Bold** misses its target.",
+        "*Xenon {}, {}, {cores} cores ({}){busy}.*",
+        env!("CARGO_PKG_VERSION"),
         jiff::Zoned::now().date(),
-        base.version,
-        model.map_or("of no name", |(_, name)| name),
+        model.map_or("unknown model", |(_, name)| name),
     )
 }
 

@@ -22,7 +22,7 @@ impl Numbers {
     /// Milliseconds as a cell: the median, the least and the greatest in one unit.
     pub(crate) fn times(&self) -> String {
         let (by, digits) = match self.median() {
-            ms if ms.is_nan() => return shown(ms),
+            ms if self.0.len() < 2 => return shown(ms),
             1_000.0.. => (1e3, 2),
             100.0.. => (1.0, 0),
             _ => (1.0, 1),
@@ -32,7 +32,11 @@ impl Numbers {
 
     /// The same of whole numbers.
     pub(crate) fn counts(&self) -> String {
-        format!("{:.0} ({:.0}–{:.0})", self.median(), self.min(), self.max())
+        match self.values() {
+            [] => "–".to_owned(),
+            [only] => format!("{only:.0}"),
+            _ => format!("{:.0} ({:.0}–{:.0})", self.median(), self.min(), self.max()),
+        }
     }
 
     pub(crate) fn values(&self) -> &[f64] {

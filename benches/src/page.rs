@@ -2,10 +2,7 @@
 
 use anyhow::Result;
 
-/// What stands below this line in a page that is written again stays.
-const KEPT: &str = "<!-- make bench writes this page down to here -->\n";
-
-/// Markdown, and what could not be measured for it.
+/// The measured sections as Markdown, and the measurements that failed.
 #[derive(Debug, Default)]
 pub(crate) struct Page {
     text: String,
@@ -41,10 +38,18 @@ impl Page {
         result.map_err(note).ok()
     }
 
-    /// The whole of it, in place of the page that was there.
-    pub(crate) fn over(&self, before: &str) -> String {
-        let failed: String = self.failed.iter().map(|what| format!("Not measured: {what}\n\n")).collect();
-        format!("{}{failed}{KEPT}{}", self.text, before.split_once(KEPT).map_or("", |(_, kept)| kept))
+    /// Returns `before` with the measured sections replaced or appended, each ending with `stamp`. Other sections stay.
+    pub(crate) fn merge_into(&self, before: &str, stamp: &str) -> String {
+        const HEADING: &str = "\n## ";
+        let mut sections: Vec<String> = before.split(HEADING).map(str::to_owned).collect();
+        for measured in format!("\n{}", self.text).split(HEADING).skip(1) {
+            let section = format!("{}\n\n{stamp}\n", measured.trim_end());
+            match sections.iter_mut().find(|old| old.lines().next() == measured.lines().next()) {
+                Some(old) => *old = section,
+                None => sections.push(section),
+            }
+        }
+        sections.join(HEADING)
     }
 }
 
@@ -58,15 +63,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_is_named_and_what_was_written_by_hand_stays() {
+    fn replaces_only_the_measured_sections() {
         let mut page = Page::default();
         assert_eq!(page.keep::<u8>("peer", Err(anyhow::anyhow!("it hangs\nits log"))), None);
+        assert_eq!(page.failed, ["peer (it hangs)"]);
+        page.section("A", "method");
         page.table(&["what", "ms"], &[vec!["ours".to_owned(), judged("9".to_owned(), false)]]);
+        page.section("C", "new");
         assert_eq!(
-            page.over(&format!("old numbers\n{KEPT}by hand\n")),
-            format!(
-                "| what | ms |\n|---|--:|\n| ours | **9** |\n\nNot measured: peer (it hangs)\n\n{KEPT}by hand\n"
-            )
+            page.merge_into("# Title\n\n## A\n\nold\n\n## B\n\nkept\n", "today"),
+            "# Title\n\n## A\n\nmethod\n\n| what | ms |\n|---|--:|\n| ours | **9** |\n\ntoday\n\n## B\n\nkept\n\n## C\n\nnew\n\ntoday\n"
         );
     }
 }

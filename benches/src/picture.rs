@@ -1,13 +1,13 @@
-//! The gaps as a picture: for each fault a bar of ours and one of the peer's on a logarithmic scale, with every run.
+//! Draws the outages: one bar per fault and system on a logarithmic scale, with a dot for every run.
 
 use crate::numbers::{Numbers, shown};
 
 const WIDTH: f64 = 960.0;
 /// The titles' column, and the room behind the scale.
-const LEFT: f64 = 370.0;
+const LEFT: f64 = 400.0;
 const RIGHT: f64 = 50.0;
 const TOP: f64 = 84.0;
-const ROW: f64 = 40.0;
+const ROW: f64 = 56.0;
 const BAR: f64 = 14.0;
 /// The scale, from a millisecond on, each ten times the one before.
 const MARKS: [&str; 6] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s", "100 s"];
@@ -16,13 +16,13 @@ const INK: &str = "#1b2733";
 const FAINT: &str = "#6b7885";
 const OURS: &str = "#1f9d8b";
 const PEER: &str = "#e08a1e";
+const FASTEST_PEER: &str = "#8a5a9e";
 
 /// One fault, milliseconds.
 pub(crate) struct Row {
-    pub(crate) title: &'static str,
-    pub(crate) ours: Numbers,
-    /// Empty where it was not measured.
-    pub(crate) peer: Numbers,
+    pub(crate) title: String,
+    /// Xenon, default Group Replication, and the fastest Group Replication. A series that was not measured is empty.
+    pub(crate) series: [Numbers; 3],
 }
 
 /// The picture as SVG.
@@ -32,7 +32,7 @@ pub(crate) fn svg(rows: &[Row], version: &str) -> String {
     let mut lines = vec![format!(
         r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" font-family="system-ui, Helvetica, Arial, sans-serif" font-size="12" fill="{INK}" role="img" aria-label="How long clients wait">
 <rect width="{WIDTH}" height="{height}" rx="10" fill="#ffffff"/>
-<text x="28" y="38" font-size="20" font-weight="600">How long clients wait: <tspan fill="{OURS}">Xenon</tspan> and <tspan fill="{PEER}">Group Replication</tspan></text>
+<text x="28" y="38" font-size="20" font-weight="600">How long clients wait: <tspan fill="{OURS}">Xenon</tspan>, <tspan fill="{PEER}">Group Replication</tspan>, <tspan fill="{FASTEST_PEER}">its fastest detection</tspan></text>
 <text x="28" y="60" font-size="13" fill="{FAINT}">MySQL {version} on one machine. Bars are medians, dots are runs; the scale is logarithmic.</text>"##
     )];
     for (power, label) in (0..).zip(MARKS) {
@@ -41,16 +41,22 @@ pub(crate) fn svg(rows: &[Row], version: &str) -> String {
             r##"<path d="M{x:.1} {TOP}V{foot}" stroke="#e3e8ed"/><text x="{x:.1}" y="{y}" fill="{FAINT}" text-anchor="middle">{label}</text>"##
         ));
     }
-    for (place, Row { title, ours, peer }) in rows.iter().enumerate() {
+    for (place, Row { title, series }) in rows.iter().enumerate() {
         let middle = TOP + ROW * (place as f64 + 0.5);
         lines.push(format!(
             r#"<text x="{}" y="{}" font-size="13" text-anchor="end">{title}</text>"#,
             LEFT - 12.0,
             middle + 4.0
         ));
-        let apart = if peer.values().is_empty() { 0.0 } else { BAR / 2.0 + 1.0 };
-        lines
-            .extend([bar(ours, middle - apart, OURS), bar(peer, middle + apart, PEER)].into_iter().flatten());
+        let measured: Vec<_> = series
+            .iter()
+            .zip([OURS, PEER, FASTEST_PEER])
+            .filter(|(numbers, _)| !numbers.values().is_empty())
+            .collect();
+        for (index, (numbers, colour)) in measured.iter().enumerate() {
+            let offset = index as f64 - (measured.len() - 1) as f64 / 2.0;
+            lines.extend(bar(numbers, middle + offset * (BAR + 2.0), colour));
+        }
     }
     lines.join("\n") + "\n</svg>\n"
 }
@@ -81,9 +87,8 @@ mod tests {
     fn the_scale_is_logarithmic_and_every_run_is_there() {
         assert!((x(10.0) - LEFT - (x(1_000.0) - x(100.0))).abs() < 1e-9);
         let row = |peer| Row {
-            title: "a fault",
-            ours: Numbers::new(vec![9.0, 11.0, 30.0]),
-            peer: Numbers::new(peer),
+            title: "a fault".to_owned(),
+            series: [Numbers::new(vec![9.0, 11.0, 30.0]), Numbers::new(peer), Numbers::default()],
         };
         let svg = svg(&[row(vec![21_000.0]), row(Vec::new())], "9.7.4");
         assert_eq!(svg.matches("<circle").count(), 7);

@@ -1,6 +1,6 @@
 //! Transactions through the client port and through HAProxy: throughput, and errors and pauses in planned switchovers.
 
-mod load;
+pub(crate) mod load;
 
 use crate::growth::resident_kib;
 use crate::load::{ANSWER_TIMEOUT, applied, connect, server};
@@ -9,7 +9,7 @@ use crate::page::{Page, judged};
 use crate::system::{COMES_UP, Kind, System};
 use crate::through::{Peer, free_port, start_haproxy};
 use anyhow::{Context, Result, ensure};
-use load::{DATA, Load, THREADS};
+use load::{Load, Workload};
 use mysql_async::prelude::Queryable;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,6 +17,11 @@ use tokio::time::{sleep, timeout};
 use xenon_api::{Reply, Request};
 use xenon_testkit::{LocalCluster, Options};
 
+const WORKLOAD: Workload = Workload {
+    name: "oltp_read_write",
+    threads: 16,
+    options: &["--tables=4", "--table-size=10000", "--rand-type=uniform"],
+};
 /// An even number, so that each route goes first equally often.
 const ROUNDS: usize = 8;
 const ROUND: Duration = Duration::from_secs(3);
@@ -33,7 +38,7 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
     let haproxy = sample_haproxy(cluster)?;
     // First, because later connections would reuse memory that the load has freed.
     let idle_kib = idle_connection_kib(cluster, primary).await?;
-    load::prepare(cluster, server(cluster, primary)?).await?;
+    load::prepare(WORKLOAD, cluster, server(cluster, primary)?).await?;
 
     // One agent against one HAProxy process.
     let routes = [cluster.node(primary)?.clients(), haproxy.address.clone()];
@@ -42,7 +47,8 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
         let mut pair = [0.0; 2];
         for route in [round % 2, (round + 1) % 2] {
             applied(cluster, primary).await?;
-            pair[route] = throughput(cluster, &routes[route..=route]).await?;
+            pair[route] =
+                Load::start(WORKLOAD, cluster, &routes[route..=route]).await?.throughput(ROUND).await?;
             rates[route].push(pair[route]);
         }
         ratios.push(pair[0] / pair[1]);
@@ -50,11 +56,9 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
     page.section(
         "Transactions through the client port",
         &format!(
-            "`sysbench oltp_read_write --threads={THREADS} {}`, without TLS, on {}.\n\
+            "`{WORKLOAD}`, without TLS.\n\
              HAProxy runs [the sample configuration](samples/haproxy.cfg). Throughput is measured in {ROUNDS} alternating rounds of {} s \
              for each route.",
-            DATA.join(" "),
-            jiff::Zoned::now().date(),
             ROUND.as_secs(),
         ),
     );
@@ -129,16 +133,6 @@ async fn idle_connection_kib(cluster: &LocalCluster, node: usize) -> Result<f64>
     Ok((resident_kib(&agent)? - before) / IDLE_CONNECTIONS as f64)
 }
 
-/// Returns the transactions per second of one round.
-async fn throughput(cluster: &LocalCluster, addresses: &[String]) -> Result<f64> {
-    let load = Load::start(cluster, addresses).await?;
-    let commits = || load.record.borrow().commits.len();
-    let (before, begun) = (commits(), Instant::now());
-    sleep(ROUND).await;
-    load.record.has_changed().context("sysbench exited")?;
-    Ok((commits() - before) as f64 / begun.elapsed().as_secs_f64())
-}
-
 /// The results of a series of switchovers under one load.
 #[derive(Debug, Default)]
 struct Switchovers {
@@ -156,14 +150,14 @@ impl Switchovers {
         let mut primary = cluster.wait_all_following(2, COMES_UP).await?.value;
         applied(cluster, primary).await?;
         let (mut result, deadlocks_before) = (Self::default(), innodb_deadlocks(cluster).await?);
-        let mut load = Load::start(cluster, addresses).await?;
+        let mut load = Load::start(WORKLOAD, cluster, addresses).await?;
         for number in 1..=count {
             let begun = Instant::now();
             primary = result.switch_over(cluster, primary).await?;
             load.wait_for_all_threads().await?;
             let record = load.record.borrow();
             let pause = record.longest_gap(begun, |_| true);
-            let wait = (0..THREADS).map(|thread| record.longest_gap(begun, |by| by == thread)).max();
+            let wait = (0..WORKLOAD.threads).map(|thread| record.longest_gap(begun, |by| by == thread)).max();
             result.pauses_ms.push(pause.as_secs_f64() * 1e3);
             result.waits_ms.push(wait.unwrap_or_default().as_secs_f64() * 1e3);
             eprintln!("switchover {number} of {count}: pause {pause:.0?}, errors so far {:?}", record.errors);

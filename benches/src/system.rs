@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use xenon_testkit::{LocalCluster, Options, Sql, wait_until};
+use xenon_testkit::{Base, Family, LocalCluster, Options, Sql, wait_until};
 
 /// A cluster comes up, or heals, within this.
 pub(crate) const COMES_UP: Duration = Duration::from_secs(120);
@@ -54,6 +54,21 @@ impl System {
             }
         };
         System { name: name.to_owned(), kind, options }
+    }
+
+    pub(crate) fn without_flow_control(options: &Options) -> System {
+        let mut system =
+            System { name: "Xenon, no flow control".to_owned(), ..System::of(Kind::Agents, options) };
+        system.options.agent_keys.push(("flow-control".to_owned(), "enabled".to_owned(), false.into()));
+        system
+    }
+
+    /// Group Replication that expels a member as soon as its fixed detection period of five seconds ends.
+    pub(crate) fn fastest_group(options: &Options) -> System {
+        let mut system =
+            System { name: "Group Replication, fastest".to_owned(), ..System::of(Kind::Group, options) };
+        system.options.server_lines.push("loose-group-replication-member-expel-timeout=0".to_owned());
+        system
     }
 
     /// A new cluster that serves.
@@ -159,4 +174,10 @@ async fn primary_of_group(cluster: &LocalCluster) -> Result<usize> {
         .iter()
         .position(|node| node.address.to_string() == host)
         .with_context(|| format!("no node is {host}"))
+}
+
+/// Returns `options` with the server that `MARIADB_BASEDIR` names.
+pub(crate) fn on_mariadb(options: &Options) -> Result<Options> {
+    let directory = std::env::var_os("MARIADB_BASEDIR").context("MARIADB_BASEDIR is not set")?;
+    Ok(Options { base: Base::of(Family::MariaDb, directory.as_ref())?, ..options.clone() })
 }

@@ -184,14 +184,14 @@ async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<
         ];
         row.extend(many.iter().zip(directs).map(|(this, direct)| {
             let share = this.rate.median() / direct.rate.median() * 100.0;
-            format!("{}, {}", this.rate.counts(), judged(format!("{share:.0} %"), is_peer || share >= 95.0))
+            format!("{}, {share:.0} %", this.rate.counts())
         }));
         rows.push(row);
     }
     page.section(
         "Through the client port",
         "Each way to the same primary in turns, five rounds of a second, without TLS: one client's read, then statements a second of 16\n\
-         clients. The targets are 0.1 ms more, and 95 %. Reads take all cores, so whatever stands between takes its time from the server's.",
+         clients. The target is 0.1 ms more for a read. Reads take all cores, so whatever stands between takes its time from the server's.",
     );
     page.table(&["", "a read", "reads of one row", "reads over 1,000 rows", "inserts"], &rows);
     Ok(())

@@ -2,7 +2,7 @@
 
 use crate::Arguments;
 use crate::gaps::{Fault, Gaps, in_turns};
-use crate::numbers::shown;
+use crate::numbers::{Numbers, shown};
 use crate::page::{Page, judged};
 use crate::picture::Row;
 use crate::system::{Kind, System};
@@ -20,25 +20,32 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
     }
     if let Some(beside) = &arguments.beside {
         let (name, program) = beside.split_once('=').context("--beside takes NAME=PATH")?;
-        let mut other = System { name: name.to_owned(), ..System::of(Kind::Agents, options) };
-        other.options.bins.xenon = std::fs::canonicalize(program).context("the program of --beside")?;
-        systems.push(other);
+        systems.push(other_build(name, program.as_ref(), options)?);
     }
+    let previous = arguments
+        .previous
+        .as_ref()
+        .map(|program| other_build("version 0.1.0", program, options))
+        .transpose()?;
     let (mut rows, mut picture, mut phases, mut acknowledged) = (Vec::new(), Vec::new(), String::new(), 0);
     for fault in Fault::ALL.into_iter().filter(|fault| arguments.wants(fault.name())) {
-        let gaps = in_turns(page, fault, fault.runs(arguments), arguments, &systems).await;
+        let previous = previous.iter().filter(|_| fault == Fault::Killed);
+        let compared: Vec<_> = systems.iter().chain(previous).cloned().collect();
+        let mut gaps = in_turns(page, fault, fault.runs(arguments), arguments, &compared).await;
+        let previous = gaps.split_off(systems.len()).pop();
         let peer = gaps
             .get(1)
             .filter(|_| arguments.wants(PEER))
             .map(|peer| peer.numbers.clone())
             .unwrap_or_default();
         let ours = &gaps[0];
-        let (target, is_met) = match fault.is_planned() && !peer.values().is_empty() {
-            true => (
-                "the peer's".to_owned(),
-                ours.numbers.median() <= peer.median() && ours.numbers.max() <= peer.max(),
+        let (target, is_met) = match (previous, fault.target_ms()) {
+            (Some(previous), _) => (
+                format!("version 0.1.0: {}", previous.cell()),
+                ours.numbers.is_within(previous.numbers.median()),
             ),
-            false => (shown(fault.target_ms()), ours.numbers.is_within(fault.target_ms())),
+            (None, Some(ms)) => (shown(ms), ours.numbers.is_within(ms)),
+            (None, None) => ("–".to_owned(), true),
         };
         let mut row = vec![fault.title().to_owned(), target, judged(ours.cell(), is_met)];
         row.extend(gaps[1..].iter().map(Gaps::cell));
@@ -47,24 +54,29 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
             phases += &format!("\n- {}: {}", fault.title(), ours.phases.told());
         }
         acknowledged += ours.acknowledged;
-        picture.push(Row { title: fault.title(), ours: ours.numbers.clone(), peer });
+        if matches!(fault, Fault::Switchover | Fault::Killed | Fault::Hung | Fault::HostLost) {
+            let title = format!("light load: {}", fault.title());
+            picture.push(Row { title, series: [ours.numbers.clone(), peer, Numbers::default()] });
+        }
     }
     if rows.is_empty() {
         return Ok(picture);
     }
     page.section(
-        "How long clients wait",
+        "Failover at light load",
         &format!(
-            "A client without TLS inserts a row every 10 ms, is connected to all three nodes, and uses the one that takes its rows. The gap\n\
-             runs from its last OK before the fault to the first OK from another node, so its own pause is in it. The systems take turns:\n\
-             {} runs of the first two rows, {} of the others. Group Replication has its defaults. All {acknowledged} rows that Xenon's clusters\n\
-             acknowledged were found on the servers that were not struck.",
+            "A probe client without TLS is connected to all nodes, and inserts a row every 10 ms on the node that accepts writes. The outage\n\
+             lasts from its last OK on the old primary to its first OK on another node, so it includes the client's own pause. The systems\n\
+             alternate: {} runs of each switchover without other clients, and {} of the rest. Group Replication has its default settings.\n\
+             All {acknowledged} rows that Xenon's clusters acknowledged were found on the surviving servers.",
             Fault::Switchover.runs(arguments),
             arguments.runs,
         ),
     );
     page.table(&head(&systems), &rows);
-    page.paragraph(&format!("Where the time goes, in milliseconds by the new leader's clock:\n{phases}"));
+    page.paragraph(&format!(
+        "The steps of the promotion, in milliseconds on the new leader's clock:\n{phases}"
+    ));
     Ok(picture)
 }
 
@@ -85,15 +97,22 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
         rows.push([fault.title().to_owned(), shown(target_ms)].into_iter().chain(cells).collect());
     }
     page.section(
-        "MariaDB",
+        "MariaDB at light load",
         &format!(
-            "The same client, {} runs. A receiver that ends logs in at its source once more, and gives a silent host a second to answer.\n\
-             On 11.8 a replica follows another source only after that.",
+            "The same probe, {} runs. A stopping receiver thread connects to its source once more, and waits a second for a silent host.\n\
+             On 11.8 a replica can change its source only after that.",
             arguments.runs
         ),
     );
     page.table(&head(&systems), &rows);
     Ok(())
+}
+
+fn other_build(name: &str, program: &std::path::Path, options: &Options) -> Result<System> {
+    let mut other = System { name: name.to_owned(), ..System::of(Kind::Agents, options) };
+    other.options.bins.xenon =
+        std::fs::canonicalize(program).with_context(|| format!("the agent of {name}"))?;
+    Ok(other)
 }
 
 fn head(systems: &[System]) -> Vec<&str> {

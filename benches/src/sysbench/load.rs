@@ -11,9 +11,21 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use xenon_testkit::{Account, LocalCluster};
 
-pub(super) const THREADS: usize = 16;
-pub(super) const DATA: [&str; 3] = ["--tables=4", "--table-size=10000", "--rand-type=uniform"];
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/sysbench/read_write.lua");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/sysbench/retrying.lua");
+
+/// One of sysbench's workloads with its parameters.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Workload {
+    pub(crate) name: &'static str,
+    pub(crate) threads: usize,
+    pub(crate) options: &'static [&'static str],
+}
+
+impl std::fmt::Display for Workload {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "sysbench {} --threads={} {}", self.name, self.threads, self.options.join(" "))
+    }
+}
 
 /// The output of a run so far.
 #[derive(Debug, Default)]
@@ -36,16 +48,22 @@ impl Record {
 }
 
 /// A sysbench process, which runs until this value is dropped.
-pub(super) struct Load {
+pub(crate) struct Load {
+    threads: usize,
     pub(super) record: watch::Receiver<Record>,
     _process: Child,
 }
 
 impl Load {
     /// Spreads the threads over the addresses, and waits until all of them commit.
-    pub(super) async fn start(cluster: &LocalCluster, addresses: &[String]) -> Result<Self> {
-        let mut process = command(cluster, addresses)?
-            .args([&format!("--threads={THREADS}"), "--time=0", "--verbosity=0", SCRIPT, "run"])
+    pub(crate) async fn start(
+        workload: Workload,
+        cluster: &LocalCluster,
+        addresses: &[String],
+    ) -> Result<Self> {
+        let mut process = command(workload, cluster, addresses)?
+            .env("XENON_WORKLOAD", workload.name)
+            .args([&format!("--threads={}", workload.threads), "--time=0", "--verbosity=0", SCRIPT, "run"])
             .stdout(Stdio::piped())
             .spawn()?;
         let mut lines = BufReader::new(process.stdout.take().context("a pipe")?).lines();
@@ -61,16 +79,25 @@ impl Load {
                 });
             }
         });
-        let mut load = Self { record, _process: process };
+        let mut load = Self { threads: workload.threads, record, _process: process };
         load.wait_for_all_threads().await?;
         Ok(load)
+    }
+
+    /// Lets the load run for `duration`, and returns its transactions per second.
+    pub(crate) async fn throughput(&self, duration: Duration) -> Result<f64> {
+        let commits = || self.record.borrow().commits.len();
+        let (before, begun) = (commits(), Instant::now());
+        tokio::time::sleep(duration).await;
+        self.record.has_changed().context("sysbench exited")?;
+        Ok((commits() - before) as f64 / begun.elapsed().as_secs_f64())
     }
 
     /// Waits until every thread has committed again.
     pub(super) async fn wait_for_all_threads(&mut self) -> Result<()> {
         let known = self.record.borrow().commits.len();
         let all = self.record.wait_for(|record| {
-            (0..THREADS).all(|thread| record.commits.iter().skip(known).any(|(_, by)| *by == thread))
+            (0..self.threads).all(|thread| record.commits.iter().skip(known).any(|(_, by)| *by == thread))
         });
         let have_committed = timeout(ANSWER_TIMEOUT, all).await.is_ok_and(|all| all.is_ok());
         ensure!(have_committed, "sysbench exited or stalled after: {}", self.record.borrow().last_message);
@@ -79,8 +106,8 @@ impl Load {
 }
 
 /// Creates and fills sysbench's tables.
-pub(super) async fn prepare(cluster: &LocalCluster, primary: String) -> Result<()> {
-    let output = command(cluster, &[primary])?.args(["oltp_read_write", "prepare"]).output();
+pub(crate) async fn prepare(workload: Workload, cluster: &LocalCluster, primary: String) -> Result<()> {
+    let output = command(workload, cluster, &[primary])?.args([workload.name, "prepare"]).output();
     let output =
         timeout(ANSWER_TIMEOUT, output).await?.context("cannot start sysbench (scripts/setup bench)")?;
     ensure!(output.status.success(), "sysbench prepare: {}", String::from_utf8_lossy(&output.stdout));
@@ -88,7 +115,7 @@ pub(super) async fn prepare(cluster: &LocalCluster, primary: String) -> Result<(
 }
 
 /// The addresses must have the same port, because sysbench combines every host with every port.
-fn command(cluster: &LocalCluster, addresses: &[String]) -> Result<Command> {
+fn command(workload: Workload, cluster: &LocalCluster, addresses: &[String]) -> Result<Command> {
     let (hosts, ports): (Vec<_>, Vec<_>) =
         addresses.iter().filter_map(|address| address.split_once(':')).unzip();
     let (Account { user, password }, login) =
@@ -100,7 +127,7 @@ fn command(cluster: &LocalCluster, addresses: &[String]) -> Result<Command> {
         .arg(format!("--config-file={}", login.display()))
         .arg(format!("--mysql-host={}", hosts.join(",")))
         .arg(format!("--mysql-port={}", ports.first().context("an address")?))
-        .args(DATA)
+        .args(workload.options)
         .stdin(Stdio::null())
         .kill_on_drop(true);
     Ok(command)

@@ -1,8 +1,8 @@
--- sysbench's oltp_read_write with an application's error handling: it retries a transaction, on a new connection unless the
+-- The workload XENON_WORKLOAD with an application's error handling: it retries a transaction, on a new connection unless the
 -- error was 1213. Prints "commit THREAD" for each transaction, and "error CODE" for each 1213 and for a transaction's first
 -- other error. Further errors of that transaction only reflect how often it is retried.
 
-require("oltp_read_write")
+require(os.getenv("XENON_WORKLOAD"))
 
 local ffi = require("ffi")
 ffi.cdef("int usleep(unsigned int);")
