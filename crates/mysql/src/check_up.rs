@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use xenon_gtid::Uuid;
 use xenon_plan::observation::{ReceiverState, Replication};
 
+use crate::greeting::Greeting;
 use crate::link::{Link, Login, Over, Purpose, Rows, text, until};
 use crate::observe::{FILTERS, leaves_out, replication_of};
 use crate::{Dialect, MysqlClient, MysqlClientOptions, PeerTls, Secret, SqlError};
@@ -216,7 +217,7 @@ pub async fn source_at(
     Ok(replication.filter(runs).and_then(|replication| replication.source_uuid))
 }
 
-async fn log_in(
+pub(crate) async fn log_in(
     host: &str,
     port: u16,
     user: &str,
@@ -236,16 +237,25 @@ async fn log_in(
     let over = tls.over();
     let mut login = Login { user: user.to_owned(), password: password.clone(), over };
     let opened = Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await;
-    if *tls != PeerTls::Unverified {
+    let may_be_tls_failure = matches!(
+        opened,
+        Err(SqlError::Unsupported { .. } | SqlError::Unreachable { .. } | SqlError::Lost { .. })
+    );
+    if !may_be_tls_failure || !matches!(tls, PeerTls::Preferred | PeerTls::Unverified) {
         return opened;
     }
-    let Err(error @ SqlError::Unsupported { .. }) = opened else { return opened };
-    // A replica of MariaDB goes on without TLS where its source has no certificate, whatever it is told.
-    login.over = Over::PlainTcp;
-    match Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await {
-        Ok(link) if link.dialect().is_mariadb() => Ok(link),
-        _ => Err(error),
+    let replica_would_connect = |greeting: Greeting| match greeting.offers_tls {
+        true => greeting.may_lack_tls_12(),
+        // A MariaDB replica falls back to clear text by itself.
+        false => greeting.dialect.is_mariadb() || greeting.dialect.is_57() && *tls == PeerTls::Preferred,
+    };
+    let greeting = Greeting::read(host, port, until.saturating_duration_since(Instant::now())).await;
+    if !greeting.is_some_and(replica_would_connect) {
+        return opened;
     }
+    // These logins read no rows of applications, and the password is not sent in clear text.
+    login.over = Over::PlainTcp;
+    Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ impl FromDriver for SqlError {
             Error::Driver(DriverError::ConnectionClosed) => Self::lost(what, "closed by the server"),
             Error::Driver(DriverError::NoClientSslFlagFromServer) => Self::unsupported(
                 what,
-                "this server offers no TLS; give it certificates or switch TLS for replication off",
+                "this server offers no TLS; give it a certificate (mysql_ssl_rsa_setup) or set replication.ssl to false",
             ),
             // For an account that it does not have, a server names any plugin, so that clients do not learn which
             // accounts exist.

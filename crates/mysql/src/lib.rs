@@ -36,6 +36,7 @@ mod dialect;
 mod disk;
 mod duties;
 mod error;
+mod greeting;
 mod lag;
 mod link;
 mod literal;

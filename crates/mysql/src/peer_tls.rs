@@ -1,16 +1,23 @@
 //! TLS of the connections to another member's server: replication, copies and the agent's own logins.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::SqlError;
+use crate::greeting::Greeting;
 use crate::link::Over;
 use crate::literal::quoted_line;
+
+/// A source that does not greet within this is assumed to offer TLS.
+const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The protection of a connection to another member's server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerTls {
     /// The connection is not encrypted.
     Off,
+    /// As `Unverified`, but MySQL 5.7 connects without TLS to a server that has no certificate.
+    Preferred,
     /// The connection is encrypted, and any certificate is accepted.
     Unverified,
     /// The server's certificate must be signed by a CA in this file. There is no fallback to clear text.
@@ -18,10 +25,11 @@ pub enum PeerTls {
 }
 
 impl PeerTls {
-    /// Combines `replication.ssl` and `replication.ssl-ca`.
-    pub fn new(ssl: bool, ca: Option<&Path>) -> Self {
+    /// Combines `replication.ssl`, `replication.ssl-fallback` and `replication.ssl-ca`.
+    pub fn new(ssl: bool, fallback: bool, ca: Option<&Path>) -> Self {
         match ca {
             Some(ca) => Self::Verified(ca.to_owned()),
+            None if ssl && fallback => Self::Preferred,
             None if ssl => Self::Unverified,
             None => Self::Off,
         }
@@ -34,15 +42,24 @@ impl PeerTls {
     pub(crate) fn ca(&self) -> Option<&Path> {
         match self {
             Self::Verified(ca) => Some(ca),
-            Self::Off | Self::Unverified => None,
+            Self::Off | Self::Preferred | Self::Unverified => None,
         }
+    }
+
+    /// Returns the protection with which a MySQL 5.7 replica connects to this source.
+    pub(crate) async fn for_57_source(&self, host: &str, port: u16) -> &Self {
+        let falls_back = *self == Self::Preferred
+            && Greeting::read(host, port, GREETING_TIMEOUT)
+                .await
+                .is_some_and(|greeting| !greeting.offers_tls);
+        if falls_back { &Self::Off } else { self }
     }
 
     /// Returns the transport of the agent's own login.
     pub(crate) fn over(&self) -> Over {
         match self {
             Self::Off => Over::PlainTcp,
-            Self::Unverified => Over::Tls,
+            Self::Preferred | Self::Unverified => Over::Tls,
             Self::Verified(ca) => Over::VerifiedTls(ca.clone()),
         }
     }

@@ -58,7 +58,11 @@ impl Context {
             inputs,
             replication_user: config.replication.user.clone(),
             replication_password: config.replication.passwd.expose().into(),
-            replication_tls: PeerTls::new(config.replication.ssl, config.replication.ssl_ca.as_deref()),
+            replication_tls: PeerTls::new(
+                config.replication.ssl,
+                config.replication.ssl_fallback,
+                config.replication.ssl_ca.as_deref(),
+            ),
             primary_variables: variables(&config.mysql.master_sysvars),
             replica_variables: variables(&config.mysql.slave_sysvars),
             marker_timeout: MARKER_TIMEOUT_MIN.max(election.saturating_mul(3)),

@@ -384,6 +384,8 @@ impl Control {
         if self.dialect()?.is_mariadb() {
             return self.mariadb_point_at(source, user, password, tls, deadline).await;
         }
+        let is_57 = self.dialect()?.is_57();
+        let tls = if is_57 { tls.for_57_source(&source.host, source.port).await } else { tls };
         let until = until(deadline);
         let link = self.link()?;
         let state = observe::observe(link, true, until).await?;
@@ -421,6 +423,9 @@ impl Control {
             options.push_str(&format!(
                 ", {prefix}CONNECT_RETRY = 1, {prefix}RETRY_COUNT = 4294967295, {prefix}HEARTBEAT_PERIOD = 1"
             ));
+        } else if is_57 {
+            // Its previous source may have had a certificate while this one has none, or the reverse.
+            options.push_str(&format!(", {prefix}SSL = {}", u8::from(tls.is_on())));
         }
         let sql = format!("{} {options} FOR CHANNEL ''", words.change_source);
         link.run(&what, sql, until).await
