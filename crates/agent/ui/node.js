@@ -207,7 +207,7 @@ function server(node, { mysql, mysqld, gives }) {
     gives &&
       pair(
         'Serves a copy',
-        `to ${gives.to} by ${gives.method}, ${bytes(gives.bytes_done)} of ${bytes(gives.bytes_total)}, ${bytes(gives.bytes_per_s ?? 0)}/s`,
+        `to ${gives.to} by ${gives.logical ? 'logical' : gives.method}, ${bytes(gives.bytes_done)} of ${bytes(gives.bytes_total)}, ${bytes(gives.bytes_per_s ?? 0)}/s`,
       ),
     mysqld.last_error && pair('Last exit', mysqld.last_error),
     mysql.last_error && pair('Last error', mysql.last_error),

@@ -20,6 +20,7 @@ const METHODS = [
   ['clone', 'CLONE'],
   ['xtrabackup', 'xtrabackup'],
   ['mariabackup', 'mariabackup'],
+  ['logical', 'logical copy'],
 ];
 
 /**

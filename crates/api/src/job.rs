@@ -205,8 +205,11 @@ pub struct GivenCopy {
     /// The recipient.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub to: NodeId,
-    /// The copy method.
+    /// The copy method, unless `logical` is true.
     pub method: CopyMethod,
+    /// The copy is a logical one. `method` is then `clone`, because older agents reject a status with an unknown method.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub logical: bool,
     /// Bytes that have arrived, as the recipient reports.
     pub bytes_done: u64,
     /// Bytes to copy, as far as known; 0 = not yet known.
@@ -217,6 +220,11 @@ pub struct GivenCopy {
 }
 
 impl GivenCopy {
+    /// Returns the method that is in use.
+    pub fn actual_method(&self) -> CopyMethod {
+        if self.logical { CopyMethod::Logical } else { self.method }
+    }
+
     /// Progress, of 100; at most 99 before the copy has ended.
     pub fn percent(&self) -> u64 {
         self.bytes_done.saturating_mul(100).checked_div(self.bytes_total).unwrap_or(0).min(99)
@@ -277,6 +285,9 @@ pub struct DonorFacts {
     /// The tools for streams on its host.
     #[serde(default)]
     pub tools: Vec<ToolFacts>,
+    /// Whether it can serve a logical copy, or why not. Agents that do not know the method omit it.
+    #[serde(default)]
+    pub logical: Option<Result<(), String>>,
 }
 
 /// A tool that copies by stream, as installed on a host.

@@ -28,7 +28,7 @@ pub fn planned(status: &NodeStatus) -> Option<String> {
 pub fn gives(status: &NodeStatus) -> Option<String> {
     let copy = status.gives.as_ref()?;
     let (done, total) = (copy.bytes_done >> 20, copy.bytes_total >> 20);
-    let (to, method) = (&copy.to, copy.method.word());
+    let (to, method) = (&copy.to, copy.actual_method().word());
     let speed = copy.bytes_per_s >> 20;
     Some(format!(
         "serves a copy of its data to {to} by {method}: {done} of {total} MiB, {}%, {speed} MiB/s",

@@ -11,7 +11,8 @@
 //! | cut off what only a dead primary has | [`binlog_tail_outside`], [`keep_tail`], [`Rewind`] |
 //! | compare tables of two servers | [`MysqlClient::snapshot`], [`Control::apply_until`] |
 //! | copy a server's data, prove a copy, put it in place | [`MysqlClient::clone_data`], [`Scratch`], [`Swap`] |
-//! | copy by stream with xtrabackup or mariabackup, MariaDB's only way | [`find_kit`], [`Give`], [`Take`], [`prepare_copy`], [`make_whole`] |
+//! | copy by stream with xtrabackup or mariabackup | [`find_kit`], [`Give`], [`Take`], [`prepare_copy`], [`make_whole`] |
+//! | copy over SQL, without a tool | [`Export`], [`Load`] |
 //! | make a backup, check it, bring it back | [`take_backup`], [`check_backup`], [`copy_backup`] |
 //! | see and enable scheduled events | [`MysqlClient::doings`], [`MysqlClient::enable_event`] |
 //! | make, drop and list accounts, set variables | [`MysqlClient::create_account`], [`MysqlClient::set_globals`] |
@@ -41,6 +42,7 @@ mod lag;
 mod link;
 mod literal;
 mod locks;
+mod logical;
 mod logins;
 mod mariadb;
 mod mysql57;
@@ -67,7 +69,7 @@ mod work;
 pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use backup::{
     BackupFile, BackupOrigin, BackupPhase, BackupProgress, BackupRequest, BackupRoom, Manifest, ServerKind,
-    abandon_backup, check_backup, check_backup_target, copy_backup, read_backup, take_backup,
+    abandon_backup, backup_method, check_backup, check_backup_target, copy_backup, read_backup, take_backup,
 };
 pub use check_up::{ServerSettings, ServerThread, is_encrypted_at, rights_at, source_at};
 pub use control::{
@@ -75,8 +77,8 @@ pub use control::{
     StillWriting, Stopped,
 };
 pub use copy::{
-    CloneFrom, CloneLimits, CloneRequest, Cloned, CopyError, CopyProgress, Donor, FolderFacts, Keyring,
-    Layout, LeftOut, LogsOutside, Scratch, ScratchOptions, ServerFacts, Swap, SwapState, WorkFolder,
+    CloneFrom, CloneLimits, CloneRequest, Cloned, CopyError, CopyProgress, Donor, ExternalFiles, FolderFacts,
+    Keyring, Layout, LeftOut, LogsOutside, Scratch, ScratchOptions, ServerFacts, Swap, SwapState, WorkFolder,
     check_complete, check_keys, clone_missing, folder_facts, keep_settings, own_like, strip_identity,
     sync_all, sync_made_at_start, while_kept_down,
 };
@@ -88,6 +90,7 @@ pub use disk::{
     keep_dropped, keep_server_id, position_on_disk, relay_ranges, relay_rest, rename_server, replica_tail,
     start_options,
 };
+pub use logical::{Export, Load};
 pub use mariadb::copies::written_at;
 pub use mariadb::definers::PrivilegedObject;
 pub use mysql_client::MysqlClient;

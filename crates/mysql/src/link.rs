@@ -155,6 +155,11 @@ impl Link {
         self.dialect
     }
 
+    /// Returns the options with which the login succeeded.
+    pub(crate) fn options(&self) -> Option<mysql_async::Opts> {
+        self.conn.as_ref().map(|conn| conn.opts().clone())
+    }
+
     /// How long ago the server answered on this link.
     pub(crate) fn quiet_for(&self) -> Duration {
         self.answered.elapsed()

@@ -18,6 +18,11 @@ pub(crate) fn quoted(text: &str) -> String {
     out
 }
 
+/// Quotes the name of a schema, table or column.
+pub(crate) fn identifier(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
 /// As [`quoted`], for the places whose grammar takes no line break (hosts, accounts, passwords of replication).
 pub(crate) fn quoted_line(what: &str, text: &str) -> Result<String, SqlError> {
     if text.chars().any(|c| matches!(c, '\n' | '\r' | '\0')) {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use xenon_gtid::GtidSet;
 
 use crate::link::{Link, Purpose, text, until};
-use crate::literal::quoted;
+use crate::literal::{identifier, quoted};
 use crate::{MysqlClient, SqlError, Table};
 
 const OPENING: &str = "opening a snapshot of the tables";
@@ -138,8 +138,4 @@ impl Snapshot {
         // Warnings come without a state; this is the general one.
         Err(SqlError::Server { what: SUMMING.to_owned(), code, state: "HY000".to_owned(), message })
     }
-}
-
-fn identifier(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }

@@ -32,6 +32,7 @@ mod host_setup;
 mod http;
 mod imported_dump;
 mod large;
+mod logical_copy;
 mod lost_acknowledgement;
 mod lost_rows;
 mod majority_lost;

@@ -70,7 +70,7 @@ fn render(measured: &Measured, health: Option<&Health>, format: Format) -> Strin
     put_last_promotion(&mut page, measured);
     put_jobs(&mut page, &measured.node.metric_counters, status.job.as_ref());
     if let Some(copy) = &status.gives {
-        let labels = [copy.to.as_str(), copy.method.word()];
+        let labels = [copy.to.as_str(), copy.actual_method().word()];
         page.put(&names::GIVEN_DONE, &labels, copy.bytes_done);
         page.put(&names::GIVEN_TOTAL, &labels, copy.bytes_total);
     }

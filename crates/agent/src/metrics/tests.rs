@@ -72,6 +72,7 @@ pub(crate) fn full() -> Measured {
         gives: Some(GivenCopy {
             to: NodeId::new("10.0.0.2:8801"),
             method: CopyMethod::Clone,
+            logical: false,
             bytes_done: 30,
             bytes_total: 90,
             bytes_per_s: 7,

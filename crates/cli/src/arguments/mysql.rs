@@ -175,7 +175,7 @@ pub(crate) struct RebuildArguments {
     /// Donor to copy from; without it the best one: an up-to-date replica rather than the primary.
     #[arg(long, value_name = "NODE", value_hint = ValueHint::Other)]
     pub(crate) from: Option<String>,
-    /// Copy method; without it CLONE where both servers support it, else a tool that both hosts have.
+    /// Copy method; without it CLONE where both servers support it, else a tool that both hosts have, else a logical copy.
     #[arg(long, value_enum)]
     pub(crate) method: Option<MethodWord>,
     /// Rebuild although too few other nodes are healthy, or the data folder's own disk is not mounted.
@@ -201,4 +201,6 @@ pub(crate) enum MethodWord {
     Xtrabackup,
     /// A stream of mariabackup: for MariaDB.
     Mariabackup,
+    /// Rows and definitions over SQL: slower, but needs no other program.
+    Logical,
 }

@@ -31,6 +31,7 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
         MethodWord::Clone => CopyMethod::Clone,
         MethodWord::Xtrabackup => CopyMethod::Xtrabackup,
         MethodWord::Mariabackup => CopyMethod::Mariabackup,
+        MethodWord::Logical => CopyMethod::Logical,
     });
     let request = Request::Rebuild(RebuildOptions {
         from,

@@ -305,7 +305,7 @@ fn what_a_person_must_know_stands_below_the_table() {
     let mut donor = primary();
     let (to, method) = (NodeId::from("10.0.0.2:8801"), CopyMethod::Clone);
     let (bytes_done, bytes_total, bytes_per_s) = (30 << 20, 120 << 20, 12 << 20);
-    donor.gives = Some(GivenCopy { to, method, bytes_done, bytes_total, bytes_per_s });
+    donor.gives = Some(GivenCopy { to, method, logical: false, bytes_done, bytes_total, bytes_per_s });
     assert_eq!(
         warnings("10.0.0.1:8801", &[there(donor)]),
         ["10.0.0.1:8801: serves a copy of its data to 10.0.0.2:8801 by clone: 30 of 120 MiB, 25%, 12 MiB/s"]

@@ -12,6 +12,7 @@
 mod check;
 mod files;
 mod manifest;
+mod method;
 mod pages;
 mod replace;
 mod restore;
@@ -20,6 +21,7 @@ mod take;
 
 pub use check::BackupRoom;
 pub use manifest::{BackupFile, BackupOrigin, Manifest, ServerKind};
+pub use method::backup_method;
 pub use restore::{check_backup, copy_backup, read_backup};
 pub use take::{
     BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_target, take_backup,

@@ -1,4 +1,4 @@
-//! The copy of a backup where the server has no CLONE: its tool sends a stream, which is unpacked beside.
+//! The copy of a backup without CLONE: the stream of a backup tool or of a logical copy, received on the same host.
 
 use std::path::Path;
 
@@ -11,18 +11,17 @@ use crate::stream::{
     CopyPosition, Give, Kit, ServeRequest, StreamLimits, Take, Tool, find_kit, forget_given, memory_bytes,
     prepare_copy, read_position, tidy_copy,
 };
-use crate::{CopyError, Dialect, ServerVersion, WorkFolder};
+use crate::{CopyError, Dialect, Export, KitPlaces, Load, ScratchOptions, ServerVersion, WorkFolder};
 
 const WHAT: &str = "making a backup";
 /// In the agent's own folder: the tool's temporary files, apart from those of a copy for another node.
 const FOLDER: &str = "stream-backup";
 
 /// The tool of this host, which must be of the server's own series.
-pub(super) async fn kit(order: &BackupRequest, server: &str) -> Result<Kit, CopyError> {
-    let impossible = |why: String| CopyError::impossible(WHAT, why);
-    let is_57 = Dialect::of(server)?.is_57();
+pub(super) async fn kit(places: &KitPlaces, server: &str) -> Result<Kit, String> {
+    let is_57 = Dialect::of(server).is_ok_and(|dialect| dialect.is_57());
     let tool = if is_57 { Tool::Xtrabackup } else { Tool::Mariabackup };
-    let kit = find_kit(tool, &order.stream.places).await.map_err(impossible)?;
+    let kit = find_kit(tool, places).await?;
     let series = |text: &str| ServerVersion::parse(text).map(|version| (version.major, version.minor));
     if series(&kit.version) == if is_57 { Some((2, 4)) } else { series(server) } {
         return Ok(kit);
@@ -33,25 +32,26 @@ pub(super) async fn kit(order: &BackupRequest, server: &str) -> Result<Kit, Copy
             kit.program.display(),
             kit.version
         );
-        return Err(impossible(why));
+        return Err(why);
     }
     let why = format!(
         "{} is {}, and the server is {server}: install mariadb-backup of the server's series",
         kit.program.display(),
         kit.version
     );
-    Err(impossible(why))
+    Err(why)
 }
 
 /// Copies the server into `to`, in the work folder, and prepares the copy. Gives its position. Dropping the future ends
 /// the programs.
 pub(super) async fn copy_itself(
     order: &BackupRequest,
-    kit: &Kit,
+    version: &str,
     data_dir: &Path,
     (work, to): (&WorkFolder, &Path),
     (progress, estimate): (&watch::Sender<BackupProgress>, u64),
 ) -> Result<CopyPosition, CopyError> {
+    let kit = &kit(&order.stream.places, version).await.map_err(|why| CopyError::impossible(WHAT, why))?;
     let meta = order.mysqld.meta_dir.clone();
     let own = blocking(move || WorkFolder::open(&meta, FOLDER, &meta)).await?;
     let limits = StreamLimits::default();
@@ -84,6 +84,25 @@ pub(super) async fn copy_itself(
         Ok(position)
     })
     .await
+}
+
+/// Loads a logical copy of the server into `to`.
+pub(super) async fn copy_logically(
+    order: &BackupRequest,
+    scratch: &ScratchOptions,
+    to: &Path,
+    (progress, estimate): (&watch::Sender<BackupProgress>, u64),
+) -> Result<CopyPosition, CopyError> {
+    let mut load = Load::start(scratch, to).await?;
+    let mut export = Export::start(&order.mysql_client, order.throttle_mib_per_s).await?;
+    let mut done = 0;
+    while let Some(piece) = export.next().await? {
+        done += piece.len() as u64;
+        load.write(piece).await?;
+        tell(progress, BackupPhase::Copy, done, estimate.max(done));
+    }
+    load.finish().await?;
+    Ok(CopyPosition::of_logical_copy(to))
 }
 
 /// Ends and removes what a backup by stream has left in the agent's own folder.

@@ -1,4 +1,4 @@
-//! Making a backup: copied by CLONE, or by a tool where the server has none, proved by a server that starts on it, summed, and only
+//! Making a backup: copied by CLONE, by a tool or logically, proved by a server that starts on it, summed, and only
 //! then named.
 //!
 //! The server that proves it works on the backup itself, not on a copy of it: so the very bytes that are kept are
@@ -10,11 +10,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::watch;
+use xenon_plan::rebuild::CopyMethod;
 
 use super::check::check_target;
 use super::files::{digest, list, tidy};
 use super::replace::{may_replace, replace};
-use super::{BackupOrigin, BackupRoom, DATA, MANIFEST, MANIFEST_SUM, Manifest, ServerKind, stream};
+use super::{
+    BackupOrigin, BackupRoom, DATA, MANIFEST, MANIFEST_SUM, Manifest, ServerKind, backup_method, stream,
+};
 use crate::copy::{blocking, sync_folder};
 use crate::{
     CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Dialect, Layout, MysqlClient,
@@ -99,33 +102,7 @@ pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupRoom, Co
     if let Some(old) = &room.replaces {
         may_replace(old, &order.origin, &room.to)?;
     }
-    let facts = order.mysql_client.facts(QUERY_TIMEOUT).await?;
-    let (left_out, since) = match Dialect::of(&facts.version)?.has_clone() {
-        false => {
-            stream::kit(order, &facts.version).await?;
-            let left_out = order.mysql_client.left_out_by_stream(QUERY_TIMEOUT).await?;
-            (left_out, "the tool that copies it does not copy their engine")
-        }
-        true => (order.mysql_client.left_out_by_clone(QUERY_TIMEOUT).await?, "CLONE copies InnoDB only"),
-    };
-    if left_out.count > 0 {
-        let why = format!(
-            "{} table(s) would be in it without their rows, since {since}: {}; convert them (ALTER TABLE … \
-             ENGINE=InnoDB) or drop them",
-            left_out.count,
-            left_out.names.join(", ")
-        );
-        return Err(CopyError::impossible("making a backup", why));
-    }
-    let outside = order.mysql_client.files_outside(QUERY_TIMEOUT).await?;
-    if !outside.is_empty() {
-        let why = format!(
-            "these lie outside of the data folder, and a backup has the folder alone: {}; recreate their tables \
-             without DATA DIRECTORY",
-            outside.join(", ")
-        );
-        return Err(CopyError::impossible("making a backup", why));
-    }
+    backup_method(&order.mysql_client, &order.stream.places).await?;
     Ok(room)
 }
 
@@ -188,17 +165,22 @@ async fn make(
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: PROVE_MIB };
 
     tell(progress, BackupPhase::Copy, 0, room.data_bytes);
-    let facts = match server {
-        ServerKind::Mysql if dialect.has_clone() => {
+    let method = backup_method(&order.mysql_client, &order.stream.places).await?;
+    let facts = match method {
+        CopyMethod::Clone => {
             clone_itself(order, &data, progress, cancel.clone()).await?;
             check_complete(&data)?;
             tell(progress, BackupPhase::Prove, 0, 0);
             unless_cancelled(cancel.clone(), prove(&options, &data)).await?
         }
         _ => {
-            let kit = stream::kit(order, &before.version).await?;
             let (to, told) = ((&work, data.as_path()), (progress, room.data_bytes));
-            let copied = stream::copy_itself(order, &kit, &data_dir, to, told);
+            let copied = Box::pin(async {
+                match method {
+                    CopyMethod::Logical => stream::copy_logically(order, &options, &data, told).await,
+                    _ => stream::copy_itself(order, &before.version, &data_dir, to, told).await,
+                }
+            });
             let position = unless_cancelled(cancel.clone(), copied).await?;
             tell(progress, BackupPhase::Prove, 0, 0);
             let proved = async { Ok(make_whole(&options, &data, &position).await?) };
@@ -233,12 +215,7 @@ async fn make(
     let manifest = Manifest {
         format: Manifest::FORMAT,
         origin: order.origin.clone(),
-        method: match server {
-            ServerKind::Mysql if dialect.has_clone() => "clone",
-            ServerKind::Mysql => "xtrabackup",
-            ServerKind::MariaDb => "mariabackup",
-        }
-        .to_owned(),
+        method: method.word().to_owned(),
         server,
         server_version: facts.version,
         server_uuid,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use xenon_plan::rebuild::CopyMethod;
+
 use crate::control::Control;
 use crate::link::{text, until};
 use crate::process::version_of;
@@ -20,6 +22,32 @@ pub struct LeftOut {
 }
 
 impl MysqlClient {
+    /// Returns the reason why CLONE or a backup tool would not copy all data of this server, if there is one.
+    ///
+    /// # Errors
+    /// See [`SqlError`].
+    pub async fn physical_copy_obstacle(
+        &self,
+        method: CopyMethod,
+        deadline: Duration,
+    ) -> Result<Option<String>, SqlError> {
+        let outside = self.files_outside(deadline).await?;
+        if !outside.is_empty() {
+            return Ok(Some(format!(
+                "it has tablespaces outside of the data folder: {}",
+                outside.join(", ")
+            )));
+        }
+        let (LeftOut { count, names }, which) = match method {
+            CopyMethod::Clone => (
+                self.left_out_by_clone(deadline).await?,
+                "that are not InnoDB, whose rows CLONE does not copy",
+            ),
+            _ => (self.left_out_by_stream(deadline).await?, "whose rows no tool copies"),
+        };
+        Ok((count > 0).then(|| format!("it has {count} table(s) {which}: {}", names.join(", "))))
+    }
+
     /// The tables of applications that a CLONE of this server would copy without their rows (MyISAM, CSV, ARCHIVE …).
     /// A copy that must lose nothing is not made while there are any.
     ///

@@ -12,10 +12,12 @@
 //! Nothing here removes a data folder: [`Swap`] renames the old one, and [`WorkFolder::remove`] removes nothing that
 //! it has not made (W4).
 
+mod blank;
 mod clone;
 mod donor;
 mod engine_files;
 mod error;
+mod external;
 mod facts;
 mod kept;
 mod kept_down;
@@ -35,6 +37,7 @@ pub(crate) use work_folder::{MARK, sync_folder};
 pub use clone::{CloneFrom, CloneLimits, CloneRequest, Cloned, Donor};
 pub use donor::{LeftOut, clone_missing};
 pub use error::CopyError;
+pub use external::ExternalFiles;
 pub use facts::{
     FolderFacts, ServerFacts, check_complete, folder_facts, own_like, strip_identity, sync_all,
     sync_made_at_start,

@@ -81,8 +81,21 @@ impl Scratch {
             sync_folder(clear.parent().unwrap_or(&clear))
         })
         .await?;
-        let mut arguments = common(options, &data).await?;
-        arguments.extend(QUICK.iter().map(OsString::from));
+        Self::initialize(options, &data, &QUICK, until, deadline).await?;
+        let more = [&QUICK[..], &["--plugin-load-add=mysql_clone.so"]].concat();
+        Self::start(options, data, &more, until, deadline).await
+    }
+
+    /// Creates MySQL's system tables in `data`.
+    pub(super) async fn initialize(
+        options: &ScratchOptions,
+        data: &Path,
+        more: &[&str],
+        until: Instant,
+        deadline: Duration,
+    ) -> Result<(), CopyError> {
+        let mut arguments = common(options, data).await?;
+        arguments.extend(more.iter().map(OsString::from));
         arguments.push("--initialize-insecure".into());
         let what = "initialising a scratch mysqld";
         let mysqld = run(options, &arguments)?;
@@ -94,8 +107,7 @@ impl Scratch {
         if record.code != Some(0) {
             return Err(CopyError::Scratch { what: what.to_owned(), said: record.to_string() });
         }
-        let more = [&QUICK[..], &["--plugin-load-add=mysql_clone.so"]].concat();
-        Self::start(options, data, &more, until, deadline).await
+        Ok(())
     }
 
     /// Starts on a copied data folder: InnoDB applies the copy's redo log, so a start that succeeds proves the copy,
@@ -232,7 +244,7 @@ impl Scratch {
     }
 }
 
-pub(super) async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
+async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
     let path = PathBuf::from(format!("/proc/{}", mysqld.pid()));
     mysqld.kill().map_err(|error| CopyError::io("cannot kill", &path, error))?;
     mysqld.gone(GONE_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
@@ -251,7 +263,7 @@ fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
 }
 
 /// All arguments but those of the occasion.
-pub(super) async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
+async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
     let dialect: Dialect = version_of(&options.mysqld.mysqld).await?;
     let (mysqld, work) = (options.mysqld.clone(), options.work.path().to_owned());
     let (passed, user) = blocking(move || {
@@ -318,7 +330,7 @@ pub(super) async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<
     Ok(arguments)
 }
 
-pub(super) fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
+fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
     let work = options.work.path();
     let path = work.join("scratch.out");
     let open = || OpenOptions::new().create(true).append(true).open(&path);
@@ -330,7 +342,7 @@ pub(super) fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<My
     Ok(spawn(&options.mysqld.mysqld, arguments, out, err, (log, length), &SafeSection::default())?)
 }
 
-pub(super) fn too_slow(what: &str, after: Duration) -> CopyError {
+fn too_slow(what: &str, after: Duration) -> CopyError {
     CopyError::TooSlow {
         what: what.to_owned(),
         state: "it is not finished",

@@ -22,6 +22,17 @@ pub enum CopyPosition {
     MariaDb(GtidSet),
 }
 
+impl CopyPosition {
+    /// Returns the empty position of a logical copy, whose data holds its GTIDs already. Blocking.
+    pub fn of_logical_copy(folder: &Path) -> Self {
+        if crate::copy::is_of_mariadb(folder) {
+            Self::MariaDb(GtidSet::new())
+        } else {
+            Self::Gtids(GtidSet::new())
+        }
+    }
+}
+
 /// Reads it from the copy in `folder`. Blocking.
 ///
 /// # Errors

@@ -216,13 +216,26 @@ async fn choose_method(
     }
     let (tools, no_clone_here) = host.copy_tools().await;
     let version = request.recipient.version.clone();
-    let here = Side { id: request.me.to_string(), version, no_clone: no_clone_here, tools };
+    let here = Side { id: request.me.to_string(), version, no_clone: no_clone_here, no_logical: None, tools };
     let tools = facts.tools.iter().map(|tool| ToolSeen {
         way: tool.method,
         found: tool.version.clone().ok_or_else(|| tool.lacks.clone()),
     });
-    let donor =
-        Side { id: donor.to_owned(), version: facts.version.clone(), no_clone, tools: tools.collect() };
+    let no_logical = match &facts.logical {
+        None => Some("its agent is too old for logical copies: upgrade it".to_owned()),
+        // Repairing the account is cheaper than a slow copy, and replication needs the account afterwards.
+        Some(Ok(())) if cause == BlockCause::DonorLogin && request.wanted.is_none() => {
+            Some("it is used only with --method logical while the account is wrong".to_owned())
+        }
+        Some(support) => support.clone().err(),
+    };
+    let donor = Side {
+        id: donor.to_owned(),
+        version: facts.version.clone(),
+        no_clone,
+        no_logical,
+        tools: tools.collect(),
+    };
     choose_way(request.wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why, hint))
 }
 
@@ -250,6 +263,7 @@ fn way_in_words(way: CopyMethod, facts: &DonorFacts) -> String {
     let tool = facts.tools.iter().find(|tool| tool.method == way);
     match (way, tool.and_then(|tool| tool.version.as_deref())) {
         (CopyMethod::Clone, _) => "the servers' own CLONE".to_owned(),
+        (CopyMethod::Logical, _) => "a logical copy through the agents".to_owned(),
         (way, version) => {
             format!("a stream of {} {} through the agents", way.word(), version.unwrap_or_default())
         }

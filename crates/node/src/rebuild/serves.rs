@@ -5,7 +5,7 @@ use super::{Job, Rebuild};
 use crate::action::Action;
 use crate::{Context, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{GivenCopy, Reply, Request, Response};
+use xenon_api::{CopyMethod, GivenCopy, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_plan::rebuild::Phase;
 
@@ -41,9 +41,11 @@ impl Rebuild {
         };
         let Some(donor) = job.journal.donor.as_ref().filter(|_| !waits) else { return };
         job.donor_told = (!over).then_some(now);
+        let logical = job.journal.way == CopyMethod::Logical;
         let copy = GivenCopy {
             to: me.clone(),
-            method: job.journal.way,
+            method: if logical { CopyMethod::Clone } else { job.journal.way },
+            logical,
             bytes_done: job.progress.done,
             bytes_total: job.progress.total,
             bytes_per_s: job.progress.bytes_per_s(),

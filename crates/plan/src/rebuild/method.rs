@@ -1,4 +1,4 @@
-//! How a copy is made: by the servers themselves, or by a tool's stream.
+//! How a copy is made: by the servers themselves, by a tool's stream, or logically.
 
 use super::donor::{clones, series, server_name};
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,8 @@ pub enum CopyMethod {
     Xtrabackup,
     /// A stream of mariabackup.
     Mariabackup,
+    /// Rows and definitions that the agents read and load over SQL. It needs no other program.
+    Logical,
 }
 
 impl CopyMethod {
@@ -24,6 +26,7 @@ impl CopyMethod {
             CopyMethod::Clone => "clone",
             CopyMethod::Xtrabackup => "xtrabackup",
             CopyMethod::Mariabackup => "mariabackup",
+            CopyMethod::Logical => "logical",
         }
     }
 }
@@ -46,6 +49,8 @@ pub struct Side {
     pub version: String,
     /// Why its server cannot take part in a CLONE.
     pub no_clone: Option<String>,
+    /// Why it cannot take part in a logical copy.
+    pub no_logical: Option<String>,
     /// The tools on its host.
     pub tools: Vec<ToolSeen>,
 }
@@ -98,6 +103,9 @@ fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
     if way == CopyMethod::Clone {
         return side.no_clone.as_ref().map(|why| format!("{id}: {why}"));
     }
+    if way == CopyMethod::Logical {
+        return side.no_logical.as_ref().map(|why| format!("{id}: {why}"));
+    }
     let Some(tool) = side.tools.iter().find(|tool| tool.way == way) else {
         return Some(format!("{id}: its agent does not know of {}", way.word()));
     };
@@ -127,8 +135,8 @@ fn objections(way: CopyMethod, donor: &Side, recipient: &Side) -> Vec<String> {
     apart.into_iter().chain([donor, recipient].iter().filter_map(|side| lacks(way, side, server))).collect()
 }
 
-/// CLONE where both servers can, else the tool that suits the server, where both hosts have it; with MariaDB always its
-/// tool. What an operator wants is taken, or refused with the reason.
+/// Chooses the first possible method: CLONE, the backup tool that suits the server, or a logical copy. A method that the
+/// operator names is used, or refused with the reason.
 ///
 /// # Errors
 /// What is lacking on which host, and what to install.
@@ -146,35 +154,23 @@ pub fn choose_way(wanted: Option<CopyMethod>, donor: &Side, recipient: &Side) ->
         };
         return Err(format!("no copy by {}: {}{hint}", way.word(), why.join("; ")));
     }
-    if is_mariadb(&donor.version) || is_mariadb(&recipient.version) {
-        let why = objections(CopyMethod::Mariabackup, donor, recipient);
-        return match why.is_empty() {
-            true => Ok(CopyMethod::Mariabackup),
-            false => Err(format!("MariaDB is copied by mariadb-backup alone: {}", why.join("; "))),
-        };
+    let versions = [&donor.version, &recipient.version];
+    let methods: &[CopyMethod] = if versions.iter().any(|version| is_mariadb(version)) {
+        &[CopyMethod::Mariabackup, CopyMethod::Logical]
+    } else if versions.iter().any(|version| series(version) == "5.7") {
+        &[CopyMethod::Xtrabackup, CopyMethod::Logical]
+    } else {
+        &[CopyMethod::Clone, CopyMethod::Xtrabackup, CopyMethod::Logical]
+    };
+    let mut reasons = Vec::new();
+    for &method in methods {
+        let why = objections(method, donor, recipient);
+        if why.is_empty() {
+            return Ok(method);
+        }
+        reasons.push(format!("by {}: {}", method.word(), why.join("; ")));
     }
-    let tool = CopyMethod::Xtrabackup;
-    if [donor, recipient].iter().any(|side| series(&side.version) == "5.7") {
-        let why = objections(tool, donor, recipient);
-        return match why.is_empty() {
-            true => Ok(tool),
-            false => Err(format!("MySQL 5.7 is copied by Percona XtraBackup 2.4 alone: {}", why.join("; "))),
-        };
-    }
-    let clone = objections(CopyMethod::Clone, donor, recipient);
-    if clone.is_empty() {
-        return Ok(CopyMethod::Clone);
-    }
-    let stream = objections(tool, donor, recipient);
-    if stream.is_empty() {
-        return Ok(tool);
-    }
-    Err(format!(
-        "there is no way to copy: by CLONE: {}; by {}: {}",
-        clone.join("; "),
-        tool.word(),
-        stream.join("; ")
-    ))
+    Err(format!("there is no way to copy: {}", reasons.join("; ")))
 }
 
 #[cfg(test)]
@@ -188,6 +184,7 @@ mod tests {
             id: id.to_owned(),
             version: version.to_owned(),
             no_clone: None,
+            no_logical: Some("its agent is too old".to_owned()),
             tools: vec![
                 ToolSeen { way: CopyMethod::Xtrabackup, found },
                 ToolSeen { way: CopyMethod::Mariabackup, found: maria },
@@ -263,16 +260,35 @@ mod tests {
     }
 
     #[test]
-    fn mysql_5_7_needs_one_tool_and_no_other() {
+    fn mysql_5_7_is_not_cloned() {
         let (donor, here) =
             (side("d", "5.7.44-log", Some("2.4.29")), side("r", "5.7.44-log", Some("2.4.29")));
         assert_eq!(choose_way(None, &donor, &here), Ok(CopyMethod::Xtrabackup));
         // A node without data does not know its server's version.
         for here in [side("r", "5.7.44-log", None), side("r", "", None)] {
             let why = choose_way(None, &donor, &here).expect_err("no tool");
-            assert!(why.contains("XtraBackup 2.4 alone: r: xtrabackup is not"), "{why}");
+            assert!(why.contains("by xtrabackup: r: xtrabackup is not"), "{why}");
             assert!(!why.contains("CLONE"), "{why}");
         }
+    }
+
+    #[test]
+    fn a_logical_copy_is_the_last_choice() {
+        let current = |id, version, tool| Side { no_logical: None, ..side(id, version, tool) };
+        for (version, tool, method) in [
+            ("8.4.3", None, CopyMethod::Clone),
+            ("5.7.20", Some("2.4.29"), CopyMethod::Xtrabackup),
+            ("5.7.20", None, CopyMethod::Logical),
+            ("10.11.19-MariaDB", None, CopyMethod::Logical),
+        ] {
+            assert_eq!(
+                choose_way(None, &current("d", version, tool), &current("r", version, tool)),
+                Ok(method)
+            );
+        }
+        let why =
+            choose_way(None, &side("d", "5.7.44", None), &current("r", "", None)).expect_err("an old donor");
+        assert!(why.contains("by logical: d: its agent is too old"), "{why}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod clean;
 mod compare;
+mod logical;
 mod room;
 mod stream;
 mod work;
@@ -10,7 +11,7 @@ pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
 pub(crate) use room::{note_disk, outside_bytes, room};
 pub(crate) use stream::{
-    ServeRequest, StreamCopyRequest, donor_for_streams, forget_given, give, no_clone_here, tool_of, tools,
+    ServeRequest, StreamCopyRequest, describe_for_streams, forget_given, give, no_clone_here, tools,
 };
 
 use serde::{Deserialize, Serialize};
@@ -19,11 +20,11 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{
-    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, MysqlClient, MysqldOptions,
-    PeerTls, Scratch, ScratchOptions, Secret, Swap, SwapState, while_kept_down,
+    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout, MysqlClient,
+    MysqldOptions, PeerTls, Scratch, ScratchOptions, Secret, Swap, SwapState, while_kept_down,
 };
 use xenon_node::Told;
-use xenon_plan::rebuild::OnDisk;
+use xenon_plan::rebuild::{CopyMethod, OnDisk};
 
 /// How long a donor's server may take to list its tables.
 const ASK: Duration = Duration::from_secs(10);
@@ -53,6 +54,9 @@ pub(crate) struct CopyPaths {
     /// The transactions that the copy has, where its data does not say it all. Agents of earlier versions lack it.
     #[serde(default)]
     executed: GtidSet,
+    /// The old data's tablespaces outside the data directory.
+    #[serde(default)]
+    external: ExternalFiles,
 }
 
 /// What a phase needs to know.
@@ -71,7 +75,7 @@ pub(crate) struct CopyRequest {
     pub(crate) places: CopyPaths,
     /// Names the old data's folder.
     pub(crate) stamp: String,
-    /// By the stream of a tool; without it by CLONE.
+    /// By a stream through the agents; without it by CLONE.
     pub(crate) stream: Option<StreamCopyRequest>,
     /// W3: how to keep what only the old data has; without it all of that is kept.
     pub(crate) dropped: Option<Dropped>,
@@ -185,6 +189,7 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
     };
     check_keys(&order.mysqld).await?;
     let (options, stamp) = (order.mysqld.clone(), order.stamp.clone());
+    let tell = tell.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
         let (like, had_data) = model(&layout);
@@ -197,7 +202,12 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
             xenon_mysql::own_like(&copy, &like)?;
         }
         xenon_mysql::sync_all(&copy)?;
-        Ok(CopyPaths { swap: Some(Swap::plan(layout, &copy, &stamp)?), had_data, executed })
+        let external = ExternalFiles::find(&options, &layout.data, &stamp)?;
+        for file in external.kept() {
+            let line = format!("an old tablespace will be kept as {}: remove it afterwards", file.display());
+            let _ = tell.blocking_send(Told::Line(line));
+        }
+        Ok(CopyPaths { swap: Some(Swap::plan(layout, &copy, &stamp)?), had_data, executed, external })
     })
     .await
 }
@@ -232,7 +242,7 @@ pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
         {
             tracing::warn!(%error, "the note of the old data's disk could not be removed");
         }
-        replace(&order, &swap, || swap.forward())
+        replace(&order, &swap, || order.places.external.move_aside().and_then(|()| swap.forward()))
     })
     .await
 }
@@ -261,7 +271,7 @@ pub(crate) async fn put_back(order: &CopyRequest) -> Result<(), String> {
             // Then what is in the data folder is the old data, or all that is left.
             return Ok(());
         }
-        replace(&order, &swap, || swap.undo())
+        replace(&order, &swap, || order.places.external.put_back().and_then(|()| swap.undo()))
     })
     .await
 }
@@ -299,33 +309,13 @@ fn log_bytes(data: &Path) -> u64 {
     logs.filter_map(|entry| entry.metadata().ok()).map(|meta| meta.len()).sum()
 }
 
-/// Neither a CLONE nor a stream can place what is elsewhere.
-pub(crate) async fn nothing_outside(mysql_client: &MysqlClient) -> Result<(), String> {
-    let outside = mysql_client.files_outside(ASK).await.map_err(|error| error.to_string())?;
-    if outside.is_empty() {
-        return Ok(());
-    }
-    Err(format!(
-        "tablespaces of its server are outside of the data folder, and cannot be copied: {}; recreate their tables \
-         without DATA DIRECTORY",
-        outside.join(", ")
-    ))
-}
-
 /// As a donor: checks that all can be copied, loads the CLONE plugin, and gives the size of the data.
 pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64, String> {
     if mysql_client.is_mariadb(ASK).await.map_err(|error| error.to_string())? {
         return Err("its server is MariaDB, which has no CLONE".to_owned());
     }
-    nothing_outside(mysql_client).await?;
-    let left_out = mysql_client.left_out_by_clone(ASK).await.map_err(|error| error.to_string())?;
-    if left_out.count > 0 {
-        return Err(format!(
-            "it has {} table(s) that are not InnoDB, whose rows CLONE does not copy: {}",
-            left_out.count,
-            left_out.names.join(", ")
-        ));
-    }
+    let obstacle = mysql_client.physical_copy_obstacle(CopyMethod::Clone, ASK).await;
+    obstacle.map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
     let loaded = async { mysql_client.control(ASK).await?.load_clone_plugin(ASK).await };
     loaded.await.map_err(|error| format!("its server cannot be a donor: {error}"))?;
     data_bytes(data).await

@@ -1,16 +1,19 @@
 //! W4: copying by the stream of a backup tool, both ends: the tool's output through the agents' own channel (no SSH).
 
-use super::{ASK, COPY, CopyRequest, SCRATCH_MIB, Tell, blocking, model, work};
+use super::{ASK, COPY, CopyRequest, SCRATCH_MIB, Tell, blocking, logical, model, work};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
-use xenon_api::{Call, PATH_CALL, PATH_STREAM, PROTOCOL_VERSION, Reply, Request, Response, StreamRequest};
-use xenon_channel::{Bytes, Client, Outflow, StreamBounds};
+use xenon_api::{
+    Call, DonorFacts, PATH_CALL, PATH_STREAM, PROTOCOL_VERSION, Reply, Request, Response, StreamRequest,
+    ToolFacts,
+};
+use xenon_channel::{Bytes, Client, Inflow, Outflow, StreamBounds};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysql::{
     CopyPosition, Give, Kit, KitPlaces, Layout, MysqlClient, MysqldOptions, ScratchOptions, StreamLimits,
-    Take, Tool, WorkFolder, end_marked, find_kit, written_at,
+    Take, Tool, WorkFolder, find_kit, written_at,
 };
 use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, ToolSeen, server_name};
@@ -27,6 +30,8 @@ const TELL_EVERY: Duration = Duration::from_millis(200);
 /// The stream holds the data, and the log that was written meanwhile: so many times the data, and so much beside it,
 /// is more than any. The disk is looked after by its own limit.
 const STREAM_TIMES: u64 = 4;
+/// SQL text can be much larger than the compressed tables that it comes from.
+const LOGICAL_TIMES: u64 = 100;
 const STREAM_BESIDE: u64 = 64 << 30;
 
 /// How a copy by stream is asked for and received.
@@ -35,7 +40,7 @@ pub(crate) struct StreamCopyRequest {
     pub(crate) client: Client,
     pub(crate) from: NodeId,
     pub(crate) request: StreamRequest,
-    pub(crate) tool: Tool,
+    pub(crate) method: CopyMethod,
     pub(crate) places: KitPlaces,
     /// `backup.backup-use-memory`.
     pub(crate) memory: String,
@@ -48,14 +53,14 @@ pub(crate) struct StreamCopyRequest {
 /// As a donor: what is given to whom.
 pub(crate) type ServeRequest = xenon_mysql::ServeRequest;
 
-fn text(error: impl ToString) -> String {
+pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// The tool of a copy method; `None` for CLONE.
-pub(crate) fn tool_of(way: CopyMethod) -> Option<Tool> {
+/// The tool of a copy method; CLONE and logical copies have none.
+fn tool_of(way: CopyMethod) -> Option<Tool> {
     match way {
-        CopyMethod::Clone => None,
+        CopyMethod::Clone | CopyMethod::Logical => None,
         CopyMethod::Xtrabackup => Some(Tool::Xtrabackup),
         CopyMethod::Mariabackup => Some(Tool::Mariabackup),
     }
@@ -78,40 +83,46 @@ pub(crate) async fn no_clone_here(options: &MysqldOptions) -> Option<String> {
     xenon_mysql::clone_missing(options).await
 }
 
-/// Why this node cannot be cloned, and what its data is: for one who could copy by stream, too.
-pub(crate) async fn donor_for_streams(
+/// Completes a donor's facts with its size, and with the obstacle of each copy method.
+pub(crate) async fn describe_for_streams(
     mysql_client: &MysqlClient,
     data: &Path,
-) -> Result<(u64, Option<String>), String> {
-    super::nothing_outside(mysql_client).await?;
-    let left_out = mysql_client.left_out_by_stream(ASK).await.map_err(text)?;
-    if left_out.count > 0 {
-        return Err(format!(
-            "it has {} table(s) whose rows no tool copies: {}",
-            left_out.count,
-            left_out.names.join(", ")
-        ));
-    }
-    match super::donor(mysql_client, data).await {
-        Ok(bytes) => Ok((bytes, None)),
-        Err(why) => Ok((super::data_bytes(data).await?, Some(why))),
-    }
+    places: &KitPlaces,
+    facts: DonorFacts,
+) -> Result<DonorFacts, String> {
+    let no_tool = mysql_client.physical_copy_obstacle(CopyMethod::Xtrabackup, ASK).await.map_err(text)?;
+    let describe = |seen: ToolSeen| match no_tool.clone().map_or(seen.found, Err) {
+        Ok(version) => ToolFacts { method: seen.way, version: Some(version), lacks: String::new() },
+        Err(lacks) => ToolFacts { method: seen.way, version: None, lacks },
+    };
+    let tools = tools(places).await.into_iter().map(describe).collect();
+    let no_logical = mysql_client.logical_copy_obstacle(ASK).await.unwrap_or_else(|error| Some(text(error)));
+    let (data_bytes, no_clone) = match super::donor(mysql_client, data).await {
+        Ok(bytes) => (bytes, None),
+        Err(why) => (super::data_bytes(data).await?, Some(why)),
+    };
+    Ok(DonorFacts { data_bytes, no_clone, tools, logical: Some(no_logical.map_or(Ok(()), Err)), ..facts })
 }
 
 /// Into the work folder, unpacked and prepared. What is there of it when it fails is removed.
 pub(super) async fn copy(order: &CopyRequest, stream: &StreamCopyRequest, tell: &Tell) -> Result<(), String> {
     let (_, work) = work::open_empty(&order.mysqld).await?;
-    let kit = find_kit(stream.tool, &stream.places).await?;
     let limits = StreamLimits::default();
-    let received = tokio::time::timeout(limits.total, receive(stream, &kit, &work, limits, tell));
-    let copied = match received.await {
-        Ok(Ok(())) => prepare(stream, &kit, &work, limits, tell).await,
-        Ok(Err(why)) => Err(why),
+    let copying = Box::pin(async {
+        let Some(tool) = tool_of(stream.method) else {
+            return logical::receive(&order.mysqld, stream, &work, tell).await;
+        };
+        let kit = find_kit(tool, &stream.places).await?;
+        receive(stream, &kit, &work, limits, tell).await?;
+        prepare(stream, &kit, &work, limits, tell).await
+    });
+    let copied = match tokio::time::timeout(limits.total, copying).await {
+        Ok(result) => result,
         Err(_) => Err(format!("the copy was not there within {} s", limits.total.as_secs())),
     };
     if copied.is_err() {
         // A failure here must not hide the first one: the next try removes leftovers first.
-        if let Err(error) = end_marked(work.path()).await {
+        if let Err(error) = work::end(&work).await {
             tracing::warn!(%error, "programs of a failed copy are still running");
         }
         if let Err(error) = work::clear(&work).await {
@@ -121,6 +132,32 @@ pub(super) async fn copy(order: &CopyRequest, stream: &StreamCopyRequest, tell: 
     copied
 }
 
+/// The donor's stream, with progress reports.
+pub(super) struct Incoming {
+    inflow: Inflow,
+    reported: Instant,
+}
+
+impl Incoming {
+    pub(super) async fn open(stream: &StreamCopyRequest) -> Result<Self, String> {
+        let times = if stream.method == CopyMethod::Logical { LOGICAL_TIMES } else { STREAM_TIMES };
+        let max_bytes = stream.data_bytes.saturating_mul(times).saturating_add(STREAM_BESIDE);
+        let bounds = StreamBounds { max_bytes, idle: IDLE };
+        let opened = stream.client.open(stream.from.as_str(), PATH_STREAM, &stream.request, OPEN, bounds);
+        Ok(Self { inflow: opened.await.map_err(text)?, reported: Instant::now() })
+    }
+
+    /// Returns `None` only after the end mark has proved the stream's length and SHA-256.
+    pub(super) async fn next(&mut self, tell: &Tell) -> Result<Option<Bytes>, String> {
+        let piece = self.inflow.next().await.map_err(text)?;
+        if piece.is_none() || self.reported.elapsed() >= TELL_EVERY {
+            self.reported = Instant::now();
+            let _ = tell.send(Told::Bytes { done: self.inflow.bytes(), total: 0 }).await;
+        }
+        Ok(piece)
+    }
+}
+
 async fn receive(
     stream: &StreamCopyRequest,
     kit: &Kit,
@@ -128,22 +165,11 @@ async fn receive(
     limits: StreamLimits,
     tell: &Tell,
 ) -> Result<(), String> {
-    let max_bytes = stream.data_bytes.saturating_mul(STREAM_TIMES).saturating_add(STREAM_BESIDE);
-    let bounds = StreamBounds { max_bytes, idle: IDLE };
-    let peer = stream.from.as_str();
-    let mut inflow =
-        stream.client.open(peer, PATH_STREAM, &stream.request, OPEN, bounds).await.map_err(text)?;
+    let mut incoming = Incoming::open(stream).await?;
     let mut take = Take::start(kit, &work.path().join(COPY), work.path(), limits).map_err(text)?;
-    let mut told = Instant::now();
-    // Nothing counts before the end mark has proved length and SHA-256.
-    while let Some(piece) = inflow.next().await.map_err(text)? {
+    while let Some(piece) = incoming.next(tell).await? {
         take.write(&piece).await.map_err(text)?;
-        if told.elapsed() >= TELL_EVERY {
-            told = Instant::now();
-            let _ = tell.send(Told::Bytes { done: inflow.bytes(), total: 0 }).await;
-        }
     }
-    let _ = tell.send(Told::Bytes { done: inflow.bytes(), total: 0 }).await;
     take.finish().await.map_err(text)
 }
 
@@ -169,13 +195,17 @@ pub(super) async fn make_whole(
     stream: &StreamCopyRequest,
     tell: &Tell,
 ) -> Result<GtidSet, String> {
-    let options = order.mysqld.clone();
+    let (options, method) = (order.mysqld.clone(), stream.method);
     let (work, copy, position) = blocking(move || {
         let layout = Layout::of(&options)?;
         let (like, had_data) = model(&layout);
         let work = work::open(&layout)?;
         let copy = work.path().join(COPY);
-        let position = xenon_mysql::read_position(&copy).and_then(|position| {
+        let position = match method {
+            CopyMethod::Logical => Ok(CopyPosition::of_logical_copy(&copy)),
+            _ => xenon_mysql::read_position(&copy),
+        };
+        let position = position.and_then(|position| {
             xenon_mysql::tidy_copy(&copy)?;
             xenon_mysql::give_to_server(&options, &copy, &like, had_data)?;
             Ok(position)
@@ -232,14 +262,18 @@ pub(crate) async fn forget_given(meta: &Path) {
     }
 }
 
-/// Runs the tool and sends its output. The stream ends well only when the tool has.
+/// Sends a copy. The stream gets its end mark only if the tool or the export has succeeded.
 pub(crate) async fn give(
     order: ServeRequest,
-    tool: Tool,
+    method: CopyMethod,
     places: KitPlaces,
     mut writer: Outflow,
 ) -> Result<u64, String> {
-    let result = match pump(&order, tool, &places, &mut writer).await {
+    let sent = match tool_of(method) {
+        Some(tool) => pump(&order, tool, &places, &mut writer).await,
+        None => logical::send(&order, &mut writer).await,
+    };
+    let result = match sent {
         Ok(bytes) => writer.finish().await.map(|()| bytes).map_err(text),
         Err(why) => {
             writer.fail(why.clone()).await;

@@ -71,7 +71,7 @@ async fn remove_rest(layout: &Layout) -> Result<(), String> {
     blocking(move || shared.remove()).await
 }
 
-async fn end(work: &WorkFolder) -> Result<(), String> {
+pub(super) async fn end(work: &WorkFolder) -> Result<(), String> {
     end_marked(work.path()).await.map_err(|error| error.to_string())?;
     Scratch::end_stale(work.path()).await.map(drop).map_err(|error| error.to_string())
 }

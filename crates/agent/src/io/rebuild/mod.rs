@@ -13,9 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
-use xenon_api::{
-    CopyMethod, DonorFacts, PROTOCOL_VERSION, Reply, Response, StreamRequest, ToolFacts, Wanted,
-};
+use xenon_api::{CopyMethod, DonorFacts, PROTOCOL_VERSION, Reply, Response, StreamRequest, Wanted};
 use xenon_channel::Outflow;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
@@ -25,7 +23,7 @@ use xenon_node::{
     admission, refuse_while_importing,
 };
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::rebuild::{Phase, ToolSeen};
+use xenon_plan::rebuild::Phase;
 
 /// How long one statement may take that makes a copy a server of its own.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -157,8 +155,7 @@ fn copy_order(context: &Context, order: &PhaseRequest, places: CopyPaths) -> cop
 /// `None` for a rebuild by CLONE, and as long as no donor is known.
 fn stream_order(context: &Context, order: &PhaseRequest) -> Option<StreamCopyRequest> {
     let journal = &order.journal;
-    let tool = copy::tool_of(journal.way)?;
-    let donor = journal.donor.as_ref()?;
+    let donor = journal.donor.as_ref().filter(|_| journal.way != CopyMethod::Clone)?;
     let backup = &context.config.backup;
     let what = Wanted::Copy {
         method: journal.way,
@@ -173,7 +170,7 @@ fn stream_order(context: &Context, order: &PhaseRequest) -> Option<StreamCopyReq
             cluster: order.cluster?,
             what,
         },
-        tool,
+        method: journal.way,
         places: context.kit_places(),
         memory: backup.backup_use_memory.clone(),
         data_bytes: donor.data_bytes,
@@ -237,40 +234,27 @@ fn in_words(checked: &Checked) -> String {
 
 /// Another agent wants to copy this node's data.
 pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, caller: Caller) {
-    let DonorRequest { mut facts, data_dir, streams } = order;
+    let DonorRequest { facts, data_dir, streams } = order;
     if let Some(refusal) =
         refuse_while_importing(context.mysql_client.unlogged_session(STATEMENT_TIMEOUT).await)
     {
         return context.answer(caller, refusal).await;
     }
     let checked = if streams {
-        let places = context.kit_places();
-        let (checked, tools) =
-            tokio::join!(copy::donor_for_streams(&context.mysql_client, &data_dir), copy::tools(&places));
-        facts.tools = tools.into_iter().map(tool_facts).collect();
-        checked
+        copy::describe_for_streams(&context.mysql_client, &data_dir, &context.kit_places(), facts).await
     } else {
-        copy::donor(&context.mysql_client, &data_dir).await.map(|bytes| (bytes, None))
+        copy::donor(&context.mysql_client, &data_dir)
+            .await
+            .map(|data_bytes| DonorFacts { data_bytes, ..facts })
     };
     let answer = match checked {
-        Ok((data_bytes, no_clone)) => {
-            let data_bytes = data_bytes + copy::outside_bytes(context.mysqld_options(Some(data_dir))).await;
-            Reply::Ok(Response::Donor(DonorFacts { data_bytes, no_clone, ..facts }))
-        }
+        Ok(facts) => Reply::Ok(Response::Donor(facts)),
         Err(why) => Reply::refused(
             why,
             "name another donor with --from; xenoncli doctor shows which nodes can be copied",
         ),
     };
     context.answer(caller, answer).await;
-}
-
-fn tool_facts(seen: ToolSeen) -> ToolFacts {
-    let method = seen.way;
-    match seen.found {
-        Ok(version) => ToolFacts { method, version: Some(version), lacks: String::new() },
-        Err(lacks) => ToolFacts { method, version: None, lacks },
-    }
 }
 
 /// A copy of the data here, by stream.
@@ -293,9 +277,6 @@ pub(super) async fn give(context: Arc<Context>, donation: Donation, writer: Outf
         iops: backup.backup_iops_limits,
         throttle_mib_s,
     };
-    let result = match copy::tool_of(method) {
-        Some(tool) => copy::give(order, tool, context.kit_places(), writer).await,
-        None => Err("CLONE runs between the servers, and not as a stream of the agents".to_owned()),
-    };
+    let result = copy::give(order, method, context.kit_places(), writer).await;
     context.report(Input::Given { to, result }).await;
 }

@@ -1,0 +1,42 @@
+//! W4: both ends of a logical copy, over the agents' channel.
+
+use super::stream::{Incoming, text};
+use super::{COPY, ServeRequest, StreamCopyRequest, Tell};
+use xenon_channel::{Bytes, Outflow};
+use xenon_mysql::{Export, Load, MysqldOptions, ScratchOptions, WorkFolder};
+use xenon_node::Told;
+
+/// The buffer pool of the server that loads the rows, MiB.
+const LOAD_MIB: u32 = 256;
+
+pub(super) async fn receive(
+    mysqld: &MysqldOptions,
+    stream: &StreamCopyRequest,
+    work: &WorkFolder,
+    tell: &Tell,
+) -> Result<(), String> {
+    let options = ScratchOptions { mysqld: mysqld.clone(), work: work.clone(), buffer_pool_mib: LOAD_MIB };
+    // The server starts first, because the donor holds locks as soon as the stream is open.
+    let mut load = Load::start(&options, &work.path().join(COPY)).await.map_err(text)?;
+    let mut incoming = Incoming::open(stream).await?;
+    while let Some(piece) = incoming.next(tell).await? {
+        load.write(piece.to_vec()).await.map_err(text)?;
+    }
+    let line = "S10  the stream is complete; comparing each table with the donor's checksum";
+    let _ = tell.send(Told::Line(line.to_owned())).await;
+    load.finish().await.map_err(text)
+}
+
+pub(super) async fn send(order: &ServeRequest, writer: &mut Outflow) -> Result<u64, String> {
+    let mut export = Export::start(&order.mysql_client, order.throttle_mib_s).await.map_err(text)?;
+    let mut sent = 0;
+    loop {
+        let piece = tokio::select! {
+            piece = export.next() => piece.map_err(text)?,
+            () = writer.hung_up() => return Err("the recipient has hung up".to_owned()),
+        };
+        let Some(piece) = piece else { return Ok(sent) };
+        sent += piece.len() as u64;
+        writer.send(Bytes::from(piece)).await.map_err(text)?;
+    }
+}

@@ -1,0 +1,157 @@
+//! Reads the rows of a table without loss, encodes them as SQL, and computes their checksum.
+
+use mysql_async::Row;
+use serde::{Deserialize, Serialize};
+
+use super::connection::{Connection, bytes, strings};
+use crate::literal::identifier;
+use crate::{CopyError, SqlError};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum Encoding {
+    /// The stored bytes, in the column's own character set.
+    Bytes,
+    /// The server's text form, such as that of a number or a date.
+    Text,
+    /// Read as a DOUBLE, because the server prints only six digits of a FLOAT.
+    Float,
+    /// The number of an ENUM or SET value, because labels can be empty or numeric.
+    Ordinal,
+    /// MySQL's binary JSON. Parsing normalises its numbers, so the checksum covers only whether it is NULL.
+    Json,
+}
+
+impl Encoding {
+    fn of(column_type: &str) -> Self {
+        match column_type.split(['(', ' ']).next().unwrap_or_default() {
+            "float" | "double" => Self::Float,
+            "enum" | "set" => Self::Ordinal,
+            "json" => Self::Json,
+            "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "date" | "time"
+            | "datetime" | "timestamp" | "year" | "inet4" | "inet6" | "uuid" => Self::Text,
+            _ => Self::Bytes,
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Column {
+    name: String,
+    encoding: Encoding,
+    /// A stored generated column is compared, but not inserted.
+    generated: bool,
+}
+
+/// The stored columns of a table, including invisible ones.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct RowFormat {
+    table: String,
+    columns: Vec<Column>,
+}
+
+/// A checksum that does not depend on the order of the rows.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Checksum {
+    rows: u64,
+    sum: u64,
+}
+
+impl RowFormat {
+    pub(super) async fn read(connection: &mut Connection, table: &str) -> Result<Self, SqlError> {
+        let column = |row| {
+            let [name, column_type, _, _, _, extra] = strings(row);
+            (!extra.contains("VIRTUAL GENERATED")).then(|| Column {
+                name: identifier(&name),
+                encoding: Encoding::of(&column_type),
+                generated: extra.contains("STORED GENERATED"),
+            })
+        };
+        let rows = connection.rows(format!("SHOW COLUMNS FROM {table}")).await?;
+        Ok(Self { table: table.to_owned(), columns: rows.iter().filter_map(column).collect() })
+    }
+
+    pub(super) fn select(&self) -> String {
+        let expression = |Column { name, encoding, .. }: &Column| match encoding {
+            Encoding::Float => format!("{name} * 1e0"),
+            Encoding::Ordinal => format!("CAST({name} AS UNSIGNED)"),
+            Encoding::Bytes | Encoding::Text | Encoding::Json => name.clone(),
+        };
+        let expressions: Vec<_> = self.columns.iter().map(expression).collect();
+        format!("SELECT SQL_NO_CACHE {} FROM {}", expressions.join(","), self.table)
+    }
+
+    /// Appends a row to an INSERT statement, and begins the statement if `sql` is empty.
+    pub(super) fn append(&self, row: &Row, sql: &mut Vec<u8>) {
+        let inserted = || self.columns.iter().enumerate().filter(|(_, column)| !column.generated);
+        if sql.is_empty() {
+            let names: Vec<_> = inserted().map(|(_, column)| column.name.as_str()).collect();
+            sql.extend(format!("INSERT INTO {} ({}) VALUES (", self.table, names.join(",")).bytes());
+        } else {
+            sql.extend_from_slice(b",(");
+        }
+        for (position, (index, column)) in inserted().enumerate() {
+            if position > 0 {
+                sql.push(b',');
+            }
+            match (bytes(row, index), column.encoding) {
+                (None, _) => sql.extend_from_slice(b"NULL"),
+                (Some(number), Encoding::Ordinal) => sql.extend_from_slice(number),
+                (Some(value), Encoding::Bytes) => append_literal(b"_binary'", value, sql),
+                (Some(value), _) => append_literal(b"'", value, sql),
+            }
+        }
+        sql.push(b')');
+    }
+
+    pub(super) fn add_to(&self, checksum: &mut Checksum, row: &Row) {
+        let mut crc = 0;
+        for (index, column) in self.columns.iter().enumerate() {
+            let value =
+                bytes(row, index).map(|value| if column.encoding == Encoding::Json { &[] } else { value });
+            let length = value.map_or(u64::MAX, |value| value.len() as u64);
+            crc = crc32c::crc32c_append(crc, &length.to_be_bytes());
+            crc = crc32c::crc32c_append(crc, value.unwrap_or_default());
+        }
+        checksum.rows += 1;
+        checksum.sum = checksum.sum.wrapping_add(crc.into());
+    }
+}
+
+fn append_literal(opening: &[u8], value: &[u8], sql: &mut Vec<u8>) {
+    sql.extend_from_slice(opening);
+    for &byte in value {
+        if matches!(byte, b'\'' | b'\\') {
+            sql.push(b'\\');
+        }
+        sql.push(byte);
+    }
+    sql.push(b'\'');
+}
+
+/// The donor's checksum of a table.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct TableCheck {
+    pub(super) format: RowFormat,
+    pub(super) checksum: Checksum,
+}
+
+impl TableCheck {
+    /// Reads the loaded table, and fails if its rows differ from the donor's.
+    pub(super) async fn verify(&self, connection: &mut Connection) -> Result<(), CopyError> {
+        connection.what = format!("verifying the logical copy of {}", self.format.table);
+        let mut found = Checksum::default();
+        let add = async |row| {
+            self.format.add_to(&mut found, &row);
+            Ok(())
+        };
+        connection.for_each(&self.format.select(), add).await?;
+        if found == self.checksum {
+            return Ok(());
+        }
+        let why = format!(
+            "the {} loaded row(s) differ from the donor's {}; use a physical copy method",
+            found.rows, self.checksum.rows
+        );
+        Err(CopyError::impossible(&connection.what, why))
+    }
+}
