@@ -15,6 +15,7 @@
 mod blank;
 mod clone;
 mod donor;
+mod donor_plugins;
 mod engine_files;
 mod error;
 mod external;

@@ -127,11 +127,24 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &Tell) -> Result<
     let options =
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: SCRATCH_MIB };
     let scratch = Scratch::start_empty(&options, SCRATCH).await.map_err(|error| error.to_string())?;
-    let copied = clone(order, scratch.mysql_client(), to, tell).await;
+    let copied = match scratch.install_plugins_of(&donor_of(order)).await {
+        Ok(()) => clone(order, scratch.mysql_client(), to, tell).await,
+        Err(error) => Err(error.to_string()),
+    };
     scratch.kill().await.map_err(|error| error.to_string())?;
     let cleared = work.clone();
     blocking(move || cleared.clear("scratch-data")).await?;
     copied
+}
+
+fn donor_of(order: &CopyRequest) -> Donor {
+    Donor {
+        host: order.host.clone(),
+        port: order.port,
+        user: order.user.clone(),
+        password: order.password.clone(),
+        tls: order.tls.clone(),
+    }
 }
 
 async fn clone(
@@ -141,13 +154,7 @@ async fn clone(
     tell: &Tell,
 ) -> Result<(), String> {
     let order = CloneRequest {
-        from: CloneFrom::Donor(Donor {
-            host: order.host.clone(),
-            port: order.port,
-            user: order.user.clone(),
-            password: order.password.clone(),
-            tls: order.tls.clone(),
-        }),
+        from: CloneFrom::Donor(donor_of(order)),
         to,
         limits: CloneLimits {
             data_mib_per_s: order.throttle_mib_s,
