@@ -16,6 +16,7 @@ mod soak;
 mod world;
 
 pub use batch::{Batch, Summary};
+pub use driver::FenceDevice;
 pub use invariants::Violation;
 pub use run::{Outcome, Subject, View, run, schedule_of};
 pub use scale::{Fleet, SIZES, Scale, fleet, scale};

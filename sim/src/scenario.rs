@@ -3,6 +3,7 @@
 
 #![expect(clippy::panic, reason = "what fails here fails the test that asked for it")]
 
+use crate::FenceDevice;
 use crate::log::Log;
 use crate::mysqld::Process;
 use crate::schedule::text::fault;
@@ -31,9 +32,34 @@ impl Scenario {
     /// # Panics
     /// The line is not understood, or the cluster does not come to that.
     pub fn formed(line: &str) -> Scenario {
+        Self::formed_with(line, None)
+    }
+
+    /// Runs a whole schedule in a cluster that has a fencing command.
+    ///
+    /// # Panics
+    /// An invariant is broken.
+    pub fn replayed_with(schedule: &Schedule, device: FenceDevice) -> Scenario {
+        let setup = Setup { fence_device: Some(device), ..Setup::new(schedule.seed) };
+        let mut scenario = Scenario { world: World::new(schedule, setup, Log::new(true)) };
+        scenario.world.run();
+        scenario.assert_sound();
+        scenario
+    }
+
+    /// Returns the nodes that a fencing command has powered off, in order.
+    pub fn fenced(&self) -> Vec<usize> {
+        self.world.history.fenced.iter().map(|at| at + 1).collect()
+    }
+
+    /// Like [`Scenario::formed`], with an optional fencing command.
+    ///
+    /// # Panics
+    /// See [`Scenario::formed`].
+    pub fn formed_with(line: &str, fence_device: Option<FenceDevice>) -> Scenario {
         let schedule: Schedule = line.parse().unwrap_or_else(|why| panic!("{line:?}: {why}"));
         let schedule = Schedule { length_ms: LENGTH_MS, ..schedule };
-        let setup = Setup { clients: 6, restless: true, ..Setup::new(schedule.seed) };
+        let setup = Setup { clients: 6, restless: true, fence_device, ..Setup::new(schedule.seed) };
         let world = World::new(&schedule, setup, Log::new(true));
         let mut scenario = Scenario { world };
         scenario.run_until("all members follow, and clients are served", ANSWER_TIMEOUT, |it| {

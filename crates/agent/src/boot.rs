@@ -237,6 +237,7 @@ async fn left_over(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadSe
         duties: notes::read(folder, NoteFile::Duties),
         planned: planned.or_else(damaged),
         maintenance: notes::read(folder, NoteFile::Maintenance),
+        fencing: notes::read(folder, NoteFile::Fencing),
         pause_end: notes::read(folder, NoteFile::PauseEnd),
         rewind: rewind.as_ref().map(|rewind| binlog::known(rewind, (0, 0))),
         rebuild: left,

@@ -200,7 +200,10 @@ impl Driver {
                 Action::Log { kind, text, since_start_ms } => self.events.log(kind, text, since_start_ms),
                 Action::Warn(text) => tracing::warn!("{text}"),
                 Action::TraceBegins { began_unix_ms } => self.events.trace_begins(began_unix_ms),
-                Action::KeepReport(report) => self.events.keep_report(*report),
+                Action::KeepReport(report) => {
+                    let report = self.events.keep_report(*report);
+                    self.io.reporter.send(&self.io.context, report, self.node.core());
+                }
                 Action::Amend { node, follow_up, back } => {
                     tokio::spawn(self.events.clone().amend(node, follow_up, back));
                 }

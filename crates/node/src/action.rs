@@ -318,8 +318,8 @@ pub enum Action {
     Address(AddressRequest),
     /// Run a hook of the config; one that still runs is ended first.
     RunHook {
-        /// The command, for `bash -c`.
-        command: String,
+        /// The command.
+        command: crate::HookCommand,
         /// Its environment variables.
         environment: Vec<(&'static str, String)>,
         /// It is the start command.
@@ -329,6 +329,8 @@ pub enum Action {
     },
     /// End the start command that runs.
     EndHook,
+    /// Probe or fence a former leader.
+    Fence(crate::FenceAction),
     /// Give a member the stream that it has asked for, or the reason why not.
     Stream {
         /// The caller.
@@ -439,6 +441,8 @@ pub enum NoteFile {
     Members,
     /// Where the service address was left.
     Address,
+    /// The former leaders that may need fencing.
+    Fencing,
 }
 
 /// A file to write. A newer text of the same file may take its place before it is written.

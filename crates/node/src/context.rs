@@ -99,6 +99,8 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) address: Address,
     pub(crate) agent_purges: bool,
     pub(crate) in_maintenance: bool,
+    /// D5: a former leader must be fenced before this server accepts writes.
+    pub(crate) awaits_fencing: bool,
     /// The agent was asked to stop.
     pub(crate) is_stopping: bool,
     /// W4: nobody but the rebuild may start mysqld.
@@ -136,6 +138,7 @@ macro_rules! server_context {
             peers: &$node.peers,
             address: $node.address.seen(&$crate::context::context!($node)),
             agent_purges: $node.purge.is_on(),
+            awaits_fencing: $node.fencing.is_pending(&$node.core),
             in_maintenance: $node.maintenance.is_on(),
             is_stopping: $node.switchover.is_stopping(),
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),

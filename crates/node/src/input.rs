@@ -198,6 +198,8 @@ pub enum Input {
     Rebuild(Box<PhaseEvent>),
     /// A backup reports.
     Backup(Box<BackupEvent>),
+    /// The fencing attempt with this number reports.
+    Fence(u64, crate::FenceEvent),
     /// A hook has ended.
     Hook {
         /// The start command.

@@ -59,6 +59,8 @@ pub struct Notes {
     pub maintenance: Option<Vec<u8>>,
     /// [`NoteFile::PauseEnd`](crate::NoteFile::PauseEnd).
     pub pause_end: Option<Vec<u8>>,
+    /// [`NoteFile::Fencing`](crate::NoteFile::Fencing).
+    pub fencing: Option<Vec<u8>>,
     /// A rewind that is under way.
     pub rewind: Option<Rewind>,
     /// The last rebuild.

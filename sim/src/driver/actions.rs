@@ -132,6 +132,7 @@ impl World {
             }
             Action::Address(order) => self.on_address_request(at, order),
             Action::RunHook { up, .. } => self.run_hook(at, up),
+            Action::Fence(action) => self.on_fence_action(at, action),
             Action::EndHook => self.end_hook(at),
             Action::Stream { caller, stream } => self.stream(at, caller, stream),
             Action::People { caller, .. } | Action::DryRun { caller, .. } => {

@@ -94,6 +94,7 @@ impl World {
                     .filter(|_| self.setup.mutant != Some(crate::mutants::Mutant::ForgetSchedule))
                     .map(Ok),
                 maintenance: note(NoteFile::Maintenance),
+                fencing: note(NoteFile::Fencing),
                 pause_end: note(NoteFile::PauseEnd),
                 rewind: node.dead.rewind.clone(),
                 rebuild: node.folders.left(),
@@ -121,6 +122,7 @@ impl World {
             process,
             disk: None,
             hook: (0, None),
+            fence: None,
             acknowledged_marker: 0,
             wakes_at: None,
             woken: (self.now, 0),
@@ -141,6 +143,10 @@ impl World {
         config.raft.super_idle = self.nodes[at].idle;
         config.raft.purge_binlog_interval_ms = PURGE_INTERVAL_MS;
         config.raft.purge_binlog_wait_ms = PURGE_WAIT_MS;
+        if let Some(device) = self.setup.fence_device {
+            config.failover.fence_command = Hook::Command("power-off".to_owned());
+            config.failover.on_fence_failure = device.policy;
+        }
         if !self.native {
             config.raft.leader_start_command = Hook::Command("up".to_owned());
             config.raft.leader_stop_command = Hook::Command("down".to_owned());

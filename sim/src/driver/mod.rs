@@ -6,6 +6,7 @@ mod boot;
 mod calls;
 mod dead;
 mod facts;
+mod fencing;
 mod host;
 mod observer;
 mod operation;
@@ -17,6 +18,7 @@ mod statement;
 
 pub(crate) use calls::Waits;
 pub(crate) use dead::Dead;
+pub use fencing::FenceDevice;
 pub(crate) use operation::Operation;
 pub(crate) use operation::Turn;
 pub(crate) use questions::DATA;
@@ -58,6 +60,7 @@ pub(crate) struct Agent {
     disk: Option<Target>,
     /// Counts hooks, and which of the two runs.
     hook: (u64, Option<bool>),
+    fence: Option<fencing::FenceCommand>,
     /// The last term whose marker it has seen acknowledged, on a MariaDB server.
     pub(crate) acknowledged_marker: Term,
     /// It was the leader when last looked at (for the invariants).

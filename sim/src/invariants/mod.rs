@@ -53,6 +53,8 @@ pub(crate) struct History {
     pub(crate) forced_shutdown: bool,
     /// Commits acknowledged to a client by it: known, and not to be helped (decision 6).
     pub(crate) forced: u64,
+    /// The hosts that a fencing command has powered off, in order.
+    pub(crate) fenced: Vec<usize>,
     pub(crate) violation: Option<Violation>,
 }
 

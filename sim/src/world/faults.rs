@@ -183,7 +183,7 @@ impl World {
         self.wake_operation(at);
     }
 
-    fn cut_power(&mut self, at: usize) {
+    pub(crate) fn cut_power(&mut self, at: usize) {
         if !self.nodes[at].host_up {
             return;
         }
@@ -207,7 +207,7 @@ impl World {
         }
     }
 
-    fn restore_power(&mut self, at: usize) {
+    pub(crate) fn restore_power(&mut self, at: usize) {
         if self.nodes[at].host_up || self.nodes[at].is_lost {
             return;
         }

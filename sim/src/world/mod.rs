@@ -41,6 +41,7 @@ pub(crate) struct Setup {
     pub(crate) restless: bool,
     /// The cluster is formed then.
     pub(crate) forms_at_us: Us,
+    pub(crate) fence_device: Option<crate::FenceDevice>,
 }
 
 impl Setup {
@@ -54,6 +55,7 @@ impl Setup {
             clients: 3,
             restless: false,
             forms_at_us: 2 * SECOND,
+            fence_device: None,
         }
     }
 }
@@ -306,6 +308,7 @@ impl World {
             H::CallEnds { caller } => self.on_answer(caller, None),
             H::Tail { at, op, tail } => self.on_tail(at, op, *tail),
             H::Copied(copying) => self.on_copied(copying),
+            H::FenceEnds { at } => self.on_fence_ends(at),
             H::Hook { at, agent, hook, up, done } => self.on_hook_ends(at, agent, hook, up, done),
             H::AddressTaken { at } => self.on_address_taken(at),
             H::AddressLapses { at, until } => self.on_address_lapses(at, until),

@@ -58,6 +58,8 @@ pub(crate) enum Happening {
     Copied(Copying),
     /// A hook ends.
     Hook { at: usize, agent: u64, hook: u64, up: bool, done: bool },
+    /// A fencing command ends.
+    FenceEnds { at: usize },
     /// The service address is on an interface.
     AddressTaken { at: usize },
     /// It may not stay any longer.

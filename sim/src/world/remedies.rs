@@ -48,6 +48,7 @@ impl World {
         match &remedy.command {
             Command::StartServer => self.command(at, Request::MysqlStart),
             Command::Enable => self.command(at, Request::RaftEnable),
+            Command::SkipFencing => self.command(at, Request::SkipFencing),
             Command::Resume => self.command(at, Request::Resume),
             Command::RebuildMe | Command::Rebuild { .. } => self.ask_rebuild(at),
             Command::LeadWithErrant => {

@@ -4,12 +4,12 @@ pub(crate) mod address;
 mod agents;
 pub(crate) mod backup;
 pub(crate) mod binlog;
+mod commands;
 mod context;
 pub(crate) mod copy;
 mod disks;
 pub(crate) mod drain;
 mod duties;
-mod hooks;
 pub(crate) mod host;
 mod marker;
 pub(crate) mod observer;
@@ -27,6 +27,7 @@ use crate::admin::Admin;
 use address::ServiceAddress;
 use backup::Backup;
 use binlog::DeadServer;
+use commands::{Fencer, Reporter, hooks};
 use disks::Disks;
 use process::Process;
 use rebuild::Rebuild;
@@ -61,6 +62,8 @@ pub(crate) struct Io {
     operation: Option<AbortHandle>,
     disks: Disks,
     hook: Option<hooks::Running>,
+    fencer: Fencer,
+    pub(crate) reporter: Reporter,
     backup: Backup,
     admin: Admin,
 }
@@ -84,6 +87,8 @@ impl Io {
             operation: None,
             disks: Disks::default(),
             hook: None,
+            fencer: Fencer::default(),
+            reporter: Reporter::default(),
             backup: Backup::default(),
             admin: Admin::default(),
             context,
@@ -190,8 +195,14 @@ impl Io {
             Action::Address(order) => self.address.on_request(order),
             Action::RunHook { command, environment, up, bound } => {
                 let hook = hooks::Hook { command, environment, up, bound };
-                self.hook = Some(hooks::spawn(hook, context.inputs.clone(), self.hook.take()));
+                self.hook = Some(hooks::spawn(
+                    hook,
+                    Arc::clone(&context.config),
+                    context.inputs.clone(),
+                    self.hook.take(),
+                ));
             }
+            Action::Fence(action) => self.fencer.carry_out(context, action),
             Action::EndHook => {
                 if let Some(hook) = self.hook.take() {
                     tokio::spawn(hook.make_way());

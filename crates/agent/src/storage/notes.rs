@@ -139,6 +139,7 @@ pub(crate) fn path_of(folder: &Path, file: NoteFile) -> PathBuf {
         NoteFile::Duties => "duties.json",
         NoteFile::Members => xenon_api::MEMBERS_FILE,
         NoteFile::Address => "address",
+        NoteFile::Fencing => "fencing.json",
     })
 }
 
@@ -158,6 +159,7 @@ fn loss(file: NoteFile) -> &'static str {
         NoteFile::PauseEnd => "the end of the pause could not be saved",
         NoteFile::Logs => "the paths of mysqld's logs could not be saved",
         NoteFile::Duties => "the primary's events and channels could not be saved",
+        NoteFile::Fencing => "the list of former leaders could not be saved",
         NoteFile::Members => "the list of members could not be saved",
         NoteFile::Address => {
             "the place of the service address could not be saved: after a restart, the start command runs once more"

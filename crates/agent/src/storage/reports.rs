@@ -15,14 +15,15 @@ const RECENT: usize = 8;
 const AT_START: usize = 20;
 
 impl Events {
-    /// In memory at once; the disk follows.
-    pub(crate) fn keep_report(&self, mut report: Report) {
+    /// In memory at once; the disk follows. Returns the report with its events.
+    pub(crate) fn keep_report(&self, mut report: Report) -> Report {
         report.events = self.of_trace(report.head.began_unix_ms, EVENTS);
         self.event_store().report(&report);
         if report.head.outcome == ReportOutcome::Promoted {
             self.push(EventKind::Election, in_one_line(&report.head));
         }
-        self.list().recent.put(report);
+        self.list().recent.put(report.clone());
+        report
     }
 
     /// Adds what became known of an old primary to the newest report about it, which may have been made by an agent

@@ -56,6 +56,13 @@ pub(crate) enum ClusterCommand {
         xenoncli cluster resume\n\n\
         Without a leader it resumes this node alone: run it on the node that is to become the primary.")]
     Resume,
+    /// Let the new leader accept writes although the old primary is not fenced.
+    #[command(
+        after_help = "Example, after you have checked that the old primary's host is off or isolated:\n  \
+        xenoncli cluster skip-fencing\n\n\
+        The command applies to the current failover only."
+    )]
+    SkipFencing,
     /// Change what the cluster stores: a node's priority, and what happens to nodes that cannot rejoin.
     #[command(after_help = "Example, so that a node never leads, and back:\n  \
         xenoncli cluster set 192.168.0.13:8801 --priority 0\n  \

@@ -31,6 +31,9 @@ pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output
             };
             return tell(request, &Session::open(access).await?, output).await;
         }
+        ClusterCommand::SkipFencing => {
+            return tell(Request::SkipFencing, &Session::open(access).await?, output).await;
+        }
         ClusterCommand::Resume => return tell(Request::Resume, &Session::open(access).await?, output).await,
         ClusterCommand::Set { rejoin: Some(rejoin), .. } => {
             return tell(Request::SetRejoin { rejoin: rejoin.into() }, &Session::open(access).await?, output)

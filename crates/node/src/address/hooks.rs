@@ -2,7 +2,7 @@
 
 use super::{HookFailure, ServiceAddress};
 use crate::action::Action;
-use crate::{Context, Out};
+use crate::{Context, MemberServer, Out};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_config::Hook;
@@ -10,6 +10,20 @@ use xenon_plan::{Address, AfterFailure, StartCommand};
 
 /// Pause before a stop command that was not run to its end runs again.
 const HOOK_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The program that serves as a start or stop hook.
+#[derive(Debug, Clone)]
+pub enum HookCommand {
+    /// A command line for `bash -c`.
+    Shell(String),
+    /// MHA's `master_ip_failover_script`.
+    Mha {
+        /// The command line without MHA's arguments.
+        script: String,
+        /// The last leader other than this node, if known.
+        previous: Option<MemberServer>,
+    },
+}
 
 impl ServiceAddress {
     pub(super) fn run_hook(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {
@@ -33,7 +47,14 @@ impl ServiceAddress {
         if !up && before.is_some() {
             out.log(EventKind::Hook, format!("leader-start-command killed while it ran: {why}"));
         }
-        let Hook::Command(command) = hook else {
+        let command = match (hook, cx.config.mha.master_ip_failover_script.clone()) {
+            (Hook::Command(line), _) => Some(HookCommand::Shell(line)),
+            (_, Hook::Command(script)) => {
+                Some(HookCommand::Mha { script, previous: self.other_leader.clone() })
+            }
+            _ => None,
+        };
+        let Some(command) = command else {
             self.place = if up { Address::Here } else { Address::Away };
             if was_hooked {
                 self.note_on_disk(out);
@@ -54,7 +75,7 @@ impl ServiceAddress {
     /// The environment of a hook (docs/clients.md, Hooks).
     fn hook_environment(&self, cx: &Context, up: bool, why: &str) -> Vec<(&'static str, String)> {
         let id = cx.core.id().to_string();
-        let other = self.other_leader.as_ref().map(ToString::to_string).unwrap_or_default();
+        let other = self.other_leader.as_ref().map(|it| it.node.to_string()).unwrap_or_default();
         let (role, event) = if up { ("primary", "start") } else { ("replica", "stop") };
         let (old, new) = if up {
             (other, id.clone())

@@ -5,13 +5,13 @@ mod event;
 mod hooks;
 
 pub use event::{AddressEvent, AddressFound, HookFailure};
+pub use hooks::HookCommand;
 
 use crate::action::{Action, AddressRequest, Note, NoteFile};
-use crate::{Context, Out};
+use crate::{Context, MemberServer, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, EventKind, ServiceAddressStatus};
 use xenon_config::Config;
-use xenon_election::NodeId;
 use xenon_plan::{Address, DesiredRole, StartCommand};
 
 /// Pause before the agent itself tries again to move the address, which costs next to nothing.
@@ -48,7 +48,7 @@ pub(crate) struct ServiceAddress {
     moved_ms: Option<f64>,
     warnings: Vec<String>,
     /// The last leader other than this node.
-    other_leader: Option<NodeId>,
+    other_leader: Option<MemberServer>,
 }
 
 impl ServiceAddress {
@@ -148,7 +148,7 @@ impl ServiceAddress {
 
 /// The config has a stop command.
 fn has_stop_command(config: &Config) -> bool {
-    config.raft.leader_stop_command.command().is_some()
+    config.raft.leader_stop_command.command().or(config.mha.master_ip_failover_script.command()).is_some()
 }
 
 impl ServiceAddress {
@@ -218,10 +218,10 @@ impl ServiceAddress {
 
     /// Extends the address at the end of every turn, so that an agent that hangs holds nothing.
     pub(crate) fn hold(&mut self, cx: &Context, out: &mut Out) {
-        if let Some(leader) = cx.core.leader().filter(|leader| *leader != cx.core.id())
-            && self.other_leader.as_ref() != Some(leader)
+        if let Some((leader, info)) = cx.core.followed()
+            && self.other_leader.as_ref().is_none_or(|known| known.node != *leader)
         {
-            self.other_leader = Some(leader.clone());
+            self.other_leader = Some(MemberServer { node: leader.clone(), mysql_port: info.server().1 });
         }
         if self.wanted
             && let Some(until) = until(cx)

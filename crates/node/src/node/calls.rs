@@ -128,7 +128,7 @@ impl Node {
                 return self.switchover.hand_over_and_disable(cx, out, reply);
             }
             Request::RaftDisable => return self.ask_core(Ask::Disable, Asker::Caller(reply)),
-            Request::SkipFencing => done("no fencing is pending"),
+            Request::SkipFencing => self.fencing.skip(cx, out),
             Request::RaftEnable => return self.ask_core(Ask::Enable, Asker::Caller(reply)),
             Request::LeadWithErrant => return self.ask_core(Ask::LeadWithErrant, Asker::Caller(reply)),
             Request::PurgeBinlog { on } => self.purge.set(self.now, on),

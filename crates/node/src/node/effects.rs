@@ -151,7 +151,7 @@ impl Node {
             cluster,
             message,
             metadata,
-            leaderships: Default::default(),
+            leaderships: self.fencing.leaderships(),
         };
         self.out.act(Action::Send { to: to.clone(), envelope: Box::new(envelope) });
         self.peers.forget_non_members(&self.core);
@@ -162,6 +162,7 @@ impl Node {
         let (cx, out) = (&context!(self), &mut self.out);
         self.reports.count_received(cx, &envelope.message, is_member);
         self.members.on_message(cx, out, &envelope);
+        self.fencing.on_message(cx, &envelope);
         self.reports.hear(cx, out, &envelope);
         let Envelope { from, cluster, message, .. } = envelope;
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {

@@ -17,6 +17,7 @@ use crate::chance::Chance;
 use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
 use crate::duties::DutiesWatch;
+use crate::fencing::Fencing;
 use crate::formation::{Formation, on_newcomers};
 use crate::input::Input;
 use crate::maintenance::MaintenanceWatch;
@@ -84,6 +85,7 @@ pub struct Node {
     members: Members,
     formation: Formation,
     address: ServiceAddress,
+    fencing: Fencing,
     purge: Purge,
     duties: DutiesWatch,
     reports: Reports,
@@ -116,6 +118,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,
     Node::mend_relay_log,
+    |node| node.fencing.check(&context!(node), &mut node.out),
     Node::replan,
     |node| node.drain.check(&context!(node), &mut node.out),
     |node| node.recovery.compare_tables(&context!(node), &mut node.out),
@@ -187,6 +190,7 @@ impl Node {
             members: Members::default(),
             formation: Formation::default(),
             address: ServiceAddress::new(&address, primary_of_term),
+            fencing: Fencing::new(&config, notes.fencing),
             purge: Purge::new(now, &config),
             duties: DutiesWatch::new(now, notes.duties),
             reports: Reports::new(now, notes.last_promotion),
@@ -248,6 +252,7 @@ impl Node {
             self.recovery.wake_at(self.now),
             self.purge.wake_at(),
             self.duties.wake_at(),
+            self.fencing.wake_at(),
             self.address.wake_at(self.now),
             self.switchover.wake_at(self.now, self.unix_ms),
             self.drain.holds_until(),
@@ -376,6 +381,7 @@ impl Node {
                 self.do_for_rebuild(wanted);
             }
             Input::Backup(news) => self.rebuild.on_backup_event(cx, out, *news),
+            Input::Fence(attempt, event) => self.fencing.on_event(cx, out, attempt, event),
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
             Input::Address(news) => self.address.on_event(cx, out, *news),
             Input::Duties(news) => self.duties.on_outcome(cx, out, self.reports.away(), *news),

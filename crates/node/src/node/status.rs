@@ -155,6 +155,7 @@ impl Node {
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
         all.extend(coded(Code::TablesDiffer, self.recovery.warning(self.core.id())));
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
+        all.extend(self.fencing.warnings());
         all.extend(self.members.majority_warnings(&cx));
         all.extend(coded(Code::ServerTooOld, self.core.too_old_to_follow()));
         // An operator must see why the new data does not replicate.

@@ -33,7 +33,7 @@ pub(crate) struct FailoverTrace {
     /// Who decided that it happens, where it is neither a handover nor by itself (C6).
     pub(super) by: Option<String>,
     /// What that one should do afterwards.
-    pub(super) todo: Vec<String>,
+    pub(crate) todo: Vec<String>,
     /// W2: what is being fetched.
     pub(super) rescuing: GtidSet,
     pub(super) rescued: GtidSet,

@@ -299,6 +299,15 @@ impl Server {
         }
         let Plan { mut steps, mut warnings } = plan;
         self.postpone_opening(&mut steps);
+        if cx.awaits_fencing
+            && let Some(open) = steps.iter().position(|planned| planned.step == Step::Open)
+        {
+            steps.truncate(open);
+            if steps.is_empty() {
+                // Fencing has its own deadline and failure policy.
+                self.local.stuck_since = now;
+            }
+        }
         warnings.extend(self.donor_warning(cx));
         let is_starting =
             self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();

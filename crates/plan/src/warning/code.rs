@@ -93,6 +93,10 @@ codes! {
     PrimaryCannotServe "primary-cannot-serve" Critical;
     /// A promotion waits for a step to finish.
     PromotionWaiting "promotion-waiting" Warning;
+    /// Fencing has failed, and the leader stays read-only.
+    FencingBlocked "fencing-blocked" Critical;
+    /// Fencing has failed, and the leader accepts writes anyway.
+    FencingFailed "fencing-failed" Warning;
     /// This node was elected and could not be promoted.
     PromotionFailed "promotion-failed" Warning;
     /// Scheduled events, external channels or binlog readers did not follow the primary.

@@ -18,6 +18,8 @@ pub enum Command {
     Enable,
     /// Ends a pause.
     Resume,
+    /// Lets the leader accept writes without fencing the old primary.
+    SkipFencing,
     /// Replaces the data of the node on which it runs.
     RebuildMe,
     /// Replaces a node's data.
@@ -59,6 +61,7 @@ impl Command {
                 | Self::AddMember { .. }
                 | Self::ForceMajority { .. }
                 | Self::EndMaintenance { .. }
+                | Self::SkipFencing
                 | Self::CancelSwitchover
         )
     }
@@ -72,6 +75,7 @@ impl fmt::Display for Command {
             Self::StartServer => f.write_str("xenoncli mysql start"),
             Self::Enable => f.write_str("xenoncli raft enable"),
             Self::Resume => f.write_str("xenoncli cluster resume"),
+            Self::SkipFencing => f.write_str("xenoncli cluster skip-fencing"),
             Self::RebuildMe => f.write_str("xenoncli mysql rebuildme"),
             Self::Rebuild { node } => write!(f, "xenoncli rebuild {node}"),
             Self::AddMember { node } => write!(f, "xenoncli cluster add {node}"),

@@ -2,7 +2,8 @@
 
 /// Our phases by how their names begin, with MHA's number and function. Its 1 (`check_settings`) and 5 (`cleanup`)
 /// have none here: agents watch all the time, and leave nothing to clean.
-const NAMES: [(&str, &str); 6] = [
+const NAMES: [(&str, &str); 7] = [
+    ("fence", "2.2 force_shutdown_internal"),
     ("frozen", "2 force_shutdown, 3.1 check_set_latest_slaves"),
     ("rescued", "3.2 save_master_binlog, 3.3.1 find_latest_base_slave, 3.3.3 recover_master"),
     ("caught-up", "3.3.3 recover_master"),

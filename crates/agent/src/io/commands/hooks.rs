@@ -1,0 +1,109 @@
+//! The two commands of the config that move the service address (`leader-start-command`, `leader-stop-command`).
+
+use super::mha;
+use super::shell::ShellCommand;
+use crate::input::Input;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use xenon_config::Config;
+use xenon_node::HookCommand;
+
+/// A command of the config.
+pub(crate) struct Hook {
+    pub(crate) command: HookCommand,
+    /// Its environment variables.
+    pub(crate) environment: Vec<(&'static str, String)>,
+    /// It is the start command.
+    pub(crate) up: bool,
+    /// How long it may take.
+    pub(crate) bound: Duration,
+}
+
+/// A hook that runs.
+pub(crate) struct Running {
+    /// It is the start command.
+    up: bool,
+    kill: oneshot::Sender<()>,
+    task: JoinHandle<()>,
+}
+
+impl Running {
+    /// Waits for the end of this hook. A start command is killed, since its effect is not wanted any more; that is not
+    /// reported.
+    pub(crate) async fn make_way(self) {
+        if self.up {
+            // One that has ended meanwhile is as good.
+            let _ = self.kill.send(());
+        }
+        let _ = self.task.await;
+    }
+}
+
+/// Runs it and reports how it went. `before`: what still runs makes way first, so that a start command does not do
+/// again what the stop command has undone.
+pub(crate) fn spawn(
+    hook: Hook,
+    config: Arc<Config>,
+    inputs: mpsc::Sender<Input>,
+    before: Option<Running>,
+) -> Running {
+    let Hook { command, environment, up, bound } = hook;
+    let (kill, mut killed) = oneshot::channel();
+    let task = tokio::spawn(async move {
+        if let Some(before) = before {
+            before.make_way().await;
+        }
+        let mut command = match command {
+            HookCommand::Shell(line) => ShellCommand::new(&line),
+            HookCommand::Mha { script, previous } => mha::address_hook(&config, &script, up, previous).await,
+        };
+        if killed.try_recv().is_ok() {
+            return;
+        }
+        command.environment.extend(environment);
+        if let Some(result) = command.run_unless(bound, killed).await {
+            // The loop is gone only when the agent ends.
+            let _ = inputs.send(xenon_node::Input::Hook { up, result }.into()).await;
+        }
+    });
+    Running { up, kill, task }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BOUND: Duration = Duration::from_secs(20);
+
+    #[tokio::test]
+    async fn a_start_command_that_still_runs_makes_way_for_the_stop_command() {
+        let folder = tempfile::tempdir().unwrap();
+        let child = folder.path().join("child");
+        let (inputs, mut inbox) = mpsc::channel(4);
+        let command = format!("sleep 60 & echo $! > {}; wait", child.display());
+        let hook = |command: String, up| Hook {
+            command: HookCommand::Shell(command),
+            environment: Vec::new(),
+            up,
+            bound: BOUND,
+        };
+        let start = spawn(hook(command, true), Arc::default(), inputs.clone(), None);
+        let pid = loop {
+            match std::fs::read_to_string(&child) {
+                Ok(pid) if pid.ends_with('\n') => break pid.trim().to_owned(),
+                _ => tokio::time::sleep(Duration::from_millis(5)).await,
+            }
+        };
+        let stop = spawn(hook("echo undone".to_owned(), false), Arc::default(), inputs, Some(start));
+        let said = tokio::time::timeout(BOUND, inbox.recv()).await.expect("it waits for the start command");
+        assert!(
+            matches!(&said, Some(Input::Node(xenon_node::Input::Hook { up: false, result: Ok(text) })) if text == "undone")
+        );
+        stop.task.await.unwrap();
+        assert!(inbox.recv().await.is_none(), "nothing is told of the one that was killed");
+        let state = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        assert!(state.is_empty() || state.contains(") Z "), "what it had started lives on: {state}");
+    }
+}
