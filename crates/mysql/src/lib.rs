@@ -25,6 +25,7 @@
 mod abandoned;
 mod accounts;
 mod acknowledging;
+mod applier_tables;
 mod backup;
 mod check_up;
 mod client_activity;

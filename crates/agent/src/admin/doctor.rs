@@ -114,6 +114,12 @@ impl Order {
                 found.ok("server", format!("mysqld answers: {family} {version}"));
                 judge::server(settings, host.as_ref().ok(), &beside, &mut found);
                 judge::encryption::check(settings, &mut found);
+                judge::slow_replicas::event_size(settings, &mut found);
+                if beside.leads {
+                    let rows_min = judge::slow_replicas::KEYLESS_ROWS_MIN;
+                    let tables = self.context.mysql_client.keyless_tables(rows_min, SERVER_TIMEOUT).await;
+                    judge::slow_replicas::primary_keys(tables, &mut found);
+                }
                 if settings.is_mariadb() && beside.leads {
                     let objects = self.context.mysql_client.privileged_objects(DEFINERS_TIMEOUT).await;
                     judge::definers::check(objects, &mut found);

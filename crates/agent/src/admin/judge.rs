@@ -8,6 +8,7 @@ pub(super) mod mysql57;
 pub(super) mod now;
 pub(super) mod rights;
 mod series;
+pub(super) mod slow_replicas;
 #[cfg(test)]
 mod tests;
 mod variables;
