@@ -3,6 +3,8 @@
 mod ask;
 mod found;
 mod mariadb;
+mod mha;
+mod mha_file;
 mod option_file;
 
 use crate::failure::{Failure, Outcome};
@@ -98,12 +100,21 @@ pub(crate) struct InitArguments {
     /// A file with the secret that all nodes of the cluster share; without it a new secret is generated.
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
+    /// Import accounts, port, priority and scripts from an MHA application file. --address selects the server.
+    #[arg(long, value_name = "FILE", requires = "address", conflicts_with_all = ["mysqluser", "repluser"])]
+    from_mha: Option<PathBuf>,
+    /// MHA's global file; without it /etc/masterha_default.cnf, if that exists.
+    #[arg(long, value_name = "FILE", requires = "from_mha")]
+    mha_defaults: Option<PathBuf>,
     /// Replace an existing configuration.
     #[arg(long)]
     force: bool,
-    /// A generated replication password.
+    /// A generated or imported replication password.
     #[arg(skip)]
     generated: Option<Secret>,
+    /// The imported password of the agent's account.
+    #[arg(skip)]
+    imported_password: Option<Secret>,
 }
 
 pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Output) -> Outcome {
@@ -119,7 +130,7 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
         // Before anybody types a password in vain.
         return Err(exists(&path));
     }
-    let arguments = match asked {
+    let mut arguments = match asked {
         true => converse(arguments)?,
         false => {
             let named = arguments.address.as_deref().and_then(name_of_host);
@@ -128,7 +139,13 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
     };
     let is_new_cluster = arguments.secret_file.is_none();
     let (port, force) = (arguments.port, arguments.force);
-    let options = options(arguments)?;
+    let import =
+        arguments.from_mha.clone().map(|file| mha::Import::read(&file, &mut arguments)).transpose()?;
+    let mut options = options(arguments)?;
+    if let Some(import) = &import {
+        options.priority = import.priority;
+        options.extra_sections.clone_from(&import.sections);
+    }
     let text = xenon_config::template(&options);
     let loaded = xenon_config::parse(&text, &path).map_err(|findings| {
         let list: Vec<String> = findings
@@ -148,16 +165,24 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
     let mut warnings: Vec<String> =
         loaded.warnings.iter().map(|finding| loaded.warnings.line_of(finding)).collect();
     warnings.extend(only_here(&options.address));
+    warnings.extend(import.iter().flat_map(|import| import.warnings.clone()));
     warnings.iter().for_each(|warning| note(warning));
     let message = format!("{} is written, readable by its owner only", path.display());
     match output {
-        Output::Table => output::print(&message)?,
-        Output::Json => output::json(&Object::new(vec![
-            ("ok", json!(true)),
-            ("message", json!(message)),
-            ("path", json!(path)),
-            ("warnings", json!(warnings)),
-        ]))?,
+        Output::Table => {
+            output::print(&message)?;
+            import.iter().try_for_each(|import| output::print(&import.summary()))?;
+        }
+        Output::Json => {
+            let mut fields = vec![
+                ("ok", json!(true)),
+                ("message", json!(message)),
+                ("path", json!(path)),
+                ("warnings", json!(warnings)),
+            ];
+            fields.extend(import.map(|import| ("not_imported", json!(import.omitted))));
+            output::json(&Object::new(fields))?;
+        }
     }
     if let Some(proposal) = option_file::proposal(&options) {
         note(&proposal);
@@ -261,7 +286,7 @@ fn options(arguments: InitArguments) -> Outcome<InitOptions> {
             None => fitting(replication.read()?)?,
         },
         admin: arguments.mysqluser,
-        admin_password: admin.read()?,
+        admin_password: arguments.imported_password.map_or_else(|| admin.read(), Ok)?,
         socket: arguments.socket,
         mysql_port: arguments.mysql_port,
         basedir: arguments.basedir,

@@ -159,3 +159,67 @@ fn on_a_terminal_it_is_a_short_conversation() {
         config.replication.passwd.expose().len() >= 32 && !said.contains(config.replication.passwd.expose())
     );
 }
+
+const MHA_FILE: &str = include_str!("../../../../docs/samples/mha-app.cnf");
+
+fn import(folder: &TempDir, file: &[u8], arguments: &str) -> Outcome {
+    std::fs::write(folder.path().join("app.cnf"), file).unwrap();
+    std::fs::write(folder.path().join("global.cnf"), "[server default]\nuser=global\nssh_port=2222\n")
+        .unwrap();
+    let line = format!("--from-mha app.cnf --mha-defaults global.cnf --force --address {arguments}");
+    let outcome = init(&folder.path().join("xenon.json"), &line, "");
+    assert!(!format!("{outcome:?}").contains("CHANGE"), "{outcome:?}");
+    outcome
+}
+
+#[test]
+fn imports_an_mha_file_however_it_was_saved() {
+    let folder = TempDir::new().unwrap();
+    let windows = format!("\u{feff}{}", MHA_FILE.replace('\n', "\r\n"));
+    for file in [
+        MHA_FILE.into(),
+        windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        windows.into_bytes(),
+        [b"# \xd6\xf7\xbf\xe2\n", MHA_FILE.as_bytes()].concat(),
+        MHA_FILE.replace("port=3307", "\tport = 3307\t# note").replace("TOO", "TOO ; note").into(),
+    ] {
+        let outcome = import(&folder, &file, "10.0.0.3 --output json");
+        assert_eq!(outcome.code, 0, "{outcome:?}");
+        let omitted = outcome.json()["not_imported"].as_array().unwrap().clone();
+        assert_eq!(
+            omitted.iter().map(|it| &it["key"]).collect::<Vec<_>>(),
+            ["manager_workdir", "ping_interval"]
+        );
+        let config = xenon_config::load(&folder.path().join("xenon.json")).unwrap().config;
+        assert_eq!((&*config.mysql.admin, config.mysql.passwd.expose()), ("mha", "CHANGE#ME"));
+        assert_eq!(
+            (&*config.replication.user, config.replication.passwd.expose()),
+            ("replicator", "CHANGE;ME=TOO")
+        );
+        assert_eq!((config.mysql.port, config.raft.priority, config.mha.ssh_port), (3307, 0, 2222));
+        assert_eq!(
+            config.mha.master_ip_failover_script.command(),
+            Some("/opt/mha/move_address --interface=eth1")
+        );
+        assert_eq!(config.mha.shutdown_script.command(), None);
+        assert_eq!(config.failover.on_fence_failure, xenon_config::FencePolicy::Wait);
+        let refusal = xenon_config::load(&folder.path().join("app.cnf")).unwrap_err().to_string();
+        assert!(refusal.contains("xenoncli init --from-mha"), "{refusal}");
+    }
+}
+
+#[test]
+fn a_faulty_mha_file_is_refused_with_the_cause() {
+    let folder = TempDir::new().unwrap();
+    for (from, to, wanted) in [
+        ("10.0.0.3", "db3", "--address with one of 10.0.0.1, 10.0.0.2, db3"),
+        ("3307", "33o7", "app.cnf:23: port must be a number"),
+        ("\npassword=", "\npassword ", "app.cnf:4: expected key=value"),
+        ("10.0.0.2", "10.0.0.3\nport=3308", "--mysql-port"),
+        ("[server default]", "[mysqld]", "expected an MHA section"),
+    ] {
+        let outcome = import(&folder, MHA_FILE.replace(from, to).as_bytes(), "10.0.0.3");
+        assert!(outcome.code == 2 && outcome.err.contains(wanted), "{outcome:?}");
+        assert!(!folder.path().join("xenon.json").exists());
+    }
+}
