@@ -6,6 +6,7 @@ mod broken_applier;
 mod denied;
 mod disabling;
 mod duties;
+mod fencing;
 mod history;
 mod idle;
 mod leading;

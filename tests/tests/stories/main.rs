@@ -22,6 +22,7 @@ mod drain;
 mod drivers;
 mod dump_files;
 mod encrypted_logs;
+mod failover_commands;
 mod fencing;
 mod follower_killed;
 mod form;

@@ -14,10 +14,10 @@ use xenon_node::MemberServer;
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The exit code with which a script lets the failover proceed although it has not done everything.
 const EXIT_PROCEED: i32 = 10;
-/// MHA passes the password as an argument, which every local user can read. With this `PERL5OPT`, Perl appends it to
-/// `@ARGV` in its own memory instead. The condition spares other Perl programs that the script runs. The value must not
-/// contain spaces.
-const APPEND_PASSWORD: &str = r#"-Mvars;BEGIN{push(@ARGV,"--new_master_password=$ENV{XENON_MYSQL_PASSWORD}")if(grep(/^--new_master_user=/,@ARGV))}"#;
+/// MHA passes the password as an argument, which every local user can read. With this `PERL5OPT`, Perl reads it from
+/// standard input and appends it to `@ARGV` in its own memory. The condition spares other Perl programs that the script
+/// runs. The value must not contain spaces.
+const APPEND_PASSWORD: &str = r#"-Mvars;BEGIN{push(@ARGV,"--new_master_password=".join("",<STDIN>))if(grep(/^--new_master_user=/,@ARGV))}"#;
 
 struct Host {
     name: String,
@@ -111,10 +111,8 @@ pub(super) async fn address_hook(
     ]);
     let perl_options = format!("{} {APPEND_PASSWORD}", std::env::var("PERL5OPT").unwrap_or_default());
     ShellCommand {
-        environment: vec![
-            ("XENON_MYSQL_PASSWORD", config.mysql.passwd.expose().to_owned()),
-            ("PERL5OPT", perl_options),
-        ],
+        environment: vec![("PERL5OPT", perl_options)],
+        stdin: config.mysql.passwd.expose().into(),
         secret: Some(config.mysql.passwd.clone()),
         ..call(mha, script, "start", arguments)
     }
