@@ -33,6 +33,7 @@
 
 mod boundary;
 mod bytes;
+mod columns;
 mod end;
 mod error;
 mod format;
@@ -46,6 +47,7 @@ mod mariadb;
 mod preamble;
 mod previous;
 mod query;
+pub mod rows;
 mod scan;
 mod tail;
 mod touched;

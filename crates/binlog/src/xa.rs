@@ -21,7 +21,7 @@ pub struct Xid<'a> {
 }
 
 /// Takes one event, and returns its type, all its bytes, and its body.
-fn take_event<'a>(bytes: &mut Bytes<'a>) -> Option<(EventKind, &'a [u8], Bytes<'a>)> {
+pub(crate) fn take_event<'a>(bytes: &mut Bytes<'a>) -> Option<(EventKind, &'a [u8], Bytes<'a>)> {
     let header = Header::of(bytes.0.first_chunk()?)?;
     let event = bytes.take(header.event_bytes as usize)?;
     Some((header.kind, event, Bytes(event.get(crate::header::HEADER_BYTES..)?)))

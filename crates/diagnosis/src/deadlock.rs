@@ -59,17 +59,23 @@ impl Cluster<'_> {
             ));
         };
         let (facts, status) = (survivors.facts.get(node)?, self.status(node.as_str())?);
-        if let Some(why) = &facts.unfit {
+        if let Some(why) = facts.unfit.as_ref().filter(|_| facts.repair.is_none()) {
             return self.unfit_servers().or_else(|| {
                 Some(NoPrimary::because(format!(
                     "no primary: {node} has the most recent data, and may not lead: {why}"
                 )))
             });
         }
-        if !status.errant.is_empty() && facts.incomplete.is_none() && survivors.would_win(node) {
+        if !status.errant.is_empty()
+            && facts.incomplete.is_none()
+            && facts.repair.is_none()
+            && survivors.would_win(node)
+        {
             return Some(lead_with_errant(status));
         }
-        let cause = if facts.incomplete.is_some() {
+        let cause = if facts.repair.is_some() {
+            "the data of the most recent node conflicts with its logs and needs a repair"
+        } else if facts.incomplete.is_some() {
             "every node with the most recent transactions may lack rows"
         } else if survivors.facts.values().any(|facts| facts.is_in_doubt) {
             "too many voters may have lost what they acknowledged"

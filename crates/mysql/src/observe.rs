@@ -141,6 +141,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         unacknowledged_marker: None,
         unlogged,
         undecided_xa: Default::default(),
+        unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",
         passes_over: passes_over(&column(17), &column(18)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
@@ -176,6 +177,7 @@ async fn tell_worker_error(link: &mut Link, state: &mut ServerState, until: Inst
         Err(error) => return Err(error),
     };
     if let Some((number, message)) = rows.first().and_then(|row| Some((text(row, 0)?, text(row, 1)?))) {
+        replication.applier_errno = number.parse().unwrap_or(0);
         replication.applier_error = format!("error {number}: {}", without_credentials(&message));
     }
     Ok(())
@@ -214,6 +216,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         retrieved: parse("the retrieved GTID set", &get(&["Retrieved_Gtid_Set"]))?,
         receiver_error: get(&["Last_IO_Error"]),
         receiver_errno: get(&["Last_IO_Errno"]).parse().unwrap_or(0),
+        applier_errno: get(&["Last_SQL_Errno"]).parse().unwrap_or(0),
         // Ended in the middle of a transaction, as the agent does it: the applier resumes at its beginning.
         applier_error: match get(&["Last_SQL_Errno"]).as_str() {
             ENDED_IN_THE_MIDDLE => String::new(),

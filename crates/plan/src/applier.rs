@@ -33,6 +33,9 @@ pub fn relay_log_is_torn(applier_error: &str) -> bool {
     TORN.iter().any(|words| applier_error.contains(words))
 }
 
+/// The errors of a duplicate key, a missing row, and a GTID that is out of order on MariaDB.
+const CONFLICTS: [u32; 5] = [1022, 1062, 1586, 1032, 1950];
+
 /// Watches the applier of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ApplierWatch {
@@ -50,6 +53,7 @@ struct Trial {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Broken {
     error: String,
+    errno: u32,
     executed: GtidSet,
     well: Patience,
 }
@@ -72,6 +76,7 @@ impl ApplierWatch {
         if !replication.applier_running && !replication.applier_error.is_empty() {
             self.broken = Some(Broken {
                 error: replication.applier_error.clone(),
+                errno: replication.applier_errno,
                 executed: server.executed.clone(),
                 well: Patience::default(),
             });
@@ -90,6 +95,11 @@ impl ApplierWatch {
     /// clears the error, so this does not depend on one.
     pub fn is_unproven(&self) -> bool {
         self.trial.is_some()
+    }
+
+    /// Returns whether the applier has stopped because local changes conflict with the relay log.
+    pub fn has_conflict(&self) -> bool {
+        self.broken.as_ref().is_some_and(|broken| CONFLICTS.contains(&broken.errno))
     }
 
     /// What it stopped with; `None` when it is well.

@@ -33,7 +33,9 @@ pub fn unfit(seen: &Seen) -> Option<String> {
             _ => "its mysqld has not answered yet".to_owned(),
         });
     };
-    if let Some(why) = never_follows(server).or_else(|| undecided_reason(&server.undecided_xa)) {
+    if let Some(why) = never_follows(server)
+        .or_else(|| undecided_reason(&server.undecided_xa).filter(|_| !seen.may_repair_data))
+    {
         return Some(why);
     }
     if !server.log_bin {
@@ -45,7 +47,9 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     if let Some(why) = seen.faults.cannot_serve() {
         return Some(why);
     }
-    if let Some(why) = writes_unlogged(server).filter(|_| !seen.alone).or_else(|| lacks_rows(server)) {
+    // An interrupted repair can leave MariaDB in idempotent mode. The next attempt resets that before the applier starts.
+    let skips_rows = lacks_rows(server).filter(|_| !seen.may_repair_data);
+    if let Some(why) = writes_unlogged(server).filter(|_| !seen.alone).or(skips_rows) {
         return Some(why.to_string());
     }
     if let Some(replication) = server.replication.as_ref().filter(|replication| replication.delay_s > 0) {
@@ -53,7 +57,7 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     }
     // What stands in its way is forgotten when it is to lead.
     broken_applier(seen)
-        .filter(|_| seen.in_the_way().is_empty())
+        .filter(|_| seen.in_the_way().is_empty() && !seen.may_repair_data)
         .map(|error| format!("its applier has stopped: {error}"))
 }
 
@@ -154,6 +158,7 @@ pub fn logs_statements(server: &ServerState) -> Option<Danger> {
 /// Whatever this node is to be: at the next failover it is too late to hear of it.
 pub(crate) fn tell_settings(seen: &Seen, plan: &mut Plan) {
     let Some(server) = &seen.server else { return };
+    plan.warnings.extend(crate::xa::unchecked_warning(&server.unchecked_xa));
     plan.warnings.extend(dangers(server).chain(logs_statements(server)).map(|why| {
         Code::UnsafeSetting.warning(format!("this node should not be the primary: {why}")).about(why.check)
     }));

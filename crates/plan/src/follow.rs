@@ -309,7 +309,12 @@ pub(crate) fn retry_applier_without_leader(seen: &Seen, plan: &mut Plan) {
     let is_idle = !seen.led_by_another && plan.steps.is_empty() && seen.health == Verdict::Serving;
     // Semi-sync is switched off only to follow a leader (D2).
     let commits_wait = server.semi_sync_source.is_some_and(|source| source.enabled);
-    if is_idle && !commits_wait && broken_applier(seen).is_some() && cannot_apply(seen) {
+    if is_idle
+        && !commits_wait
+        && !seen.may_repair_data
+        && broken_applier(seen).is_some()
+        && cannot_apply(seen)
+    {
         start_applier(replication, server, seen, plan);
     }
 }

@@ -83,6 +83,8 @@ pub struct ServerState {
     /// MariaDB: prepared XA branches that may or may not be logged one-phase commits, as SQL literals.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undecided_xa: BTreeSet<String>,
+    /// MariaDB: prepared branches that could not be compared with the binary log after the last start.
+    pub unchecked_xa: BTreeSet<String>,
     /// `Threads_connected`: sessions of whomever, the agent's own among them; `None` = not known.
     #[serde(default)]
     pub connections: Option<u32>,
@@ -207,6 +209,8 @@ pub struct Replication {
     pub receiver_errno: u32,
     /// `Last_SQL_Error`, empty when none.
     pub applier_error: String,
+    /// The number of the applier's error; 0 without one.
+    pub applier_errno: u32,
     /// `Seconds_Behind_Source`, seconds; `None` when the server says NULL.
     pub seconds_behind: Option<u64>,
     /// How far it is behind, microseconds: the age of the oldest transaction that was received and is not applied, by

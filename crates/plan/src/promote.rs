@@ -253,6 +253,10 @@ fn semi_sync(wait: Wait, server: &ServerState, plan: &mut Plan) {
 /// What comes before any write. Says whether the plan may go on to the marker; not when an observation is needed
 /// first.
 fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
+    if seen.may_repair_data && !server.undecided_xa.is_empty() {
+        plan.push(Step::RepairData, "an operator has chosen this node despite its undecided XA branches");
+        return false;
+    }
     let Some(replication) = &server.replication else { return true };
     let receiving = replication.receiver != ReceiverState::Stopped;
     let unapplied = !server.unapplied().is_empty();
@@ -288,6 +292,10 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
     }
     if unapplied {
         to_wait_for_nobody(server, plan);
+        if seen.may_repair_data {
+            plan.push(Step::RepairData, "an operator has chosen this node despite its stopped applier");
+            return false;
+        }
         if !replication.applier_running {
             if !replication.applier_error.is_empty() && !seen.retry_due {
                 return false;

@@ -120,6 +120,8 @@ pub struct Seen {
     pub harmless_here: GtidSet,
     /// MariaDB: whether the binary log may be reset to remove harmless transactions.
     pub binlog_reset: BinlogReset,
+    /// C6: an operator has allowed this node to resolve conflicts in its data when it leads.
+    pub may_repair_data: bool,
     /// Faults of the server that its answers do not show.
     pub faults: Faults,
 }

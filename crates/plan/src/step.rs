@@ -102,6 +102,8 @@ pub enum Step {
         /// Their GTIDs.
         gtids: GtidSet,
     },
+    /// C6: commit undecided XA branches, and apply the relay log over conflicting local rows.
+    RepairData,
     /// `read_only=0`.
     Open,
     /// Set the role's variables; failures are shown and stop nothing.
@@ -155,6 +157,7 @@ impl Step {
             Step::ReleaseCommits { .. } => "release-commits",
             Step::WriteEmpties { .. } => "write-empties",
             Step::ForgetOwn { .. } => "forget-own",
+            Step::RepairData => "repair-data",
             Step::Open => "open",
             Step::SetVariables { .. } => "set-variables",
         }
@@ -206,6 +209,7 @@ impl fmt::Display for Step {
             Step::ReleaseCommits { gtid } => write!(f, "write the empty transaction {gtid}"),
             Step::WriteEmpties { gtids } => write!(f, "write empty transactions: {}", brief(gtids)),
             Step::ForgetOwn { gtids } => write!(f, "forget {}", named(gtids)),
+            Step::RepairData => write!(f, "resolve conflicts in favour of the logged transactions"),
             Step::Open => write!(f, "open for writes (read_only=0)"),
             Step::SetVariables { role: Variables::Primary } => write!(f, "set the primary's variables"),
             Step::SetVariables { role: Variables::Replica } => write!(f, "set the replica's variables"),

@@ -41,6 +41,18 @@ pub fn undecided_reason(xids: &BTreeSet<String>) -> Option<String> {
     ))
 }
 
+/// Reports branches whose state after a crash is unknown.
+pub(crate) fn unchecked_warning(xids: &BTreeSet<String>) -> Option<Warning> {
+    (!xids.is_empty()).then(|| {
+        let text = format!(
+            "the binary log is encrypted or unreadable, so these prepared XA branches were not checked after mysqld started: {}. \
+             If mysqld had crashed, rebuild this node",
+            list_xids(xids)
+        );
+        Code::XaUnfinished.warning(text).about("unchecked")
+    })
+}
+
 /// Tracks the XIDs that were prepared at two consecutive observations of the primary.
 #[derive(Debug, Clone, Default)]
 pub struct UnfinishedXa {

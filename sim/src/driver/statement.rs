@@ -34,6 +34,21 @@ impl World {
             Step::EnsureAccount { .. } => return Turn::Ended(StepOutcome::Account(Default::default())),
             Step::SetVariables { .. } => {}
             Step::StartApplier => self.start_applier(at),
+            Step::RepairData
+                if !server.applier
+                    && !server.has_stray_row
+                    && server.relay.front().is_some_and(|tx| {
+                        !server.in_binlog.contains(&tx.gtid) && server.refuses(&tx.gtid)
+                    }) =>
+            {
+                return refused("the next transaction is out of order");
+            }
+            Step::RepairData => {
+                server.has_stray_row = false;
+                self.start_applier(at);
+                let set = self.server_state(at).received();
+                return self.statement(at, &Step::WaitApplied { set }, late);
+            }
             Step::StopReceiver => self.stop_receiver(at),
             Step::StartReceiver => self.start_receiver(at),
             Step::StopReplication => {

@@ -79,11 +79,7 @@ impl World {
             let directive = agent.core().directive();
             return Some(format!("{} does not follow {}: it has {directive:?}", node.id, source.id));
         }
-        let mut behind = source.mysqld.executed.subtract(&server.executed);
-        if server.is_mariadb {
-            // A known limit: a replica that is already past a new leader's errant row never receives it.
-            behind = behind.subtract(&self.history.errant_writes);
-        }
+        let behind = source.mysqld.executed.subtract(&server.executed);
         if !behind.is_empty() {
             return Some(format!("{} lacks {behind} of its leader {}", node.id, source.id));
         }

@@ -31,21 +31,6 @@ impl World {
         }
     }
 
-    /// An exception to I8: on MariaDB, a row written on a replica takes a sequence number of the primary, and strict mode
-    /// then refuses the relay log. Only a voter without such a row can rescue that log, and only if no vote is in doubt.
-    fn is_blocked_by_errant_writes(&self, config: &GroupConfig) -> bool {
-        let survivors = || self.nodes.iter().filter(|node| !node.is_lost && !node.witness);
-        let voters = || survivors().filter(|node| config.is_voter(&node.id));
-        let has_row = |node: &Node| {
-            node.mysqld.is_mariadb && node.mysqld.in_binlog.intersects(&self.history.errant_writes)
-        };
-        let is_in_doubt =
-            |node: &Node| node.record.as_ref().is_some_and(|record| record.possible_loss.is_some());
-        self.leader().is_none()
-            && survivors().any(has_row)
-            && (voters().all(has_row) || voters().any(is_in_doubt))
-    }
-
     /// Returns whether the premise holds. A lost leader may have changed the members without telling the survivors, so
     /// it must hold for the newest config and for the newest one that a survivor has.
     fn survivors_suffice(&self) -> bool {
@@ -54,12 +39,7 @@ impl World {
             let members = survivors().filter(|node| config.members.contains_key(&node.id));
             let missing = members
                 .fold(self.history.all_acknowledged(), |rest, node| rest.subtract(&node.mysqld.on_disk()));
-            // An exception: until a witness beside three servers has lost its vote, a commit needs all three (L4).
-            let servers = survivors().filter(|node| config.is_voter(&node.id) && !node.witness).count();
-            let can_commit = config.voters().count() <= 3 || servers > config.acknowledgements() as usize;
             missing.is_empty()
-                && can_commit
-                && !self.is_blocked_by_errant_writes(config)
                 && survivors().filter(|node| config.is_voter(&node.id)).count() >= config.majority()
         };
         newest_config(self.nodes.iter()).is_some_and(suffice)

@@ -43,8 +43,6 @@ pub(crate) struct History {
     identities: BTreeMap<Gtid, Tx>,
     /// The newest config that a majority of its voters had, in the term of the leader that made it.
     settled: ConfigId,
-    /// Rows that an administrator wrote on replicas.
-    pub(crate) errant_writes: GtidSet,
     /// Whose markers were ever written.
     pub(crate) clusters: BTreeSet<Uuid>,
     /// Since when two nodes hold the address and may write.

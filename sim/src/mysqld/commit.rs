@@ -59,7 +59,6 @@ impl World {
         }
         self.contents += 1;
         let tx = Tx { gtid: server.next_gtid(), content: self.contents, term: server.term };
-        self.history.errant_writes.insert(tx.gtid);
         self.append(at, tx, Waiter::Nobody);
     }
 

@@ -54,6 +54,7 @@ impl World {
                 redo: if self.nodes[at].relaxed { RedoSync::Written } else { RedoSync::Synced },
             },
             undecided_xa: Default::default(),
+            unchecked_xa: Default::default(),
             passes_over: if self.nodes[at].skips_errors { "replica_exec_mode=IDEMPOTENT" } else { "" }
                 .to_owned(),
             binlog_file: "binlog.000001".to_owned(),
@@ -80,6 +81,11 @@ impl Mysqld {
             retrieved: self.retrieved.clone(),
             receiver_error: self.receiver_error.to_owned(),
             receiver_errno: if self.receiver_error.starts_with("error 1236") { 1236 } else { 0 },
+            applier_errno: self
+                .applier_error
+                .split([' ', ':'])
+                .find_map(|word| word.parse().ok())
+                .unwrap_or(0),
             applier_error: self.applier_error.to_owned(),
             // T1: nobody closes writes for one that is so far behind.
             lag_us: runs.then_some(if self.applier_slow && !self.relay.is_empty() { 2_000_000 } else { 0 }),

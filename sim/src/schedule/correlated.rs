@@ -44,7 +44,8 @@ fn hit_many(schedule: &mut Schedule, at_ms: u64, rng: &mut Rng) {
             2 => Fault::ServerKill { node },
             3 => Fault::Flush { node },
             4 => Fault::SkipErrors { node, for_ms },
-            5 => Fault::ApplierBroken { node, for_ms },
+            // Such a row outlasts the other faults.
+            5 => Fault::ApplierBroken { node, for_ms: for_ms * 1_000 },
             _ => Fault::ErrantWrite { node },
         };
         schedule.entries.push(Entry { at_ms: at_ms + rng.below(50), fault });

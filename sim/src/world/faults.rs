@@ -200,7 +200,9 @@ impl World {
     /// Ends the last faults. The bound of I6 counts from here.
     pub(crate) fn return_lost_hosts(&mut self) {
         for at in 0..self.nodes.len() {
-            if std::mem::take(&mut self.nodes[at].is_lost) {
+            if std::mem::take(&mut self.nodes[at].is_lost)
+                | std::mem::take(&mut self.nodes[at].mysqld.has_stray_row)
+            {
                 self.healed = Some(self.now);
                 self.restore_power(at);
             }
@@ -217,7 +219,7 @@ impl World {
         self.plan(boots, Happening::AgentStarts { at });
     }
 
-    /// Ends every fault except the loss of hosts. A pause or a disabled node is left for the operator to find.
+    /// Ends every fault except lost hosts and stray rows. A pause or a disabled node is left for the operator to find.
     pub(crate) fn heal(&mut self) {
         self.healed = Some(self.now);
         self.log.tell(self.now, "-", "heal", || "every fault ends".to_owned());
@@ -229,7 +231,6 @@ impl World {
             node.skips_errors = false;
             node.mysqld.slow = false;
             node.mysqld.applier_slow = false;
-            node.mysqld.has_stray_row = false;
             node.mysqld.denies_agent = false;
             node.mysqld.is_full = false;
             self.write_notes(at);

@@ -246,6 +246,11 @@ async fn run_step(
         }
         Step::ReleaseCommits { gtid } => control.release_commits(gtid, STATEMENT_TIMEOUT).await?,
         Step::ForgetOwn { gtids } => control.forget_own(gtids, STATEMENT_TIMEOUT).await?,
+        Step::RepairData => {
+            if control.repair_data(APPLY_PIECE_TIMEOUT).await? == Applied::TimedOut {
+                return Ok(StepOutcome::NotYet);
+            }
+        }
         Step::WriteEmpties { gtids } => {
             let written = control.write_empties(gtids, STATEMENT_TIMEOUT).await?;
             return Ok(StepOutcome::Done(Some(format!("{written} written"))));

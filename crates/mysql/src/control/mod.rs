@@ -8,11 +8,13 @@ mod password;
 mod plugins;
 mod read_only;
 mod release;
+mod repair;
 mod replication;
 mod rescue;
 mod semi_sync;
 mod sessions;
 mod variables;
+mod xa_one_phase;
 mod xa_recovery;
 
 use std::time::Duration;

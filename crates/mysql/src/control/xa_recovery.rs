@@ -17,11 +17,11 @@ use crate::client_activity::xid_of;
 use crate::disk::{DiskError, LoggedPrepare, XaRepair, XaRepairs, XaState};
 use crate::link::{Link, Purpose, text};
 
-const WHAT: &str =
+pub(super) const WHAT: &str =
     "recovering XA transactions after a crash (if this keeps failing, run xenoncli mysql rebuildme)";
 
 /// The file comes before the branches, and the commit counter last, so that each answer covers a concurrent commit.
-const STATE: &str = "SHOW GLOBAL STATUS LIKE 'Binlog_snapshot_file'; XA RECOVER; SELECT @@log_bin_index, @@datadir; \
+const STATE: &str = "SHOW GLOBAL STATUS LIKE 'Binlog_snapshot_file'; XA RECOVER; SELECT @@log_bin_index, @@datadir, @@log_error; \
      SHOW GLOBAL STATUS LIKE 'Binlog_commits'";
 
 /// Returns the state, and whether the server has committed anything since it started. `None` without a binary log.
@@ -35,13 +35,27 @@ async fn read_state(link: &mut Link, until: Instant) -> Result<Option<(XaState, 
             index: value(2, 0)?.into(),
             data_dir: value(2, 1)?.into(),
             binlog: value(0, 1)?,
+            error_log: value(2, 2).unwrap_or_default().into(),
         };
         Some((state, value(3, 1)? != "0"))
     };
     Ok(parse())
 }
 
-type ScanTask = JoinHandle<Result<XaRepairs, DiskError>>;
+type ScanTask = JoinHandle<Result<Scanned, DiskError>>;
+
+#[derive(Default)]
+struct Scanned {
+    repairs: XaRepairs,
+    /// The evidence for undecided branches; see [`XaState::uncommitted_tail`].
+    tail: Option<Vec<LoggedPrepare>>,
+}
+
+fn scan_binlog(state: &XaState) -> Result<Scanned, DiskError> {
+    let repairs = state.repairs()?;
+    let has_undecided = repairs.values().any(|repair| matches!(repair, XaRepair::Undecided));
+    Ok(Scanned { repairs, tail: has_undecided.then(|| state.uncommitted_tail()).flatten() })
+}
 
 /// The state of XA recovery that all connections to a server share.
 #[derive(Default)]
@@ -52,16 +66,31 @@ pub(crate) struct XaRecovery {
     observed: Mutex<(String, u64)>,
     /// The branches that recovery could not decide.
     undecided: Mutex<BTreeSet<String>>,
+    /// The branches that were prepared when the binary log could not be read.
+    unchecked: Mutex<BTreeSet<String>>,
 }
 
 impl XaRecovery {
     /// Returns the undecided branches that are still prepared. A rebuild or an operator ends them.
     pub(crate) async fn undecided(link: &mut Link, until: Instant) -> Result<BTreeSet<String>, SqlError> {
-        let is_empty = link.notes.xa.undecided.lock().await.is_empty();
+        Self::still_prepared(link, |xa| &xa.undecided, until).await
+    }
+
+    /// Returns the branches that recovery could not check, and that are still prepared.
+    pub(crate) async fn unchecked(link: &mut Link, until: Instant) -> Result<BTreeSet<String>, SqlError> {
+        Self::still_prepared(link, |xa| &xa.unchecked, until).await
+    }
+
+    async fn still_prepared(
+        link: &mut Link,
+        list: fn(&Self) -> &Mutex<BTreeSet<String>>,
+        until: Instant,
+    ) -> Result<BTreeSet<String>, SqlError> {
+        let is_empty = list(&link.notes.xa).lock().await.is_empty();
         if !is_empty && let Some((state, _)) = read_state(link, until).await? {
-            link.notes.xa.undecided.lock().await.retain(|xid| state.prepared.contains(xid));
+            list(&link.notes.xa).lock().await.retain(|xid| state.prepared.contains(xid));
         }
-        Ok(link.notes.xa.undecided.lock().await.clone())
+        Ok(list(&link.notes.xa).lock().await.clone())
     }
 
     /// Saves a checkpoint in the background when a server that commits has begun another binary log file.
@@ -81,17 +110,21 @@ impl XaRecovery {
         Ok(())
     }
 
-    async fn repairs(&self, state: &XaState) -> Result<XaRepairs, SqlError> {
+    async fn repairs(&self, state: &XaState) -> Result<Scanned, SqlError> {
         let mut scan = self.scan.lock().await;
         scan.take_if(|(scanned, _)| scanned != state);
-        let state = state.clone();
-        let (_, task) = scan.get_or_insert_with(|| (state.clone(), spawn_blocking(move || state.repairs())));
+        let owned = state.clone();
+        let (_, task) =
+            scan.get_or_insert_with(|| (state.clone(), spawn_blocking(move || scan_binlog(&owned))));
         let ended = task.await;
         *scan = None;
+        if matches!(ended, Ok(Err(_))) {
+            self.unchecked.lock().await.clone_from(&state.prepared);
+        }
         // An unreadable log, such as an encrypted one, must not stop the many servers that never use XA.
         Ok(ended.map_err(failure)?.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot check XA transactions against the binary log; if clients use XA and mysqld has crashed, rebuild this node");
-            XaRepairs::new()
+            Scanned::default()
         }))
     }
 }
@@ -106,9 +139,9 @@ impl Control {
         }
         require_decided(&XaRecovery::undecided(link, until).await?)?;
         if let Some((state, false)) = read_state(link, until).await? {
-            let repairs = timeout_at(until, link.notes.xa.repairs(&state)).await.map_err(failure)??;
-            if !repairs.is_empty() && read_state(link, until).await? == Some((state, false)) {
-                self.repair_branches(repairs, until).await?;
+            let scanned = timeout_at(until, link.notes.xa.repairs(&state)).await.map_err(failure)??;
+            if read_state(link, until).await? == Some((state.clone(), false)) {
+                self.repair_branches(&state, scanned, until).await?;
             }
             if let Some((state, _)) = read_state(self.link()?, until).await? {
                 spawn_blocking(move || state.save_checkpoint());
@@ -118,11 +151,39 @@ impl Control {
         Ok(())
     }
 
-    async fn repair_branches(&mut self, repairs: XaRepairs, until: Instant) -> Result<(), SqlError> {
+    /// C6: commits the undecided branches, which keeps any acknowledged one-phase commit. Returns whether there were any.
+    pub(super) async fn commit_undecided_xa(&mut self, until: Instant) -> Result<bool, SqlError> {
+        let xids = XaRecovery::undecided(self.link()?, until).await?;
+        self.end_branches("COMMIT", &xids, until).await.map(|()| !xids.is_empty())
+    }
+
+    pub(super) async fn run_unlogged(
+        &mut self,
+        statements: Vec<String>,
+        until: Instant,
+    ) -> Result<(), SqlError> {
+        // `BINLOG` changes session state, so the connection is not reused. `pseudo_slave_mode` detaches the branch.
+        let mut link = self.mysql_client.open(Purpose::Changing, until).await?;
+        link.run(WHAT, "SET SESSION sql_log_bin = 0, pseudo_slave_mode = 1", until).await?;
+        for statement in statements {
+            link.run(WHAT, statement, until).await?;
+        }
+        Ok(())
+    }
+
+    async fn repair_branches(
+        &mut self,
+        state: &XaState,
+        scanned: Scanned,
+        until: Instant,
+    ) -> Result<(), SqlError> {
+        let Scanned { repairs, tail } = scanned;
         let undecided = repairs.iter().filter(|(_, repair)| matches!(repair, XaRepair::Undecided));
         let undecided: BTreeSet<String> = undecided.map(|(xid, _)| xid.clone()).collect();
-        self.link()?.notes.xa.undecided.lock().await.clone_from(&undecided);
-        require_decided(&undecided)?;
+        if !self.decide_branches(state, &undecided, tail, until).await? {
+            self.link()?.notes.xa.undecided.lock().await.clone_from(&undecided);
+            return require_decided(&undecided);
+        }
         let mut repairs = Vec::from_iter(repairs);
         // Finished branches release their locks first.
         repairs.sort_by_key(|(_, repair)| matches!(repair, XaRepair::Prepare(_)));
@@ -131,31 +192,43 @@ impl Control {
                 XaRepair::Undecided => continue,
                 XaRepair::Commit => ("committed", vec![format!("XA COMMIT {xid}")]),
                 XaRepair::Rollback => ("rolled back", vec![format!("XA ROLLBACK {xid}")]),
-                XaRepair::Prepare(logged) => ("prepared", prepare_statements(&xid, logged, until).await?),
+                XaRepair::Prepare(logged) => {
+                    ("prepared", prepare_statements(&xid, vec![logged], until).await?)
+                }
             };
-            // `BINLOG` changes session state, so the connection is not reused. `pseudo_slave_mode` detaches the branch.
-            let mut link = self.mysql_client.open(Purpose::Changing, until).await?;
-            link.run(WHAT, "SET SESSION sql_log_bin = 0, pseudo_slave_mode = 1", until).await?;
-            for statement in statements {
-                link.run(WHAT, statement, until).await?;
-            }
+            self.run_unlogged(statements, until).await?;
             tracing::info!("{done} the XA branch {xid} after a crash, to match the binary log");
         }
         Ok(())
     }
 }
 
-async fn prepare_statements(
+pub(super) fn binlog_statement(events: &[u8]) -> String {
+    format!("BINLOG '{}'", BASE64_STANDARD.encode(events))
+}
+
+pub(super) async fn blocking<T: Send + 'static>(
+    until: Instant,
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T, SqlError> {
+    timeout_at(until, spawn_blocking(work)).await.map_err(failure)?.map_err(failure)?.map_err(failure)
+}
+
+/// Returns the statements that prepare one branch with the rows of these transactions.
+pub(super) async fn prepare_statements(
     xid: &str,
-    logged: LoggedPrepare,
+    logged: Vec<LoggedPrepare>,
     until: Instant,
 ) -> Result<Vec<String>, SqlError> {
-    let read = timeout_at(until, spawn_blocking(move || logged.events())).await.map_err(failure)?;
-    let events = read.map_err(failure)?.map_err(failure)?;
-    let mut binlog = events.into_iter().map(|events| format!("BINLOG '{}'", BASE64_STANDARD.encode(events)));
-    let mut statements = Vec::from_iter(binlog.next());
-    statements.push(format!("XA START {xid}"));
-    statements.extend(binlog);
+    let mut statements = Vec::new();
+    for transaction in logged {
+        let events = blocking(until, move || transaction.events()).await?;
+        let Some((format, rows)) = events.split_first() else { continue };
+        if statements.is_empty() {
+            statements.extend([binlog_statement(format), format!("XA START {xid}")]);
+        }
+        statements.extend(rows.iter().map(|events| binlog_statement(events)));
+    }
     statements.extend([format!("XA END {xid}"), format!("XA PREPARE {xid}")]);
     Ok(statements)
 }

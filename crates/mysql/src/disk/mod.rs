@@ -28,6 +28,7 @@ mod replica_tail;
 mod rewind;
 mod tail;
 mod xa;
+pub(crate) mod xa_tail;
 
 use std::time::{Duration, Instant};
 
@@ -41,6 +42,7 @@ pub(crate) use position::server_uuid_in;
 pub use position::{DiskPosition, FileSeen, position_on_disk};
 pub use ranges::{FileRange, relay_ranges};
 pub use relay_rest::{RelayRest, relay_rest};
+pub(crate) use replica_tail::first_unapplied;
 pub use replica_tail::{ReplicaTail, replica_tail};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, keep_server_id, rename_server, start_options};
 pub use tail::{BinlogTail, binlog_tail_outside};

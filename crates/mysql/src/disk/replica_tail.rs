@@ -60,6 +60,45 @@ pub async fn replica_tail(
     .await
 }
 
+/// Returns the format descriptions and the events of the first transaction in the relay log that is not executed.
+pub(crate) async fn first_unapplied(
+    places: LogPaths,
+    executed: GtidSet,
+    limits: DiskLimits,
+) -> Result<Vec<u8>, DiskError> {
+    const BYTES_MAX: u64 = 256 << 20;
+    let refuse = |why: &str| DiskError::NotInTheFiles { why: why.to_owned() };
+    within(limits, move |mut budget| {
+        let files = listed(&places.relay_log_index, &places.data_dir)?;
+        let (mut first, mut count) = (None, 0);
+        while first.is_none() && count < files.len() {
+            count = (count * 2 + 1).min(files.len());
+            read_relay_logs(
+                files.get(..count).unwrap_or_default(),
+                &mut budget,
+                |start, end, transaction| {
+                    if transaction.gtid.is_some_and(|gtid| !executed.contains(&gtid)) {
+                        first.get_or_insert((start, end));
+                    }
+                },
+            )?;
+        }
+        let (start, end) = first.ok_or_else(|| refuse("the relay log has no unapplied transaction"))?;
+        let (mut ranges, mut events) = (Vec::new(), Vec::new());
+        push_events(&mut ranges, start.file, MAGIC_BYTES..start.offset, EventRole::Description)?;
+        push_transaction(&mut ranges, start, end, &files)?;
+        if ranges.iter().map(FileRange::bytes).sum::<u64>() > BYTES_MAX {
+            return Err(refuse("the transaction is larger than 256 MiB"));
+        }
+        for range in ranges {
+            let bytes = super::xa::read_at(&range.path, range.from, range.bytes());
+            events.extend(bytes.map_err(|source| DiskError::Io { path: range.path, source })?);
+        }
+        Ok(events)
+    })
+    .await
+}
+
 fn purged() -> DiskError {
     let why = "its logs no longer hold all transactions that the candidate lacks; repair its applier";
     DiskError::NotInTheFiles { why: why.to_owned() }

@@ -24,7 +24,7 @@ const CHECKPOINT_BYTES_MAX: u64 = 16 << 20;
 const HEAD_BYTES: u64 = 1024;
 /// A larger branch is not read into memory.
 const BRANCH_BYTES_MAX: u64 = 256 << 20;
-const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(300) };
+pub(super) const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(300) };
 
 /// The prepared branches of a running server, and the location of its binary log.
 #[derive(Clone, PartialEq, Eq)]
@@ -35,6 +35,8 @@ pub(crate) struct XaState {
     pub(crate) data_dir: PathBuf,
     /// The name of the current file.
     pub(crate) binlog: String,
+    /// The server's error log; empty if it has no such file.
+    pub(crate) error_log: PathBuf,
 }
 
 /// The branches that were prepared at one moment while `binlog` was the current file.
@@ -55,7 +57,7 @@ pub(crate) enum XaRepair {
     Rollback,
     Prepare(LoggedPrepare),
     /// The XID is not in the log of a former primary. Either its `XA PREPARE` was not logged yet, or it is an
-    /// `XA COMMIT … ONE PHASE`, which MariaDB logs without the XID and leaves prepared. No action is safe for both.
+    /// `XA COMMIT … ONE PHASE`, which MariaDB logs without the XID and leaves prepared. The log alone does not tell which.
     Undecided,
 }
 
@@ -63,23 +65,30 @@ pub(crate) enum XaRepair {
 pub(crate) type XaRepairs = BTreeMap<String, XaRepair>;
 
 /// The location of a branch's events.
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct LoggedPrepare {
-    file: PathBuf,
-    start: u64,
-    end: u64,
+    pub(super) file: PathBuf,
+    pub(super) start: u64,
+    pub(super) end: u64,
 }
 
 impl LoggedPrepare {
+    /// Returns the file's format description and the events of the transaction. Blocking.
+    pub(crate) fn read(&self) -> io::Result<[Vec<u8>; 2]> {
+        let Self { start, end, .. } = *self;
+        let length = end.checked_sub(start).filter(|length| *length <= BRANCH_BYTES_MAX);
+        let length = length.ok_or_else(|| io::Error::other("the transaction is too large"))?;
+        let head = read_at(&self.file, 0, HEAD_BYTES)?;
+        Ok([
+            xa::format_description(&head).ok_or(ErrorKind::InvalidData)?.to_vec(),
+            read_at(&self.file, start, length)?,
+        ])
+    }
+
     /// Returns the file's format description, followed by the row events of each statement. Blocking.
     pub(crate) fn events(&self) -> io::Result<Vec<Vec<u8>>> {
-        let Self { start, end, .. } = *self;
-        if end - start > BRANCH_BYTES_MAX {
-            return Err(io::Error::other("the transaction is too large"));
-        }
-        let head = read_at(&self.file, 0, HEAD_BYTES)?;
-        let mut events = vec![xa::format_description(&head).ok_or(ErrorKind::InvalidData)?.to_vec()];
-        let statements = xa::row_statements(&read_at(&self.file, start, end - start)?);
+        let [format, group] = self.read()?;
+        let (mut events, statements) = (vec![format], xa::row_statements(&group));
         events.extend(
             statements.ok_or_else(|| io::Error::other("the transaction is not logged in row format"))?,
         );
@@ -197,7 +206,7 @@ fn first_bytes(binlog: &Path) -> io::Result<Vec<u8>> {
     read_at(binlog, 0, 8)
 }
 
-fn read_at(path: &Path, start: u64, bytes_max: u64) -> io::Result<Vec<u8>> {
+pub(super) fn read_at(path: &Path, start: u64, bytes_max: u64) -> io::Result<Vec<u8>> {
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
     file.seek(SeekFrom::Start(start))?;
     file.take(bytes_max).read_to_end(&mut bytes)?;

@@ -96,6 +96,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         commits: commit_sync(&column(11), &column(12)),
         unlogged: String::new(),
         undecided_xa: Default::default(),
+        unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",
         passes_over: passes_over(&column(14), &column(15)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
@@ -124,6 +125,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     }
     state.leave_out_refused();
     state.undecided_xa = XaRecovery::undecided(link, until).await?;
+    state.unchecked_xa = XaRecovery::unchecked(link, until).await?;
     if !short {
         XaRecovery::on_observation(link, &state.binlog_file, state.binlog_position, until).await?;
     }

@@ -109,6 +109,12 @@ impl Node {
                 .out
                 .answer(caller, Reply::refused(why, "decide these branches there, or name another donor"));
         }
+        if self.core.may_repair_data() && !server.unapplied().is_empty() {
+            return self.out.answer(
+                caller,
+                Reply::refused("its data is being repaired", "wait until it has applied its relay log"),
+            );
+        }
         let facts = DonorFacts {
             host: self.config.replication_host().to_owned(),
             port: self.config.mysql.port,

@@ -263,7 +263,12 @@ impl Node {
     /// What this node has, and knows of members that may be lost.
     pub fn survivor_facts(&self) -> SurvivorFacts {
         // Notes of duties outlive the agent, and have the name only.
-        self.members.survivor_facts(&context!(self), self.reports.primary().or_else(|| self.duties.primary()))
+        let primary = self.reports.primary().or_else(|| self.duties.primary());
+        let repair = self
+            .server
+            .needed_repair(&server_context!(self))
+            .filter(|_| self.rebuild.gaps().need().is_none());
+        self.members.survivor_facts(&context!(self), primary, repair)
     }
 }
 

@@ -62,6 +62,10 @@ impl Server {
     }
 
     fn is_log_needed(&self, cx: &ServerContext, server: &ServerState, pending: &PendingReset) -> bool {
+        if self.is_repairing(cx) {
+            // C6: the other members are rebuilt.
+            return false;
+        }
         let waited = cx.now.duration_since(pending.since);
         if let DesiredRole::Primary { acknowledgements: 1.., only_while_connected: false, .. } =
             self.local.role

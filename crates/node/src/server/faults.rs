@@ -321,15 +321,21 @@ impl Server {
         let was_tried = self.local.threads_retry.is_some_and(|at| at > cx.now);
         let replication = self.local.server().and_then(|server| server.replication.as_ref());
         let stands = was_tried && replication.is_some_and(|replication| !replication.applier_running);
-        let broken = self
-            .watch
-            .faults
-            .applier
-            .as_ref()
-            .filter(|_| promoting && stands && self.harmless_here(cx).is_empty());
+        let broken =
+            self.watch.faults.applier.as_ref().filter(|_| {
+                promoting && stands && !self.is_repairing(cx) && self.harmless_here(cx).is_empty()
+            });
         let hopeless = broken.map(|error| format!("it cannot apply its relay log: {error}"));
+        // A primary that was restarted for a copy stays, because the node that copies could not vote for it again.
+        let is_new =
+            promoting && !self.history.was_promoted_in(cx.core.record().term) && !self.is_repairing(cx);
+        let hopeless = hopeless.or_else(|| {
+            xenon_plan::xa::undecided_reason(&self.local.server().filter(|_| is_new)?.undecided_xa)
+        });
+        // C6: an operator can allow a repair only while no node leads.
+        let awaits_operator = hopeless.is_some() && self.needed_repair(cx).is_some();
         let reason = self.watch.faults.cannot_serve().or(hopeless)?;
-        if !cx.core.has_successor() {
+        if !cx.core.has_successor() && !awaits_operator {
             self.watch.stays =
                 Some(format!("{reason}; this node still leads, for no other member is fit to take over"));
             return None;

@@ -146,6 +146,10 @@ impl Harmless {
 impl Server {
     /// F2: what this server has written itself, changes no rows, and is nobody else's.
     pub(super) fn harmless_here(&self, cx: &ServerContext) -> GtidSet {
+        if self.is_repairing(cx) {
+            // C6: their rows reach the other members with the rebuild.
+            return self.writes_in_applied_term().unwrap_or_else(|| self.written_as_replica());
+        }
         let known = self.known_to_the_last();
         if let Some((_, leader)) = cx.core.followed() {
             let lacked = known.subtract(&leader.received);

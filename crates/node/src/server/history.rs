@@ -86,6 +86,10 @@ impl HistoryNote {
         self.note.first_followed.is_some_and(|first| first <= term) && self.note.promoted_in < term
     }
 
+    pub(super) fn was_promoted_in(&self, term: u64) -> bool {
+        self.note.promoted_in == term
+    }
+
     pub(crate) fn primary_in(&self) -> Option<u64> {
         self.known().and_then(|history| history.primary_in)
     }

@@ -16,6 +16,7 @@ mod non_members;
 pub(crate) mod observation;
 pub(crate) mod op;
 pub(crate) mod process;
+mod repair;
 mod requests;
 mod space_waiters;
 mod startup;

@@ -55,6 +55,7 @@ impl Op {
                         | Step::Repoint { .. }
                         | Step::StartReceiver
                         | Step::StartApplier
+                        | Step::RepairData
                         | Step::WriteMarker { .. }
                 )
             }),

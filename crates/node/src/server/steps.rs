@@ -213,7 +213,10 @@ impl Server {
             // The account is the same everywhere, so it is repaired here, and replicas get in.
             return None;
         }
-        if promoting && matches!(step, Step::WriteMarker { .. }) && !cx.core.has_successor() {
+        if promoting
+            && matches!(step, Step::WriteMarker { .. } | Step::RepairData)
+            && !cx.core.has_successor()
+        {
             // Nobody else can do better. It goes on waiting, and whoever acknowledges first completes it; a leader
             // that stepped down could not even vote, since its commit can be neither ended nor drained.
             return None;

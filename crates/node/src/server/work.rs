@@ -67,6 +67,7 @@ impl Server {
             harmless_elsewhere: cx.core.harmless_elsewhere(),
             harmless_here: self.harmless_here(cx),
             binlog_reset: self.binlog_reset(cx),
+            may_repair_data: cx.core.may_repair_data(),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
             opens_at_once: cx.core.opens_at_once(),
             has_opened: local.promoted == Some(cx.core.record().term),

@@ -92,7 +92,12 @@ impl MajorityWatch {
 impl Members {
     /// What this node has, and knows of members that may be lost.
     /// `primary`: the last one that is known of.
-    pub(crate) fn survivor_facts(&self, cx: &Context, primary: Option<&NodeId>) -> SurvivorFacts {
+    pub(crate) fn survivor_facts(
+        &self,
+        cx: &Context,
+        primary: Option<&NodeId>,
+        repair: Option<String>,
+    ) -> SurvivorFacts {
         let record = cx.core.record();
         let config = record.config.as_ref();
         let me = cx.core.id();
@@ -113,11 +118,10 @@ impl Members {
             is_in_doubt: loss.is_some(),
             incomplete: loss.filter(|loss| loss.rows || loss.holes).map(|loss| loss.reason.clone()),
             unfit: cx.core.unfit_server().or_else(|| {
-                cx.server
-                    .own_write_blocks_relay_log()
+                (cx.server.own_write_blocks_relay_log() && !cx.core.may_repair_data())
                     .then(|| "a write on this replica blocks its relay log".to_owned())
             }),
-            repair: None,
+            repair,
             primary: primary.map(|node| self.last_primary(cx, node.clone())),
             heard_ms_ago: cx.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }

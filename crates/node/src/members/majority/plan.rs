@@ -70,7 +70,15 @@ impl<'a> Left<'a> {
         });
         let mut nodes: Vec<LeftOrLost> = lost.chain(left).collect();
         nodes.sort_by(|a, b| a.node.cmp(&b.node));
-        Ok(MajorityPlan { keep: keep.clone(), nodes, losses: self.losses(keep) })
+        let mut losses = self.losses(keep);
+        losses.extend(self.repair_of(keep).map(|effect| {
+            format!("{keep} is repaired first: {effect}. All other nodes are rebuilt from it")
+        }));
+        Ok(MajorityPlan { keep: keep.clone(), nodes, losses })
+    }
+
+    fn repair_of(&self, id: &NodeId) -> Option<&str> {
+        self.facts.get(id)?.repair.as_deref()
     }
 
     fn survivors(&self) -> Survivors<'_> {
@@ -166,7 +174,7 @@ impl<'a> Left<'a> {
             let what = format!("{best} has more than {id}, which lacks {lacks} of its transaction(s)");
             return Err(Refusal::new(what, format!("go on with {best}")));
         }
-        if let Some(why) = &facts.unfit {
+        if let Some(why) = facts.unfit.as_ref().filter(|_| facts.repair.is_none()) {
             let what = format!("{id} has the most, and cannot be the primary: {why}");
             return Err(Refusal::new(what, "repair that, and try again"));
         }
@@ -197,6 +205,7 @@ impl<'a> Left<'a> {
                 format!("goes on; its {errant} errant transaction(s) become the cluster's")
             }
             _ if id == keep => "goes on: no node that is left has more".to_owned(),
+            Some(_) if self.repair_of(keep).is_some() => format!("is rebuilt from {keep}"),
             Some(_) if facts.incomplete.is_some() => {
                 format!("may be incomplete, and gets its data from {keep}")
             }

@@ -1,0 +1,80 @@
+//! Finds the transactions that a MariaDB server had logged, but not committed in InnoDB, when it crashed.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use xenon_binlog::{ClosedBy, LogKind, TransactionKind};
+
+use super::ended::end_of;
+use super::files::{listed, read};
+use super::xa::{LIMITS, read_at};
+use super::{Budget, DiskError, LoggedPrepare, XaState};
+use crate::replace::replace_file;
+
+/// The file in the data directory that lists transactions between their rollback and their replay.
+const REDO_LIST: &str = "xenon-xa-redo";
+/// The most that is read of that file, and of the end of the error log.
+const TEXT_BYTES_MAX: u64 = 4 << 20;
+
+impl XaState {
+    /// Returns the transactions after InnoDB's last commit, or `None` if its position is unknown. Blocking.
+    pub(crate) fn uncommitted_tail(&self) -> Option<Vec<LoggedPrepare>> {
+        let error_log = self.data_dir.join(&self.error_log);
+        let length = error_log.metadata().ok().filter(|it| it.is_file())?.len();
+        let text = read_at(&error_log, length.saturating_sub(TEXT_BYTES_MAX), TEXT_BYTES_MAX).ok()?;
+        let (name, position) = last_commit(&String::from_utf8_lossy(&text))?;
+        let (mut tail, mut was_restarted, mut budget) = (None::<Vec<_>>, false, Budget::new(LIMITS));
+        for file in listed(&self.index, &self.data_dir).ok()?.iter().skip_while(|file| !file.ends_with(&name))
+        {
+            let scanned = read(LogKind::Binlog, file, &mut budget, |transaction| {
+                let Some(tail) = &mut tail else {
+                    tail = (transaction.end == position && file.ends_with(&name)).then(Vec::new);
+                    return;
+                };
+                if std::mem::take(&mut was_restarted) {
+                    // The server wrote again, so that earlier crash was recovered. Recovery does not move the position.
+                    tail.clear();
+                }
+                if transaction.kind == TransactionKind::Dml && transaction.in_two_phases {
+                    tail.push(LoggedPrepare {
+                        file: file.clone(),
+                        start: transaction.start,
+                        end: transaction.end,
+                    });
+                }
+            });
+            if !matches!(scanned, Ok(_) | Err(DiskError::ClosedAndTorn { .. })) {
+                return None;
+            }
+            was_restarted |= matches!(end_of(file).ok()?, ClosedBy::Nothing);
+        }
+        tail
+    }
+
+    /// Returns the list that an interrupted recovery has left. Blocking.
+    pub(crate) fn redo_list(&self) -> io::Result<Vec<LoggedPrepare>> {
+        match read_at(&self.data_dir.join(REDO_LIST), 0, TEXT_BYTES_MAX) {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {
+                Ok(Vec::new())
+            }
+            text => Ok(serde_json::from_slice(&text?)?),
+        }
+    }
+
+    /// Replaces the list durably. Blocking.
+    pub(crate) fn save_redo_list(&self, list: &[LoggedPrepare]) -> io::Result<()> {
+        replace_file(
+            &self.data_dir.join(REDO_LIST),
+            &serde_json::to_vec(list)?,
+            Some(&self.data_dir.metadata()?),
+        )
+    }
+}
+
+/// Returns the binary log position that InnoDB reported at the last start. The server does not show it in SQL.
+fn last_commit(error_log: &str) -> Option<(PathBuf, u64)> {
+    let (_, last_start) = error_log.rsplit_once("Starting MariaDB")?;
+    let (_, line) = last_start.split_once("InnoDB: Last binlog file '")?;
+    let (file, position) = line.lines().next()?.split_once("', position ")?;
+    Some((Path::new(file).file_name()?.into(), position.trim().parse().ok()?))
+}

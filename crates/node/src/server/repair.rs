@@ -1,0 +1,46 @@
+//! C6: conflicts in the local data that keep this node from leading until an operator allows their repair.
+
+use super::Server;
+use super::observation::configured_unfit;
+use crate::ServerContext;
+use xenon_gtid::{GtidSet, NUMBER_MAX, mariadb};
+use xenon_plan::xa::list_xids;
+use xenon_plan::{Seen, lacks_rows, unfit};
+
+impl Server {
+    /// Describes the effect of a repair. Returns `None` if none is needed, or if the server would remain unfit.
+    pub(crate) fn needed_repair(&self, cx: &ServerContext) -> Option<String> {
+        let server = self.local.server().filter(|_| !cx.core.may_repair_data())?;
+        let has_conflict = self.watch.applier.has_conflict() && cx.core.unfit_server().is_some();
+        let effect = if !server.undecided_xa.is_empty() {
+            format!(
+                "the XA branches {} are committed, although their transaction manager may have rolled them back",
+                list_xids(&server.undecided_xa)
+            )
+        } else if has_conflict || self.own_write_blocks_relay_log() {
+            "local changes that conflict with the relay log are overwritten, and all other local changes stay"
+                .to_owned()
+        } else {
+            return None;
+        };
+        let other_cause = configured_unfit(cx.config)
+            .or_else(|| self.local.twin.unfit())
+            .or_else(|| unfit(&Seen { may_repair_data: true, ..self.seen(cx) }));
+        (other_cause.is_none() && lacks_rows(server).is_none()).then_some(effect)
+    }
+
+    /// Returns whether this node is the leader that carries out a repair.
+    pub(crate) fn is_repairing(&self, cx: &ServerContext) -> bool {
+        self.local.role_is_primary() && cx.core.may_repair_data()
+    }
+
+    /// MariaDB: returns the writes of this replica in the term of the last transaction that it applied.
+    pub(super) fn writes_in_applied_term(&self) -> Option<GtidSet> {
+        let server = self.local.server()?;
+        let own = server.executed.only_uuid(&server.server_uuid);
+        let term = mariadb::last_term(&server.executed.subtract(&own))?;
+        let mut since = GtidSet::new();
+        since.insert_range(server.server_uuid, None, mariadb::first_number(term).max(1), NUMBER_MAX);
+        (mariadb::last_term(&own)? == term).then(|| own.intersect(&since))
+    }
+}
