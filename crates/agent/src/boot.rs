@@ -27,7 +27,7 @@ use xenon_api::EventKind;
 use xenon_channel::{Client, ClientOptions, Identity};
 use xenon_config::{Config, Endpoint};
 use xenon_election::{NodeId, Record, Rules};
-use xenon_mysql::{MysqlClient, MysqlClientOptions, Mysqld, Rewind};
+use xenon_mysql::{Defaults, MysqlClient, MysqlClientOptions, Mysqld, Rewind};
 use xenon_node::{LeftRebuild, Node, NoteFile, Start, is_primary_of};
 
 /// Inputs that may wait for the node.
@@ -56,20 +56,40 @@ pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     let (_, warning) = identity(config)?;
     let clients = clients::check(config).err().map(|error| clients::not_served(&error));
     let remarks = warning.map(str::to_owned).into_iter().chain(http::check(config)).chain(clients);
-    Ok(remarks.chain(missing_for_a_start(config)).collect())
+    Ok(remarks.chain(relative_meta_dir(config)).collect())
 }
 
-/// What the agent would miss when it has to start mysqld.
-fn missing_for_a_start(config: &Config) -> impl Iterator<Item = String> {
-    let options = crate::io::process::options(config);
-    let starts = !config.raft.witness && !config.mysql.monitor_disabled;
-    [(options.mysqld, "mysql.basedir"), (options.defaults_file, "mysql.defaults-file")]
-        .into_iter()
-        .filter(move |(path, _)| starts && !path.is_file())
-        .map(|(path, key)| format!("mysqld cannot be started: {} is not there; check {key}", path.display()))
+/// Returns the reasons why the agent could not start mysqld. Blocking.
+pub(crate) fn obstacles_to_mysqld(config: &Config) -> Vec<String> {
+    if config.raft.witness || config.mysql.monitor_disabled {
+        return Vec::new();
+    }
+    let options = process::options(config);
+    let mut reasons: Vec<String> =
+        [(&options.mysqld, "mysql.basedir"), (&options.defaults_file, "mysql.defaults-file")]
+            .into_iter()
+            .filter(|(path, _)| !path.is_file())
+            .map(|(path, key)| format!("{} is not there; check {key}", path.display()))
+            .collect();
+    if reasons.is_empty()
+        && let Err(error) = Defaults::of(&options)
+    {
+        reasons.push(format!("cannot read {}: {error}", options.defaults_file.display()));
+    }
+    reasons.iter().map(|reason| format!("mysqld cannot be started: {reason}")).collect()
 }
 
-fn mysql_client(config: &Config) -> MysqlClient {
+/// Returns the warning about a record whose location depends on the agent's working directory.
+pub(crate) fn relative_meta_dir(config: &Config) -> Option<String> {
+    let path = Some(&config.raft.meta_datadir).filter(|path| path.is_relative())?;
+    Some(format!(
+        "raft.meta-datadir is relative, and now means {}: an agent that is started in another directory forgets its \
+         votes, and may vote twice",
+        std::path::absolute(path).as_ref().unwrap_or(path).display()
+    ))
+}
+
+pub(crate) fn mysql_client(config: &Config) -> MysqlClient {
     MysqlClient::new(MysqlClientOptions {
         host: config.mysql.host.clone(),
         port: config.mysql.port,
@@ -86,7 +106,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let folder = &config.raft.meta_datadir;
     let id = NodeId::new(config.server.endpoint.to_string());
     let (identity, warning) = identity(&config)?;
-    if let Some(warning) = warning {
+    for warning in warning.map(str::to_owned).into_iter().chain(relative_meta_dir(&config)) {
         tracing::warn!("{warning}");
     }
     let (mut store, record) = Store::open(folder)?;
@@ -191,6 +211,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     Box::pin(driver.run(inbox, Alarm::new()?)).await;
     port.close().await;
     events.event_store().flush();
+    tracing::info!("the agent has stopped");
     Ok(())
 }
 

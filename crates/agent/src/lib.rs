@@ -17,6 +17,7 @@ mod port;
 #[cfg(test)]
 mod reference;
 mod signals;
+mod stop_mysqld;
 mod storage;
 mod supervisor;
 mod webhook;
@@ -41,6 +42,9 @@ struct Arguments {
     /// connected to.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["config", "role"])]
     check: Option<PathBuf>,
+    /// Shut down the mysqld that the stopped agent has left running, wait for it, and end.
+    #[arg(long, conflicts_with_all = ["check", "role"])]
+    stop_mysqld: bool,
     /// Accepted from scripts of the Go tool. IDLE: this node follows for ever, as with raft.super-idle.
     #[arg(short, long, ignore_case = true)]
     role: Option<RoleWord>,
@@ -92,6 +96,7 @@ pub fn main() -> ExitCode {
     // An absolute path, for others to open: they may run in another folder.
     let path = std::path::absolute(&file).unwrap_or(file);
     let outcome = match runtime {
+        Ok(runtime) if arguments.stop_mysqld => runtime.block_on(stop_mysqld::run(&config)),
         Ok(runtime) => runtime.block_on(boot::run(config, &path)),
         Err(error) => Err(error.into()),
     };
@@ -113,13 +118,18 @@ fn check(loaded: &Loaded) -> ExitCode {
         Err(error) => return not_started(&error),
     };
     let found = loaded.warnings.iter().map(|finding| loaded.warnings.line_of(finding));
-    let told: Vec<String> = found.chain(further).collect();
+    let obstacles = boot::obstacles_to_mysqld(&loaded.config);
+    let starts_mysqld = obstacles.is_empty();
+    let told: Vec<String> = found.chain(further).chain(obstacles).collect();
     for line in &told {
         eprintln!("{line}");
     }
     let file = loaded.source.path.display();
     match told.len() {
         0 => println!("{file} is in order"),
+        count if !starts_mysqld => {
+            println!("{file} is in order, with {count} remark(s), but the agent could not start mysqld")
+        }
         count => println!("{file} is in order, with {count} remark(s)"),
     }
     ExitCode::SUCCESS
@@ -162,7 +172,10 @@ mod tests {
             command.get_arguments().filter_map(|option| option.get_long()).map(str::to_owned).collect();
         assert!(options.len() >= 4, "{options:?}");
         for option in options {
-            assert!(page.contains(&format!(r"\-\-{option}")), "--{option} is not in packaging/xenon.8");
+            assert!(
+                page.contains(&format!("--{option}").replace('-', r"\-")),
+                "--{option} is not in packaging/xenon.8"
+            );
         }
     }
 

@@ -50,15 +50,19 @@ fn a_file_that_is_in_order_gives_one_line_and_its_warnings() {
     };
     let name = file.display();
     let (_, line, missing) = with("");
-    assert_eq!(line, format!("{name} is in order, with 2 remark(s)\n"));
+    assert_eq!(line, format!("{name} is in order, with 2 remark(s), but the agent could not start mysqld\n"));
     assert!(
         missing.contains("check mysql.basedir") && missing.contains("check mysql.defaults-file"),
         "{missing}"
     );
     std::fs::create_dir(base.path().join("bin")).unwrap();
-    for file in ["bin/mysqld", "my.cnf"] {
-        std::fs::write(base.path().join(file), "").unwrap();
-    }
+    let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
+    let mysqld = xenon_mysql::find_mysqld(Path::new(&basedir)).expect("a server in MYSQL_BASEDIR");
+    std::os::unix::fs::symlink(mysqld, base.path().join("bin/mysqld")).unwrap();
+    std::fs::write(base.path().join("my.cnf"), "\u{feff}[mysqld]\n").unwrap();
+    let (_, _, rejected) = with("");
+    assert!(rejected.contains("without preceding group"), "{rejected}");
+    std::fs::write(base.path().join("my.cnf"), "[mysqld]\n").unwrap();
     assert_eq!(with(""), (Some(0), format!("{name} is in order\n"), String::new()));
 
     let (code, line, warnings) =
@@ -70,4 +74,13 @@ fn a_file_that_is_in_order_gives_one_line_and_its_warnings() {
     let left: Vec<_> =
         std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left, ["xenon.json"], "nothing was made");
+}
+
+#[test]
+fn warns_of_a_relative_directory_for_the_record() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("xenon.json");
+    std::fs::write(&file, r#"{"raft": {"meta-datadir": "raft.meta"}}"#).unwrap();
+    let (code, _, warnings) = xenon("--check", &file);
+    assert!(code == Some(0) && warnings.contains("raft.meta-datadir is relative"), "{warnings}");
 }

@@ -1,7 +1,7 @@
 //! `doctor`: this node checks its server, its host, and its connections to every other node.
 
 use super::judge::{self, Beside, Findings};
-use super::{address, busy, names, places};
+use super::{address, busy, names, next_start, places, replication_tls};
 use crate::io::{Context, address as service_address};
 use crate::storage::events::{patiently, unix_ms};
 use futures_util::StreamExt;
@@ -167,7 +167,11 @@ impl Order {
                 "find the disk or the name server that does not answer",
             ),
         }
+        if host.is_ok() {
+            self.check_next_start(known, &mut found).await;
+        }
         if let Some(settings) = known {
+            found.0.extend(Box::pin(replication_tls::check(&self.context, settings)).await.0);
             names::check(settings, &self.addresses, &mut found).await;
         }
         judge::on_the_way(&self.context.config, &mut found);
@@ -186,6 +190,21 @@ impl Order {
             .map(|(check, level, text, hint)| Finding { node: node.clone(), check, level, text, hint })
             .collect();
         CheckUp { node: self.context.me.clone(), facts: facts(known, &self.context.config), findings }
+    }
+
+    async fn check_next_start(&self, settings: Option<&ServerSettings>, found: &mut Findings) {
+        let data_dir = settings.and_then(|settings| settings.variables.get("datadir")).map(PathBuf::from);
+        let (config, pid) = (Arc::clone(&self.context.config), self.status.mysqld.pid);
+        let check = move || next_start::check(&config, data_dir.as_deref(), pid);
+        match patiently(&self.host, HOST_TIMEOUT, check).await {
+            Some(more) => found.0.extend(more.0),
+            None => found.add(
+                "option-file",
+                Level::Unknown,
+                "reading the option file timed out",
+                "check its disk",
+            ),
+        }
     }
 
     /// The replication account at this node's own server, as the others come to it: over TCP.

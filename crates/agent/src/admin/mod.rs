@@ -11,7 +11,9 @@ mod frames;
 mod globals;
 mod judge;
 mod names;
+mod next_start;
 mod places;
+mod replication_tls;
 mod stacks;
 
 use crate::io::Context;

@@ -129,14 +129,6 @@ fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Fi
 
 /// Findings about what others on the network could read. The agents' own channel always has TLS.
 pub(in crate::admin) fn on_the_way(config: &Config, found: &mut Findings) {
-    if !config.raft.witness {
-        let text = match config.replication.ssl {
-            true => "replicas connect to their source with TLS",
-            false => "replication.ssl is off: all rows cross the network unencrypted",
-        };
-        let hint = "replication.ssl = true on every node, and restart the agents one after the other";
-        found.is("replication-tls", config.replication.ssl, Level::Warn, text.to_owned(), hint);
-    }
     let server = &config.server;
     cluster_secret(config, found);
     if !server.enable_apis {

@@ -198,7 +198,7 @@ fn what_goes_readable_over_the_network_is_warned_of() {
         found.0.into_iter().filter(|(_, level, ..)| *level != Level::Ok).map(|(check, ..)| check).collect()
     };
     let mut config = Config::default();
-    assert_eq!(bad(&config), ["cluster-secret"], "the API is off, and replication has TLS");
+    assert_eq!(bad(&config), ["cluster-secret"], "the API is off");
     let level = |config: &Config| {
         let mut found = Findings::default();
         on_the_way(config, &mut found);
@@ -208,14 +208,13 @@ fn what_goes_readable_over_the_network_is_warned_of() {
     config.replication.passwd = "another".into();
     assert_eq!(level(&config), Some(Level::Warn));
     config.server.secret = Some("0123456789abcdef0123456789abcdef".into());
-    config.replication.ssl = false;
     config.server.enable_apis = true;
-    assert_eq!(bad(&config), ["replication-tls", "api-tls"]);
+    assert_eq!(bad(&config), ["api-tls"]);
     config.server.peer_address = "127.0.0.1:6060".parse().expect("an address");
-    assert_eq!(bad(&config), ["replication-tls"]);
+    assert_eq!(bad(&config), [""; 0]);
     config.server.peer_address = "10.0.0.1:6060".parse().expect("an address");
     config.server.api_tls_cert = Some("cert.pem".into());
-    assert_eq!(bad(&config), ["replication-tls"]);
+    assert_eq!(bad(&config), [""; 0]);
 }
 
 /// Without a leader every server turns clients away: that says nothing of the account.

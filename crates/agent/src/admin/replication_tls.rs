@@ -1,0 +1,71 @@
+//! `doctor`: reports whether replication is really encrypted and verified, whatever the configuration asks for.
+
+use super::QUERY_TIMEOUT;
+use super::judge::Findings;
+use crate::io::Context;
+use xenon_api::Level;
+use xenon_mysql::{PeerTls, ServerSettings, SqlError, is_encrypted_at};
+use xenon_plan::observation::{ReceiverState, Replication};
+
+const CHECK: &str = "replication-tls";
+const ENABLE_TLS: &str =
+    "give every server a certificate (ssl_cert, ssl_key) and set replication.ssl; see docs/tls.md";
+
+pub(super) async fn check(context: &Context, settings: &ServerSettings) -> Findings {
+    let mut found = Findings::default();
+    let judged = match context.mysql_client.observe(QUERY_TIMEOUT).await {
+        Ok(server) => match server.replication.filter(|it| it.receiver == ReceiverState::Running) {
+            Some(replication) => connection(context, &replication, settings).await,
+            None => Ok(without_connection(&context.replication_tls, settings)),
+        },
+        Err(error) => Err(error),
+    };
+    match judged {
+        Ok((true, text)) => found.ok(CHECK, text),
+        Ok((false, text)) => found.add(CHECK, Level::Warn, text, ENABLE_TLS),
+        Err(error) => found.add(
+            CHECK,
+            Level::Unknown,
+            format!("the TLS state is unknown: {error}"),
+            "run xenoncli doctor again",
+        ),
+    }
+    found
+}
+
+/// Returns whether the running receiver's connection is encrypted, with a description.
+async fn connection(
+    context: &Context,
+    replication: &Replication,
+    settings: &ServerSettings,
+) -> Result<(bool, String), SqlError> {
+    let source = &replication.source;
+    // A MySQL receiver that asks for TLS connects with it or not at all. MariaDB's falls back silently unless it
+    // verifies, and does not show the outcome, so the agent repeats its login.
+    let is_encrypted = if replication.ssl && replication.verified_ca.is_none() && settings.is_mariadb() {
+        let (user, password) = (&context.replication_user, &context.replication_password);
+        is_encrypted_at(&source.host, source.port, user, password, &context.replication_tls, QUERY_TIMEOUT)
+            .await?
+    } else {
+        replication.ssl
+    };
+    let state = match &replication.verified_ca {
+        _ if !is_encrypted => "is not encrypted".to_owned(),
+        Some(ca) => format!("uses TLS, and the source is verified against {ca}"),
+        None => "uses TLS, but the source is not verified (replication.ssl-ca)".to_owned(),
+    };
+    Ok((is_encrypted, format!("replication from {source} {state}")))
+}
+
+/// Judges the primary, or a replica that is not connected, by whether it could encrypt.
+fn without_connection(tls: &PeerTls, settings: &ServerSettings) -> (bool, String) {
+    // MySQL 8.4 has removed the variable. There, a missing certificate fails the other nodes' login checks.
+    let (is_able, text) = if settings.variables.get("have_ssl").is_some_and(|value| value != "YES") {
+        (false, "this server offers no TLS to replicas")
+    } else if *tls == PeerTls::Off {
+        (false, "replication.ssl is off: all rows cross the network unencrypted")
+    } else {
+        (true, "this server is not connected to a source; as a replica it asks for TLS")
+    };
+    (is_able, text.to_owned())
+}
