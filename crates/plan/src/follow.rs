@@ -96,10 +96,16 @@ fn is_running(server: &ServerState) -> bool {
 /// Everything but host and port of the source is configured as it must be.
 fn is_configured(replication: &Replication, seen: &Seen) -> bool {
     replication.auto_position
-        && replication.ssl == seen.replication_ssl
+        && (replication.ssl == seen.replication_ssl || source_decides_tls(seen))
         && replication.verified_ca == seen.replication_ca
         && replication.user == seen.replication_user
         && replication.connect_retry_s == 1
+}
+
+/// Returns whether TLS is chosen anew at each change of source, by what that source offers.
+fn source_decides_tls(seen: &Seen) -> bool {
+    let is_57 = seen.server.as_ref().is_some_and(|server| server.version.starts_with("5.7."));
+    seen.replication_ssl && seen.ssl_fallback && is_57
 }
 
 /// What a server says (1872 to a client, 13124 in its status) that remembers a place in relay logs which are not
@@ -119,16 +125,17 @@ fn has_source(source: &SourceAddress, replication: &Replication, seen: &Seen) ->
 const NO_WAY: std::ops::Range<u32> = 2000..3000;
 /// `Unknown MySQL server host`: the name of the source has no address.
 const UNKNOWN_HOST: u32 = 2005;
+/// `SSL connection error`.
+const TLS_FAILED: u32 = 2026;
 
 /// The replica has the right source and cannot reach it: the name has no address now, or the address is no longer that
-/// host's. Re-pointing it takes the address that works now.
+/// host's. Re-pointing it takes the address that works now, and notices a source without a certificate.
 fn looks_in_vain(source: &SourceAddress, replication: &Replication, seen: &Seen) -> bool {
     let errno = replication.receiver_errno;
     let is_lost =
         if replication.source.host == source.host { errno == UNKNOWN_HOST } else { NO_WAY.contains(&errno) };
-    is_lost
+    (is_lost && !seen.source_addresses.is_empty() || errno == TLS_FAILED && source_decides_tls(seen))
         && replication.receiver != ReceiverState::Running
-        && !seen.source_addresses.is_empty()
         && seen.retry_due
 }
 
@@ -215,10 +222,7 @@ fn repoint(
             plan.warnings.push(told_receiver_error(&replication.receiver_error));
         }
     } else if replication.receiver == ReceiverState::Connecting && !replication.receiver_error.is_empty() {
-        plan.warnings.push(
-            Code::SourceUnreachable
-                .warning(format!("the receiver cannot connect: {}", replication.receiver_error)),
-        );
+        plan.warnings.push(connection_warning(replication));
     }
     // The receiver first: the new primary's marker waits for somebody's acknowledgement, and switching the
     // source side off takes up to a second.
@@ -228,6 +232,20 @@ fn repoint(
         start_applier(replication, server, seen, plan);
     }
     true
+}
+
+/// MySQL 5.7 leaves the cause out of its message, so the error number is added.
+fn connection_warning(replication: &Replication) -> Warning {
+    let (error, number) = (&replication.receiver_error, replication.receiver_errno);
+    let cause = match number {
+        0 => String::new(),
+        TLS_FAILED => format!(
+            " (error {number}: TLS failed). Check the source's certificate, tls_version and replication.ssl-ca, or set \
+             replication.ssl to false"
+        ),
+        _ => format!(" (error {number})"),
+    };
+    Code::SourceUnreachable.warning(format!("the receiver cannot connect: {error}{cause}"))
 }
 
 fn told_receiver_error(error: &str) -> Warning {

@@ -71,6 +71,8 @@ pub struct Seen {
     pub replication_user: String,
     /// Replication connects with TLS.
     pub replication_ssl: bool,
+    /// A MySQL 5.7 replica omits TLS if its source has no certificate.
+    pub ssl_fallback: bool,
     /// The CA file against which replication must verify its source.
     pub replication_ca: Option<String>,
     /// Who logs in as the replication account.

@@ -49,6 +49,7 @@ impl Server {
             address: cx.address,
             replication_user: cx.config.replication.user.clone(),
             replication_ssl: cx.config.replication.ssl,
+            ssl_fallback: cx.config.replication.ssl_fallback,
             replication_ca: cx.config.replication.ssl_ca.as_ref().map(|ca| ca.display().to_string()),
             account_checked: local.account.is_checked(cx.now_ms(), &members),
             members,

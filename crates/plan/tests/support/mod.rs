@@ -157,6 +157,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         clients_first: false,
         replication_user: "repl".to_owned(),
         replication_ssl: true,
+        ssl_fallback: false,
         replication_ca: None,
         members: Members::default(),
         account_checked: true,
