@@ -152,6 +152,11 @@ impl Scenario {
         self.world.tell_agent(node - 1, MS, input);
     }
 
+    /// Keeps a node's applier inside one long statement, or lets it finish.
+    pub fn set_applier_busy(&mut self, node: usize, busy: bool) {
+        self.world.nodes[node - 1].mysqld.applier_busy = busy;
+    }
+
     /// A time from now, milliseconds since 1970.
     pub fn unix_ms_in(&self, time: Duration) -> u64 {
         self.world.unix_ms() + us(time) / MS

@@ -57,7 +57,7 @@ pub use set_statement::{Assignment, NotUnderstood, Value, parse_set, parse_setti
 pub use stacks::{StackTool, Stacks, ThreadStack};
 pub use status::{
     AddressState, AgentDown, BackupStatus, Counters, MemberStatus, MysqlStatus, MysqldStatus, NodeStatus,
-    PurgeHold, PurgeStatus, ReplicationStatus, ServiceAddressStatus, TimingStatus,
+    PromotionProgress, PurgeHold, PurgeStatus, ReplicationStatus, ServiceAddressStatus, TimingStatus,
 };
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
 pub use survivors::Survivors;

@@ -109,6 +109,9 @@ pub struct NodeStatus {
     /// For how long clients cannot write, as far as this node knows; `None` while they can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
+    /// The progress of a promotion that waits for this node's applier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promotion: Option<PromotionProgress>,
     /// The last promotion on this node, with the duration of its phases.
     pub last_promotion: Option<TimingStatus>,
     /// Path of the configuration file.
@@ -389,6 +392,20 @@ pub struct Counters {
     pub candidate_promotes: u64,
     /// Campaigns given up.
     pub candidate_degrades: u64,
+}
+
+/// The progress of a leader that applies its relay logs before it accepts writes.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PromotionProgress {
+    /// The time that the promotion has waited for the applier, milliseconds.
+    pub waited_ms: u64,
+    /// The number of transactions applied in that time.
+    pub applied: u64,
+    /// The number of transactions left to apply.
+    pub remaining: u64,
+    /// The tables that the applier is working on; empty if the server does not show them.
+    pub tables: Vec<String>,
 }
 
 /// How long the phases of a promotion took.

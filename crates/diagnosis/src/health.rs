@@ -4,7 +4,7 @@ use crate::cluster::voters;
 use crate::finding::merged;
 use crate::{Cluster, Failover, Finding, NoPrimary, Remedy, State, text};
 use serde::Serialize;
-use xenon_api::{Code, Command, Level, NodeStatus};
+use xenon_api::{Code, Command, Level, NodeStatus, PromotionProgress};
 
 /// The outage before the current primary is mentioned for this long, in seconds.
 const OUTAGE_SHOWN_S: u64 = 6 * 3_600;
@@ -142,9 +142,24 @@ fn degraded(leader: &NodeStatus) -> Option<Finding> {
 
 /// Reports the step that a leader is at while its server is still closed.
 fn promotion(leader: &NodeStatus) -> Option<Finding> {
-    let step = leader.doing.first().filter(|_| !leader.mysql.writable)?;
-    let text = format!("{step}; if that lasts: xenoncli events --since 5m");
+    let text = match &leader.promotion {
+        Some(progress) => applying(progress),
+        None => {
+            let step = leader.doing.first().filter(|_| !leader.mysql.writable)?;
+            format!("{step}; if that lasts: xenoncli events --since 5m")
+        }
+    };
     Some(Finding::of_node(State::NoPrimary, &leader.id, Code::PromotionWaiting.warning(text)))
+}
+
+fn applying(PromotionProgress { waited_ms, applied, remaining, tables }: &PromotionProgress) -> String {
+    let tables = if tables.is_empty() { String::new() } else { format!(", now in {}", tables.join(", ")) };
+    format!(
+        "it must apply its relay logs first: {applied} of {} transaction(s) after {}{tables}. A voter that has executed \
+         them all, such as the restarted old primary, can take over sooner",
+        applied.saturating_add(*remaining),
+        text::span(waited_ms / 1000)
+    )
 }
 
 /// Reports the outage that this primary has ended.

@@ -380,6 +380,8 @@ pub enum Question {
     Acknowledging,
     /// How many connections are free?
     Connections,
+    /// Which tables is the applier working on?
+    ApplierTables,
     /// Who waits for whose locks?
     Locks,
     /// S3: did its last run end by a shutdown?

@@ -126,6 +126,8 @@ pub enum Input {
         /// The sessions.
         found: Committing,
     },
+    /// The tables that the applier is working on; empty if they are unknown.
+    ApplierTables(Vec<String>),
     /// Who waits for whose locks.
     Locks(Result<Vec<LockWait>, SqlError>),
     /// A session that a promotion waits for may not be ended, and why.

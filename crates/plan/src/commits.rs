@@ -15,6 +15,8 @@ pub const DEAF_MS: u64 = 15_000;
 pub const WEDGED_MS: u64 = 8_000;
 /// When it is not known whether the disk does: a huge transaction on a slow one takes long and is no wedge.
 pub const WEDGED_UNSURE_MS: u64 = 30_000;
+/// Commits that wait this long for connected replicas are reported.
+const UNRECEIVED_MS: u64 = 5_000;
 /// Observations without progress before the sessions are read, and how often after that.
 const OBSERVATIONS: u32 = 3;
 
@@ -29,6 +31,8 @@ pub struct Commits {
     /// Transactions that wait for an acknowledgement, and that enough replicas are known to have.
     held: GtidSet,
     lost: Patience,
+    /// The wait for connected replicas that have yet to receive a client's transaction.
+    unreceived: Option<Patience>,
     /// Sessions that were seen committing every time since.
     stuck: BTreeSet<u64>,
     wedged: Patience,
@@ -66,6 +70,10 @@ impl Commits {
             self.held = unheard;
             self.lost.reset();
         }
+        let is_connected =
+            server.semi_sync_source.is_some_and(|source| source.clients >= source.wait_for_replicas);
+        let is_unreceived = waiting && is_connected && server.is_writable() && self.held.is_empty();
+        self.unreceived = is_unreceived.then(|| self.unreceived.unwrap_or_default());
         if waiting {
             // They wait for replicas, and those behind them for them: that is no wedge.
             self.stuck.clear();
@@ -99,6 +107,9 @@ impl Commits {
 
     /// Time goes by.
     pub fn on_tick(&mut self, now_ms: u64) {
+        if let Some(unreceived) = &mut self.unreceived {
+            unreceived.pass(now_ms);
+        }
         if !self.held.is_empty() {
             self.lost.pass(now_ms);
         }
@@ -113,6 +124,11 @@ impl Commits {
         self.unanswered
             || !self.stuck.is_empty()
             || self.idle_observations > 0 && self.idle_observations.is_multiple_of(OBSERVATIONS)
+    }
+
+    /// Returns whether commits have waited for seconds for replicas that are connected and still receiving.
+    pub fn wait_for_receivers(&self) -> bool {
+        self.unreceived.is_some_and(|wait| wait.waited_ms() >= UNRECEIVED_MS)
     }
 
     /// What waits for acknowledgements that were lost.

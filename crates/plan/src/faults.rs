@@ -58,6 +58,8 @@ pub struct Faults {
     pub standstill: Option<Standstill>,
     /// Transactions that enough voters have, and whose commits wait all the same.
     pub unreleased: Option<GtidSet>,
+    /// See [`crate::Commits::wait_for_receivers`].
+    pub slow_receivers: bool,
     /// MariaDB: commits have waited for some time, and no replica is connected.
     pub commits_stranded: bool,
     /// MariaDB: the number of commits that recently ended without an acknowledgement.
@@ -142,6 +144,12 @@ impl Faults {
                 Code::CommitsStalled
                     .warning(format!("{why}; its own log and SHOW ENGINE INNODB STATUS may tell why")),
             );
+        }
+        if self.slow_receivers {
+            warnings.push(Code::CommitsWaiting.warning(
+                "all commits wait, because the connected replicas have yet to receive a transaction. It may be very \
+                 large; otherwise check their disks and the network",
+            ));
         }
         if let Some(set) = &self.unreleased {
             warnings.push(Code::AcknowledgementLost.warning(format!(

@@ -167,3 +167,21 @@ fn sessions_are_asked_for_when_nothing_moves_and_now_and_then_only() {
     commits.on_missed_observation();
     assert!(commits.wants_sessions(), "some commit: each time from here on");
 }
+
+#[test]
+fn a_long_wait_for_connected_replicas_is_reported() {
+    for (waiting, clients, held, lasts_ms, expected) in [
+        (1, 2, "a:1-10", 7_000, true),
+        (1, 2, "a:1-10", 3_000, false),
+        (0, 2, "a:1-10", 7_000, false),
+        (1, 0, "a:1-10", 7_000, false),
+        (1, 2, "a:1-11", 7_000, false),
+    ] {
+        let (mut commits, mut server) = (Commits::default(), primary_with_waiting(waiting));
+        server.semi_sync_source.as_mut().unwrap().clients = clients;
+        watch(&mut commits, 0, lasts_ms, |it| {
+            it.on_observation(&server, &set(held), &xenon_gtid::Uuid::default())
+        });
+        assert_eq!(commits.wait_for_receivers(), expected, "{waiting} {clients} {held} {lasts_ms}");
+    }
+}

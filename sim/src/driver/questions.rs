@@ -25,6 +25,7 @@ impl World {
                 Question::ClosedStart => Input::ClosedStart(Err(error)),
                 Question::Acknowledging => Input::WhoAcknowledges { began, result: Err(error) },
                 Question::Connections => Input::Connections(Err(error)),
+                Question::ApplierTables => Input::ApplierTables(Vec::new()),
                 Question::Locks => Input::Locks(Err(error)),
                 Question::HowItEnded { start, .. } => {
                     Input::HowItEnded { start, has_shut_down: server.ended_in_order }
@@ -69,6 +70,7 @@ impl World {
                 Input::WhoAcknowledges { began, result: Ok(list) }
             }
             Question::Connections => Input::Connections(Err(why_not(server))),
+            Question::ApplierTables => Input::ApplierTables(Vec::new()),
             Question::Locks => Input::Locks(Ok(Vec::new())),
             Question::HowItEnded { start, .. } => {
                 Input::HowItEnded { start, has_shut_down: server.ended_in_order }

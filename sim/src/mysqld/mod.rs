@@ -133,6 +133,8 @@ pub(crate) struct Mysqld {
     pub(crate) disk_full: bool,
     pub(crate) slow: bool,
     pub(crate) applier_slow: bool,
+    /// The applier is inside one long statement.
+    pub(crate) applier_busy: bool,
     /// A stray row stops the applier at every transaction that changes rows.
     pub(crate) has_stray_row: bool,
     /// The applier has stopped at that row before.
@@ -239,6 +241,7 @@ impl Mysqld {
             disk_full: false,
             slow: false,
             applier_slow: false,
+            applier_busy: false,
             has_stray_row: false,
             hit_stray_row: false,
             committed: 0,

@@ -195,7 +195,7 @@ impl World {
             server.applying = false;
             return;
         }
-        if !server.works() || server.disk_full {
+        if !server.works() || server.disk_full || server.applier_busy {
             return self.plan(100 * MS, Happening::Apply { at, process });
         }
         let Some(tx) = server.relay.front().copied() else { return };

@@ -231,6 +231,7 @@ impl World {
             node.skips_errors = false;
             node.mysqld.slow = false;
             node.mysqld.applier_slow = false;
+            node.mysqld.applier_busy = false;
             node.mysqld.denies_agent = false;
             node.mysqld.is_full = false;
             self.write_notes(at);

@@ -14,6 +14,7 @@ mod maintenance;
 mod majority;
 mod stopping;
 mod switching;
+mod yielding;
 
 use std::time::Duration;
 use xenon_api::{NodeStatus, Reply, Request};

@@ -99,3 +99,4 @@ mod verified_tls;
 mod webhook;
 mod workload;
 mod xa_recovery;
+mod yielding;

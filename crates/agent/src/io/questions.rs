@@ -46,6 +46,9 @@ pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i
             Input::WhoAcknowledges { began, result }
         }
         Question::Connections => Input::Connections(mysql_client.connections(ASK_TIMEOUT).await),
+        Question::ApplierTables => {
+            Input::ApplierTables(mysql_client.applier_tables(ASK_TIMEOUT).await.unwrap_or_default())
+        }
         Question::Locks => Input::Locks(mysql_client.lock_waits(ASK_TIMEOUT).await),
         Question::HowItEnded { start, binlog, places } => {
             let read = tokio::task::spawn_blocking(move || {

@@ -67,6 +67,7 @@ fn render(measured: &Measured, health: Option<&Health>, format: Format) -> Strin
         put_semi_sync(&mut page, measured);
     }
     put_elections(&mut page, &measured.node.metric_counters);
+    put_promotion_progress(&mut page, status);
     put_last_promotion(&mut page, measured);
     put_jobs(&mut page, &measured.node.metric_counters, status.job.as_ref());
     if let Some(copy) = &status.gives {
@@ -102,6 +103,16 @@ fn put_node(page: &mut Page, status: &NodeStatus) {
         page.put(&names::NAME, &[&text(&status.name), &text(&status.cluster_name)], 1);
     }
     page.put(&names::UPTIME, &[], status.uptime_s);
+}
+
+fn put_promotion_progress(page: &mut Page, status: &NodeStatus) {
+    let Some(progress) = &status.promotion else { return };
+    page.put(&names::PROMOTION_WAIT, &[], Duration::from_millis(progress.waited_ms).as_secs_f64());
+    page.put(&names::PROMOTION_APPLIED, &[], progress.applied);
+    page.put(&names::PROMOTION_REMAINING, &[], progress.remaining);
+    for table in &progress.tables {
+        page.put(&names::PROMOTION_TABLE, &[table], 1);
+    }
 }
 
 fn put_health(page: &mut Page, health: &Health) {

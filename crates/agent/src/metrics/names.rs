@@ -87,6 +87,10 @@ families! {
     DEMOTIONS: Counter "xenon_demotions_total" [] "Times it was the primary and stopped being it.";
     HANDOVERS_BEGUN: Counter "xenon_handovers_begun_total" [] "Planned handovers that this leader began.";
     HANDOVERS_DONE: Counter "xenon_handovers_done_total" [] "Of them those after which it leads no more.";
+    PROMOTION_WAIT: Gauge "xenon_promotion_wait_seconds" [] "How long this leader has waited for its applier before it can accept writes. Absent at other times.";
+    PROMOTION_APPLIED: Gauge "xenon_promotion_applied_transactions" [] "Transactions applied during that wait.";
+    PROMOTION_REMAINING: Gauge "xenon_promotion_remaining_transactions" [] "Transactions left to apply before that wait ends.";
+    PROMOTION_TABLE: Gauge "xenon_promotion_table_info" ["table"] "Always 1; up to five tables that the applier is working on during that wait.";
     LAST_PROMOTION: Gauge "xenon_last_promotion_timestamp_seconds" [] "When the server here was opened last, seconds since 1970. It and the next three are kept over restarts of the agent, and absent before the first time.";
     LAST_CAUSE: Gauge "xenon_last_promotion_info" ["cause"] "Always 1; its cause: start, leader-lost, told (the old \
                                                              leader gave way), handover, mysqld, other.";

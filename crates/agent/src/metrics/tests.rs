@@ -98,6 +98,10 @@ pub(crate) fn full() -> Measured {
         holds_binlogs: None,
         repair_blocked: None,
         outage: None,
+        promotion: Some(xenon_api::PromotionProgress {
+            tables: vec!["app.t".to_owned()],
+            ..Default::default()
+        }),
         last_promotion: Some(TimingStatus {
             term: 7,
             unix_ms: 1_700_000_000_250,

@@ -72,6 +72,7 @@ pub(crate) fn primary() -> NodeStatus {
         repair_blocked: None,
         service_address: Vec::new(),
         outage: None,
+        promotion: None,
         last_promotion: None,
         config_path: "/etc/xenon/xenon.json".to_owned(),
         settings: "LogLevel:[INFO]\nMysql:[127.0.0.1:3306]\n".to_owned(),

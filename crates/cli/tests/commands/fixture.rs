@@ -340,6 +340,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         repair_blocked: None,
         service_address: Vec::new(),
         outage: None,
+        promotion: None,
         last_promotion: None,
         config_path: "/etc/xenon/xenon.json".to_owned(),
         settings: "LogLevel:[INFO]\nMysql:[127.0.0.1:3306]\n".to_owned(),

@@ -27,3 +27,4 @@ mod saving;
 mod suspended;
 mod votes;
 mod wishes;
+mod yielding;

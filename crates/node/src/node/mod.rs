@@ -331,6 +331,7 @@ impl Node {
             Input::Disk(news) => self.server.on_disk(server_cx, *news),
             Input::DiskWaits { folder, stands_still } => self.server.on_disk_waits(&folder, stands_still),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
+            Input::ApplierTables(tables) => self.server.on_applier_tables(self.now, tables),
             Input::Locks(result) => self.server.on_locks(out, result),
             Input::NotEnded(why) => self.out.log(EventKind::Warning, not_ended(&why)),
             Input::Connections(result) => self.server.on_connections(server_cx, out, result),

@@ -83,6 +83,8 @@ impl Node {
 
     /// L6: a leader that cannot serve gives leadership away instead of sitting on the lease.
     pub(super) fn check_serving(&mut self) {
+        let event = self.server.watch_backlog(&server_context!(self), &mut self.out);
+        self.step_if(event);
         if self.core.state() != State::Leader {
             return;
         }

@@ -67,6 +67,7 @@ impl Node {
             holds_binlogs: self.rebuild.holds_binlogs(),
             service_address: self.address.status(),
             outage: self.reports.outage(&context!(self)),
+            promotion: self.server.promotion_progress(self.now),
             last_promotion: self.reports.last_promotion().cloned(),
             config_path: self.agent.config_path.clone(),
             settings: settings(&self.config),

@@ -344,7 +344,8 @@ impl Recovery {
 fn is_needed(cx: &Context, now: Instant) -> bool {
     let Some(config) = cx.core.record().config.as_ref() else { return true };
     if let Some((_, info)) = cx.core.followed() {
-        return info.reserves == Reserves::All;
+        // T5: a leader with a backlog yields as soon as this server is back.
+        return info.reserves == Reserves::All || info.applying.is_some();
     }
     let lately = cx.clock.election() * 2;
     if cx.now.duration_since(cx.agent.began) < lately {

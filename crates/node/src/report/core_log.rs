@@ -74,7 +74,7 @@ impl Reports {
             Note::Rescuing { from, transactions } => (
                 Kind::Election,
                 format!(
-                    "fetching {transactions} transaction(s) from the logs of {from}: that node cannot lead, and \
+                    "fetching {transactions} transaction(s) from the logs of {from}: that node cannot take writes, and \
                      nobody else has them"
                 ),
             ),

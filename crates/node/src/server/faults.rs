@@ -292,6 +292,7 @@ impl Server {
             applier: watch.applier.error().map(str::to_owned),
             applier_unproven: watch.applier.is_unproven(),
             unreleased: watch.commits.unreleased().cloned(),
+            slow_receivers: watch.commits.wait_for_receivers(),
             commits_stranded: watch.commit_groups.are_stranded(now_ms),
             released_commits: watch.commit_groups.recently_released(now_ms),
             locked_out: watch

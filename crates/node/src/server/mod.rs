@@ -1,5 +1,6 @@
 //! The local server: what it is to be, what is seen of it, and what is done to it.
 
+mod backlog;
 mod binlog_reset;
 mod connections;
 pub(crate) mod disk;
@@ -55,6 +56,7 @@ pub(crate) struct Server {
     non_members: NonMemberWatch,
     connections: ConnectionWatch,
     locks: LockWatch,
+    applier_wait: Option<backlog::ApplierWait>,
     donor: donor::DonorState,
 }
 
@@ -80,6 +82,7 @@ impl Server {
             non_members: NonMemberWatch::default(),
             connections: ConnectionWatch::default(),
             locks: LockWatch::default(),
+            applier_wait: None,
             donor: donor::DonorState::default(),
         }
     }

@@ -15,8 +15,7 @@ use xenon_plan::health::Verdict;
 use xenon_plan::observation::SourceAddress;
 use xenon_plan::{DesiredRole, Plan, Planned, Process, Seen, Step, freezable, looks_like_primary, plan};
 
-/// How long a promotion may stand still (one huge transaction being applied looks like that) before this node gives
-/// leadership away instead of sitting on the lease.
+/// How long a promotion may stand still before this node gives leadership away.
 const PROMOTION_STUCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// From a new role, other than that of a primary, to an observation.
 const OBSERVE_AFTER_ROLE_DELAY: Duration = Duration::from_millis(50);
@@ -382,7 +381,12 @@ impl Server {
     pub(crate) fn hand_over_if_stuck(&mut self, cx: &ServerContext) -> Option<Event> {
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
         let is_stuck = promoting && cx.now.duration_since(self.local.stuck_since) > PROMOTION_STUCK_TIMEOUT;
-        if !is_stuck || !cx.core.has_successor() || depends_on_copy(cx, &self.local) {
+        // T5: a leader with a backlog yields only to a node that can open sooner.
+        if !is_stuck
+            || cx.core.backlog().is_some()
+            || !cx.core.has_successor()
+            || depends_on_copy(cx, &self.local)
+        {
             return None;
         }
         self.local.stuck_since = cx.now;

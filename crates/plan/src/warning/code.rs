@@ -75,6 +75,8 @@ codes! {
     // The primary
     /// Commits make no progress inside the server.
     CommitsStalled "commits-stalled" Critical;
+    /// Commits wait for connected replicas to receive a transaction.
+    CommitsWaiting "commits-waiting" Warning;
     /// A session holds a lock that blocks all writes.
     WritesLocked "writes-locked" Critical;
     /// Commits wait although enough replicas have them.

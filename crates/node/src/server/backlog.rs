@@ -1,0 +1,87 @@
+//! T5: watches a promotion that waits for the applier, for the election core and for the status.
+
+use super::Server;
+use crate::action::{Action, Question};
+use crate::{Out, ServerContext};
+use std::time::{Duration, Instant};
+use xenon_api::PromotionProgress;
+use xenon_election::{Backlog, Event};
+use xenon_gtid::{GtidSet, SourceInterval, mariadb};
+
+/// A shorter wait is not worth another election.
+const YIELD_DELAY: Duration = Duration::from_secs(1);
+/// The time between two queries for the applier's tables.
+const TABLES_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A promotion's wait for the applier.
+pub(super) struct ApplierWait {
+    since: Instant,
+    /// The number of unapplied transactions when the wait began.
+    total: u64,
+    remaining: u64,
+    tables: Vec<String>,
+    /// The time of the next query for the tables; `None` while one is under way.
+    next_query: Option<Instant>,
+}
+
+impl Server {
+    /// Returns an event when a backlog begins or ceases to delay this node's promotion. Called in every turn.
+    #[must_use]
+    pub(crate) fn watch_backlog(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
+        let Some((backlog, remaining)) = self.promotion_backlog() else {
+            self.applier_wait = None;
+            return cx.core.backlog().map(|_| Event::Applying(None));
+        };
+        let wait = self.applier_wait.get_or_insert_with(|| ApplierWait {
+            since: cx.now,
+            total: remaining,
+            remaining,
+            tables: Vec::new(),
+            next_query: Some(cx.now + TABLES_INTERVAL),
+        });
+        wait.remaining = remaining;
+        if wait.next_query.take_if(|at| *at <= cx.now).is_some() {
+            out.act(Action::Ask(Question::ApplierTables));
+        }
+        let is_slow = cx.now.duration_since(wait.since) >= YIELD_DELAY;
+        (is_slow && cx.core.is_opening() && cx.core.backlog().is_none())
+            .then_some(Event::Applying(Some(backlog)))
+    }
+
+    /// Returns the backlog that a promotion waits for, and its size. A stopped applier is a failed promotion instead (L2).
+    fn promotion_backlog(&self) -> Option<(Backlog, u64)> {
+        let server = self.local.server().filter(|_| self.local.is_promoting())?;
+        let replication = server.replication.as_ref().filter(|it| it.applier_running)?;
+        let remaining = count_transactions(&server.unapplied());
+        // MariaDB replays its relay logs without auto-position after a restart, and cannot receive meanwhile.
+        let source =
+            replication.auto_position.then(|| (replication.source.host.clone(), replication.source.port));
+        (remaining > 0)
+            .then_some((Backlog { source, pins_source: server.relay_logs_end_with_source }, remaining))
+    }
+
+    pub(crate) fn on_applier_tables(&mut self, now: Instant, tables: Vec<String>) {
+        if let Some(wait) = &mut self.applier_wait {
+            wait.tables = tables;
+            wait.next_query = Some(now + TABLES_INTERVAL);
+        }
+    }
+
+    pub(crate) fn promotion_progress(&self, now: Instant) -> Option<PromotionProgress> {
+        self.applier_wait.as_ref().map(|wait| PromotionProgress {
+            waited_ms: u64::try_from(now.duration_since(wait.since).as_millis()).unwrap_or(u64::MAX),
+            applied: wait.total.saturating_sub(wait.remaining),
+            remaining: wait.remaining,
+            tables: wait.tables.clone(),
+        })
+    }
+}
+
+/// MariaDB's sequence numbers jump with each term, so a range that spans terms is counted from the start of its last one.
+fn count_transactions(set: &GtidSet) -> u64 {
+    let count = |SourceInterval { uuid, first, last, .. }| match mariadb::server_of(&uuid) {
+        Some(_) => last - first.max(mariadb::first_number(mariadb::term_of(last))) + 1,
+        None => last - first + 1,
+    };
+    set.intervals().map(count).sum()
+}
