@@ -188,6 +188,11 @@ impl Scenario {
         self.world.nodes[node - 1].mysqld.takes_writes()
     }
 
+    /// Returns whether flow control delays commits on this node's server.
+    pub fn is_throttled(&self, node: usize) -> bool {
+        self.world.is_throttled(node - 1)
+    }
+
     /// A pool's client that took this server for the primary is still connected.
     pub fn has_client(&self, node: usize) -> bool {
         self.world.nodes[node - 1].mysqld.pooled.is_some()

@@ -256,6 +256,7 @@ async fn left_over(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadSe
         history: notes::read(folder, NoteFile::RunHistory),
         logs: notes::read(folder, NoteFile::Logs),
         duties: notes::read(folder, NoteFile::Duties),
+        throttle: notes::read(folder, NoteFile::Throttle),
         planned: planned.or_else(damaged),
         maintenance: notes::read(folder, NoteFile::Maintenance),
         fencing: notes::read(folder, NoteFile::Fencing),

@@ -11,6 +11,7 @@ mod data;
 mod doctor;
 mod event;
 mod fencing;
+mod flow;
 mod history;
 mod job;
 mod legacy;
@@ -38,6 +39,7 @@ pub use data::{DataSummary, FormationFacts, ServerData};
 pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compare_nodes};
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
 pub use fencing::{Leadership, Leaderships};
+pub use flow::{FlowStatus, SWITCHOVER_CATCH_UP};
 pub use history::History;
 pub use job::{
     BackupOptions, BlockCause, BlockedRepair, DonorFacts, GivenCopy, JobKind, JobState, JobStatus,
@@ -100,6 +102,12 @@ pub struct Envelope {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "remark")]
     pub metadata: Option<Box<TraceMetadata>>,
+    /// With a heartbeat reply: the sender's backlog. Older agents omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backlog: Option<xenon_plan::flow::Backlog>,
+    /// With a heartbeat of an open leader: whether the replicas can take more writes. Older agents omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headroom: Option<bool>,
     /// The leaderships that the sender knows of. Empty unless it has a fencing command.
     #[serde(default, skip_serializing_if = "Leaderships::is_empty")]
     pub leaderships: Leaderships,

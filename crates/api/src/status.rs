@@ -51,6 +51,9 @@ pub struct NodeStatus {
     /// On the leader: members whose agents it does not hear, while their servers answer it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agents_down: Vec<AgentDown>,
+    /// On the primary: the expected failover time, and any throttling.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flow_control: Option<crate::FlowStatus>,
     /// The scheduled switchover that this node keeps as the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned_switchover: Option<PlannedSwitchover>,

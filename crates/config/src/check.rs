@@ -21,6 +21,8 @@ const TIME_MAX_MS: u64 = 86_400_000;
 const INTERVAL_MAX_MS: u64 = 31 * TIME_MAX_MS;
 /// The longest drain of the client ports.
 const DRAIN_MAX_MS: u64 = 5000;
+/// Replicas do not measure their backlog precisely enough for a lower target.
+const FLOW_TARGET_MIN_MS: u64 = 500;
 /// The most addresses that follow the primary.
 const SERVICE_ADDRESSES: usize = 8;
 /// A shorter shared secret could be guessed offline.
@@ -38,6 +40,7 @@ pub(crate) fn check(config: &mut Config, given: &GivenKeys, findings: &mut Findi
     check.address(config);
     check.mysql(config);
     check.replication(config);
+    check.flow_control(config);
     check.ssl_fallback(config);
     check.backup(config);
     check.client(config);
@@ -444,6 +447,15 @@ impl Check<'_> {
                         aside";
             let hint = "to have an operator decide: xenoncli cluster set --rejoin ask";
             self.warn("backup.max-allowed-local-trx-count", what, hint);
+        }
+    }
+
+    fn flow_control(&mut self, config: &Config) {
+        let target = config.flow_control.target_ms;
+        if !(FLOW_TARGET_MIN_MS..=TIME_MAX_MS).contains(&target) {
+            let hint =
+                format!("give {FLOW_TARGET_MIN_MS} to {TIME_MAX_MS}, or set flow-control.enabled to false");
+            self.error("flow-control.target", format!("{target} ms is out of range"), hint);
         }
     }
 

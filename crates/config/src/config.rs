@@ -164,6 +164,16 @@ section! {
 }
 
 section! {
+    /// Throttling of commits while replicas fall behind, which keeps failovers short.
+    FlowControl = "flow-control" {
+        /// Delay commits on the primary when its successor cannot apply them fast enough.
+        "enabled" enabled: bool = true,
+        /// The longest time that a successor should need to apply its backlog, milliseconds; at least 500.
+        "target" target_ms: u64 = 1000,
+    }
+}
+
+section! {
     /// Ports for clients, at which the agent leads them to the primary or to a replica.
     Client = "client" {
         /// Where clients reach the primary through this agent: `host:port` or `:port`.
@@ -319,6 +329,9 @@ pub struct Config {
     pub mysql: Mysql,
     /// The account and address that nodes replicate from each other with.
     pub replication: Replication,
+    /// Throttling of commits while replicas fall behind, which keeps failovers short.
+    #[schemars(rename = "flow-control")]
+    pub flow_control: FlowControl,
     /// Ports for clients, at which the agent leads them to the primary or to a replica.
     pub client: Client,
     /// Rebuilding and backups. Agents talk to each other: SSH and its keys are not needed any longer.
@@ -396,6 +409,7 @@ impl Config {
             .chain(of(&self.address))
             .chain(of(&self.mysql))
             .chain(of(&self.replication))
+            .chain(of(&self.flow_control))
             .chain(of(&self.client))
             .chain(of(&self.backup))
             .chain(of(&self.rpc))

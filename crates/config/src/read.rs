@@ -28,9 +28,10 @@ fn key_list<S: Section>() -> KeyList {
 }
 
 /// All sections, in the order of the documentation.
-pub(crate) fn sections() -> [KeyList; 12] {
+pub(crate) fn sections() -> [KeyList; 13] {
     use crate::config::{
-        Address, Backup, Client, Failover, Log, Mha, Mysql, Raft, Replication, Rpc, Server, Webhook,
+        Address, Backup, Client, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication, Rpc, Server,
+        Webhook,
     };
     [
         key_list::<Server>(),
@@ -38,6 +39,7 @@ pub(crate) fn sections() -> [KeyList; 12] {
         key_list::<Address>(),
         key_list::<Mysql>(),
         key_list::<Replication>(),
+        key_list::<FlowControl>(),
         key_list::<Client>(),
         key_list::<Backup>(),
         key_list::<Rpc>(),
@@ -122,6 +124,7 @@ impl Reader<'_> {
             "address" => self.section(member, &mut config.address),
             "mysql" => self.section(member, &mut config.mysql),
             "replication" => self.section(member, &mut config.replication),
+            "flow-control" => self.section(member, &mut config.flow_control),
             "client" => self.section(member, &mut config.client),
             "backup" => self.section(member, &mut config.backup),
             "rpc" => self.section(member, &mut config.rpc),

@@ -172,6 +172,7 @@ fn every_key_can_be_given() {
             'admit-defeat-ping-count': 3, 'semi-sync-timeout-for-two-nodes': 1, 'master-sysvars': 'a=1', 'slave-sysvars': 'a=2',
             'monitor-disabled': true},
         replication: {user: 'r', passwd: 'p', 'gtid-purged': 'x:1', ssl: false, host: '10.0.0.9'},
+        'flow-control': {enabled: false, target: 2000},
         client: {listen: ':6446', 'read-listen': '0.0.0.0:6447', 'read-lag': 1000, wait: 5000, 'max-connections': 100,
             'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true, drain: 500, 'allow-node-accounts': true},
         backup: {backupdir: '/d', 'xtrabackup-bindir': '/x', 'backup-iops-limits': 1, 'backup-use-memory': '1M',

@@ -436,10 +436,15 @@ impl Election {
     /// Who is asked to campaign when this leader cannot serve: the most recent, then by V8.
     pub(crate) fn most_recent(&self, leader: &Leader) -> Option<NodeId> {
         let config = self.config()?;
+        // Under load, reported positions differ mostly by the age of the reports, so a much smaller backlog counts first.
+        // If that node does lack a transaction, the vote shows it and the more recent node campaigns (V7).
+        let receiving = self.fit_peers(leader).filter(|(_, peer)| peer.report.receives_from.is_some());
+        let least = receiving.map(|(_, peer)| peer.report.unapplied).min().unwrap_or(u64::MAX);
         self.fit_peers(leader)
             .max_by_key(|(id, peer)| {
                 let position = peer.report.position.as_ref();
-                let has = position.map_or((0, 0), |position| (position.marker, position.common().count()));
+                let is_ready = peer.report.unapplied <= least.saturating_add(FEW_TO_APPLY);
+                let has = position.map(|position| (position.marker, is_ready, position.common().count()));
                 (has, Reverse(self.place(leader, config, id, &peer.report)))
             })
             .map(|(id, _)| id.clone())

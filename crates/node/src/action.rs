@@ -84,6 +84,8 @@ pub enum Action {
     },
     /// Observe the server now.
     Observe,
+    /// Run a step of flow control, and report [`Input::Throttled`](crate::Input::Throttled).
+    Throttle(crate::ThrottleStep),
     /// Run an operation at the server; the one under way was abandoned before.
     Operate {
         /// The operation's number.
@@ -435,6 +437,8 @@ pub enum NoteFile {
     Maintenance,
     /// The end of a pause.
     PauseEnd,
+    /// The change that flow control has made to the server's variables.
+    Throttle,
     /// Where the server keeps its logs.
     Logs,
     /// What the primary does beside taking writes.

@@ -213,6 +213,8 @@ pub enum Input {
     Address(Box<AddressEvent>),
     /// What the primary does beside taking writes, and what of it was taken up here.
     Duties(Box<DutiesOutcome>),
+    /// A step of flow control has ended.
+    Throttled(crate::ThrottleOutcome),
     /// Servers of members whose agents are away have answered.
     Sources {
         /// The server here.

@@ -53,6 +53,8 @@ pub struct Notes {
     pub logs: Option<Vec<u8>>,
     /// [`NoteFile::Duties`](crate::NoteFile::Duties).
     pub duties: Option<Vec<u8>>,
+    /// [`NoteFile::Throttle`](crate::NoteFile::Throttle).
+    pub throttle: Option<Vec<u8>>,
     /// [`NoteFile::Planned`](crate::NoteFile::Planned), or what is wrong with it.
     pub planned: Option<Result<Vec<u8>, String>>,
     /// [`NoteFile::Maintenance`](crate::NoteFile::Maintenance).

@@ -17,6 +17,7 @@ pub mod duties;
 mod ended;
 mod faults;
 mod fitness;
+pub mod flow;
 mod follow;
 pub mod formation;
 mod freeze;

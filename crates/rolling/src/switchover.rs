@@ -3,7 +3,7 @@
 use super::{Agents, CHANGE_TIMEOUT, Failed, Outcome, ask, handover, status};
 use std::time::Duration;
 use tokio::time::Instant;
-use xenon_api::{Reply, Request, Response, SwitchoverPlan};
+use xenon_api::{Reply, Request, Response, SWITCHOVER_CATCH_UP, SwitchoverPlan};
 use xenon_election::NodeId;
 
 /// How long it waits for blockers before it names them.
@@ -61,7 +61,7 @@ pub async fn switch_over(
         let wait = until.saturating_duration_since(asked).min(slice);
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let request = Request::Switchover { target: target.clone(), dry_run: false, wait_ms };
-        match agents.call(leader, request, CHANGE_TIMEOUT + wait).await? {
+        match agents.call(leader, request, CHANGE_TIMEOUT + wait.max(SWITCHOVER_CATCH_UP)).await? {
             Reply::Ok(Response::Done { message }) => {
                 let target = target.or_else(|| named_in(&message)).ok_or_else(|| Failed::strange(leader))?;
                 let bound = handover::OPENS_WITHIN;

@@ -31,6 +31,7 @@ impl World {
             }
             Action::Answer { caller, reply } => self.on_answer(caller, Some(reply)),
             Action::Log { text, .. } | Action::Warn(text) => self.tell(at, "log", || text),
+            Action::Throttle(step) => self.throttle(at, step),
             Action::Observe => self.poke(at),
             Action::Operate { id, op, clear } => self.operate(at, id, *op, clear),
             Action::Abandon => self.abandon(at),

@@ -90,6 +90,7 @@ impl World {
                 history: note(NoteFile::RunHistory),
                 logs: note(NoteFile::Logs),
                 duties: note(NoteFile::Duties),
+                throttle: note(NoteFile::Throttle),
                 planned: note(NoteFile::Planned)
                     .filter(|_| self.setup.mutant != Some(crate::mutants::Mutant::ForgetSchedule))
                     .map(Ok),

@@ -15,6 +15,7 @@ mod questions;
 mod rebuild;
 mod service_address;
 mod statement;
+mod throttle;
 
 pub(crate) use calls::Waits;
 pub(crate) use dead::Dead;
@@ -147,6 +148,7 @@ impl World {
         if let Some(agent) = self.nodes[at].agent.as_mut() {
             agent.node.handle(now, unix_ms, input);
         }
+        self.check_throttle(at);
         self.note_situation(at);
     }
 

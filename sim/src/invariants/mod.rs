@@ -10,6 +10,7 @@ mod i7_config;
 mod i8_no_dead_end;
 mod l2_open;
 mod s3_relay_logs;
+mod throttle;
 mod w_data;
 
 use crate::mysqld::Tx;
@@ -24,7 +25,7 @@ const BOUND: Us = 180 * SECOND;
 /// A broken invariant, with the sentence that says how.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy`.
+    /// The invariant's name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// What happened.
     pub sentence: String,
@@ -47,6 +48,8 @@ pub(crate) struct History {
     pub(crate) clusters: BTreeSet<Uuid>,
     /// Since when two nodes hold the address and may write.
     two_holders: Option<Us>,
+    /// For each node with a needless throttle: when it was first and last seen.
+    needless_throttles: BTreeMap<usize, (Us, Us)>,
     /// An orderly shutdown is telling waiting commits OK.
     pub(crate) forced_shutdown: bool,
     /// Commits acknowledged to a client by it: known, and not to be helped (decision 6).

@@ -49,6 +49,7 @@ impl World {
         server.only_while_connected = false;
         server.gave_up_waiting = false;
         server.offline = false;
+        (server.group_commit, server.commits_held_until) = (super::OPERATORS_GROUP_COMMIT, 0);
         server.source_is_set_up = false;
         server.wait_for = 1;
         server.acknowledged.clear();

@@ -14,7 +14,11 @@ use pool::Pooled;
 use std::collections::{BTreeMap, VecDeque};
 use xenon_election::Term;
 use xenon_gtid::{Gtid, GtidSet, Uuid};
+use xenon_plan::flow::GroupCommit;
 use xenon_plan::observation::{ReceiverState, SourceAddress};
+
+/// The group commit settings in every server's option file.
+pub(crate) const OPERATORS_GROUP_COMMIT: GroupCommit = GroupCommit { delay_us: 100, count: 8 };
 
 /// One transaction, as it goes from binlog to binlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,6 +165,9 @@ pub(crate) struct Mysqld {
     pub(crate) gave_up_waiting: bool,
     /// `offline_mode`.
     pub(crate) offline: bool,
+    pub(crate) group_commit: GroupCommit,
+    /// The end of the backup lock with which flow control holds commits on MariaDB.
+    pub(crate) commits_held_until: Us,
     /// The server's own defaults still stand: not what the agent sets.
     pub(crate) source_is_set_up: bool,
     /// How much of the binlog each replica has acknowledged.
@@ -257,6 +264,8 @@ impl Mysqld {
             only_while_connected: false,
             gave_up_waiting: false,
             offline: false,
+            group_commit: OPERATORS_GROUP_COMMIT,
+            commits_held_until: 0,
             source_is_set_up: false,
             acknowledged: BTreeMap::new(),
             replica_on: false,

@@ -2,8 +2,8 @@
 
 use super::World;
 use super::queue::{Happening, MS, SECOND, Us};
-use crate::mysqld::Tx;
 use crate::mysqld::commit::Write;
+use crate::mysqld::{OPERATORS_GROUP_COMMIT, Tx};
 use crate::schedule::Fault;
 
 /// How long a client waits for its OK before it goes elsewhere; the commit knows nothing of it.
@@ -77,7 +77,11 @@ impl World {
     pub(crate) fn told_ok(&mut self, at: usize, client: usize, turn: u64, tx: &Tx) {
         self.check_ok(at, tx);
         if self.clients[client].turn == turn && self.clients[client].waiting {
-            self.next_turn(client, 60 * MS);
+            // The model charges the delay of flow control to the client after its commit.
+            let server = &self.nodes[at].mysqld;
+            let delay = server.group_commit.delay_us.saturating_sub(OPERATORS_GROUP_COMMIT.delay_us)
+                + server.commits_held_until.saturating_sub(self.now);
+            self.next_turn(client, 60 * MS + delay);
         }
     }
 

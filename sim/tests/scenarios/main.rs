@@ -7,6 +7,7 @@ mod denied;
 mod disabling;
 mod duties;
 mod fencing;
+mod flow_control;
 mod history;
 mod idle;
 mod leading;

@@ -24,6 +24,7 @@ mod dump_files;
 mod encrypted_logs;
 mod failover_commands;
 mod fencing;
+mod flow_control;
 mod follower_killed;
 mod form;
 mod go_guides;

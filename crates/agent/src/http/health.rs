@@ -102,6 +102,13 @@ pub(super) async fn ready(State(app): State<App>) -> Response {
     app.told(view, check, now)
 }
 
+pub(super) async fn headroom(State(app): State<App>) -> Response {
+    let now = Instant::now();
+    let view = app.view();
+    let check = view.has_headroom(now, app.inner.view_max_age);
+    app.told(view, check, now)
+}
+
 impl LagQuery {
     fn most(&self) -> Result<Option<Duration>, Problem> {
         self.lag.as_deref().map(duration).transpose()

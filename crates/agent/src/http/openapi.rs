@@ -125,6 +125,9 @@ fn words(route: &Route, make: &mut SchemaGenerator) -> Words {
         "GET /ready" | "OPTIONS /ready" => {
             of("200 when the node does what it is there for", None, None, schema!(Health))
         }
+        "GET /headroom" | "OPTIONS /headroom" => {
+            of("200 when the replicas keep up, so that batch jobs may write", None, None, schema!(Health))
+        }
         "GET /metrics" => other("Metrics for Prometheus", None, "text/plain"),
         "GET /" => other("The dashboard", None, "text/html"),
         "GET /ui/{*path}" => other("The dashboard's files", None, "*/*"),

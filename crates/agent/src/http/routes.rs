@@ -51,6 +51,8 @@ routes! {
     OPTIONS "/health" Probe health::health;
     GET "/ready" Probe health::ready;
     OPTIONS "/ready" Probe health::ready;
+    GET "/headroom" Probe health::headroom;
+    OPTIONS "/headroom" Probe health::headroom;
     GET "/metrics" Open metrics::metrics;
     GET "/" Open ui::index;
     GET "/ui/{*path}" Open ui::file;

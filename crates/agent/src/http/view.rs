@@ -31,6 +31,8 @@ pub(crate) struct View {
     pub(super) witness: bool,
     /// It belongs to a cluster and knows who leads it.
     pub(super) joined: Check,
+    /// The replicas can take more writes.
+    pub(super) headroom: Check,
 }
 
 /// What outlives one view.
@@ -59,6 +61,7 @@ impl View {
             lag: known.lag(checks),
             witness,
             joined: checks.joined,
+            headroom: checks.headroom,
         }
     }
 
@@ -75,6 +78,7 @@ impl View {
             lag: None,
             witness: false,
             joined: Err(WHY),
+            headroom: Err(WHY),
         }
     }
 
@@ -109,6 +113,11 @@ impl View {
             (Some(_), Some(_)) => Err("it lags more than that"),
             (Some(_), None) => Err("its lag is not known"),
         }
+    }
+
+    pub(super) fn has_headroom(&self, now: Instant, max_age: Duration) -> Check {
+        self.fresh(now, max_age)?;
+        self.headroom
     }
 
     /// The agent lives and its mysqld answers.

@@ -20,6 +20,7 @@ pub(crate) mod rebuild;
 mod rescue;
 mod rescue_server;
 pub(crate) mod sessions;
+mod throttle;
 
 pub(crate) use context::Context;
 
@@ -104,6 +105,7 @@ impl Io {
             Action::TellLeader { leader, follow_up } => {
                 tokio::spawn(agents::tell_leader(context, leader, follow_up));
             }
+            Action::Throttle(step) => drop(tokio::spawn(throttle::run(context, step))),
             Action::Observe => self.observe.notify_one(),
             Action::Operate { id, op, clear } => {
                 let task = tokio::spawn(operation::run(id, *op, clear, context));

@@ -216,6 +216,11 @@ fn put_positions(page: &mut Page, measured: &Measured) {
     page.put_known(&names::RECEIVED, measured.node.server.as_ref().map(|server| server.received().count()));
     page.put_known(&names::UNAPPLIED, measured.node.server.as_ref().map(|server| server.unapplied().count()));
     page.put(&names::ERRANT, &[], measured.node.status.errant.count());
+    if let Some(flow) = &measured.node.status.flow_control {
+        page.put_known(&names::EXPECTED_FAILOVER, flow.expected_failover_ms.map(|ms| ms as f64 / 1e3));
+        page.put(&names::FLOW_TARGET, &[], flow.target_ms as f64 / 1e3);
+        page.put(&names::FLOW_DELAY, &[], flow.delay_us as f64 / 1e6);
+    }
 }
 
 fn put_replication(page: &mut Page, replication: Option<&ReplicationStatus>) {

@@ -63,6 +63,10 @@ families! {
     UNAPPLIED: Gauge "xenon_gtid_unapplied_transactions" [] "Transactions received and not applied yet.";
     ERRANT: Gauge "xenon_gtid_errant_transactions" [] "Transactions here that the leader does not have.";
 
+    EXPECTED_FAILOVER: Gauge "xenon_expected_failover_seconds" [] "On the primary: the time that a failover would spend applying the backlog. Absent while no replica can take over.";
+    FLOW_TARGET: Gauge "xenon_flow_control_target_seconds" [] "On the primary: the configured limit for the expected failover time.";
+    FLOW_DELAY: Gauge "xenon_flow_control_delay_seconds" [] "On the primary: the delay that flow control adds to commits; 0 while it does not throttle.";
+
     RECEIVER: Gauge "xenon_replication_receiver_running" [] "On a replica: 1 while the receiver thread is connected.";
     APPLIER: Gauge "xenon_replication_applier_running" [] "On a replica: 1 while the applier thread runs.";
     LAG: Gauge "xenon_replication_lag_seconds" [] "Age of the oldest transaction received and not applied, by both hosts' clocks; 0 if there is none. Absent while receiver or applier does not run, and on a primary.";

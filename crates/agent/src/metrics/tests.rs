@@ -65,6 +65,12 @@ pub(crate) fn full() -> Measured {
         },
         backup: xenon_api::BackupStatus::default(),
         job: Some(JobStatus { kind: JobKind::Backup, bytes_done: 5, bytes_total: 9, ..JobStatus::default() }),
+        flow_control: Some(xenon_api::FlowStatus {
+            target_ms: 1000,
+            expected_failover_ms: Some(600),
+            delay_us: 22_000,
+            ..Default::default()
+        }),
         agents_down: vec![AgentDown { node: NodeId::new("10.0.0.2:8801"), replicating: true }],
         planned_switchover: None,
         maintenance: Vec::new(),
@@ -225,6 +231,8 @@ fn values_as_they_are() {
         "xenon_gtid_executed_transactions 5",
         "xenon_gtid_unapplied_transactions 3",
         "xenon_replication_lag_seconds 0.012345",
+        "xenon_expected_failover_seconds 0.6",
+        "xenon_flow_control_delay_seconds 0.022",
         "xenon_semi_sync_source_on 1",
         "xenon_semi_sync_clients 2",
         "xenon_votes_refused_total{reason=\"behind\"} 4",

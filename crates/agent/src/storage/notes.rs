@@ -137,6 +137,7 @@ pub(crate) fn path_of(folder: &Path, file: NoteFile) -> PathBuf {
         NoteFile::PauseEnd => "pause.end",
         NoteFile::Logs => "mysqld.logs",
         NoteFile::Duties => "duties.json",
+        NoteFile::Throttle => "throttle.json",
         NoteFile::Members => xenon_api::MEMBERS_FILE,
         NoteFile::Address => "address",
         NoteFile::Fencing => "fencing.json",
@@ -160,6 +161,7 @@ fn loss(file: NoteFile) -> &'static str {
         NoteFile::Logs => "the paths of mysqld's logs could not be saved",
         NoteFile::Duties => "the primary's events and channels could not be saved",
         NoteFile::Fencing => "the list of former leaders could not be saved",
+        NoteFile::Throttle => "the group commit settings could not be saved",
         NoteFile::Members => "the list of members could not be saved",
         NoteFile::Address => {
             "the place of the service address could not be saved: after a restart, the start command runs once more"

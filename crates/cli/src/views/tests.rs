@@ -44,6 +44,7 @@ pub(crate) fn primary() -> NodeStatus {
         backup: BackupStatus { state: "NONE".to_owned(), last_error: String::new() },
         job: None,
         gives: None,
+        flow_control: None,
         agents_down: Vec::new(),
         planned_switchover: None,
         maintenance: Vec::new(),

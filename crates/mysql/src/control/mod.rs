@@ -13,6 +13,7 @@ mod replication;
 mod rescue;
 mod semi_sync;
 mod sessions;
+mod throttle;
 mod variables;
 mod xa_one_phase;
 mod xa_recovery;

@@ -145,8 +145,11 @@ impl Node {
         let metadata =
             self.reports.metadata_for(&context!(self), &self.out, &message, self.switchover.is_stopping());
         let from = self.core.id().clone();
+        let (backlog, headroom) = self.flow.attachments(&context!(self), &message);
         let envelope = Envelope {
             version: PROTOCOL_VERSION,
+            backlog,
+            headroom,
             from,
             cluster,
             message,
@@ -163,6 +166,7 @@ impl Node {
         self.reports.count_received(cx, &envelope.message, is_member);
         self.members.on_message(cx, out, &envelope);
         self.fencing.on_message(cx, &envelope);
+        self.flow.on_message(cx, &envelope);
         self.reports.hear(cx, out, &envelope);
         let Envelope { from, cluster, message, .. } = envelope;
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {

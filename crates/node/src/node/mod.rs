@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
 use crate::duties::DutiesWatch;
 use crate::fencing::Fencing;
+use crate::flow::Flow;
 use crate::formation::{Formation, on_newcomers};
 use crate::input::Input;
 use crate::maintenance::MaintenanceWatch;
@@ -88,6 +89,7 @@ pub struct Node {
     fencing: Fencing,
     purge: Purge,
     duties: DutiesWatch,
+    flow: Flow,
     reports: Reports,
 }
 
@@ -121,6 +123,10 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.fencing.check(&context!(node), &mut node.out),
     Node::replan,
     |node| node.drain.check(&context!(node), &mut node.out),
+    |node| {
+        let (target, exits) = (node.switchover.catching_up(), node.switchover.must_stop(node.now));
+        node.flow.check(&context!(node), &mut node.out, target, exits);
+    },
     |node| node.recovery.compare_tables(&context!(node), &mut node.out),
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.duties.check(&context!(node), &mut node.out),
@@ -193,6 +199,7 @@ impl Node {
             fencing: Fencing::new(&config, notes.fencing),
             purge: Purge::new(now, &config),
             duties: DutiesWatch::new(now, notes.duties),
+            flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),
             config,
         };
@@ -252,6 +259,7 @@ impl Node {
             self.recovery.wake_at(self.now),
             self.purge.wake_at(),
             self.duties.wake_at(),
+            self.flow.wake_at(),
             self.fencing.wake_at(),
             self.address.wake_at(self.now),
             self.switchover.wake_at(self.now, self.unix_ms),
@@ -347,7 +355,7 @@ impl Node {
                 }
             }
             Input::Preflight(preflight) => {
-                let request = self.switchover.on_work(cx, out, self.duties.known(), *preflight);
+                let request = self.switchover.on_work(cx, out, self.duties.known(), &self.flow, *preflight);
                 self.ask_core_if(request);
             }
             Input::Logs(places) => self.server.on_logs(out, *places),
@@ -386,6 +394,7 @@ impl Node {
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
             Input::Address(news) => self.address.on_event(cx, out, *news),
             Input::Duties(news) => self.duties.on_outcome(cx, out, self.reports.away(), *news),
+            Input::Throttled(outcome) => self.flow.on_throttled(self.now, outcome),
             Input::Sources { own, servers } => self.members.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
             Input::Stop => self.switchover.on_stop(cx, out),

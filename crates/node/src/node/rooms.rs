@@ -69,8 +69,9 @@ impl Node {
         // A former primary is left following the new one, and not fenced and alone, nor with clients that take it for
         // the primary: in the first moments after a handover nothing is done on it, which looks as if all were done.
         let is_settled = || !self.address.is_moving() && self.server.is_settled(&server_context!(self));
-        self.switchover.must_stop(self.now)
-            || self.switchover.is_stopping() && self.core.state() != State::Leader && is_settled()
+        let is_done = self.switchover.must_stop(self.now)
+            || self.switchover.is_stopping() && self.core.state() != State::Leader && is_settled();
+        is_done && self.flow.is_settled()
     }
 
     pub(super) fn come_back(&mut self) {

@@ -34,6 +34,7 @@ impl Node {
 
     fn take_state(&mut self, mut state: ServerState) {
         self.server.examine(&server_context!(self), &mut self.out, &mut state);
+        self.flow.on_observation(&context!(self), &state);
         self.reports.sample(self.now, &state);
         if let Some(outcome) = self.recovery.verify_rewind(&mut self.out, &state) {
             self.reports.count_rewind(outcome);

@@ -47,6 +47,7 @@ impl Node {
             backup: self.rebuild.backup_status(&context!(self)),
             job: self.rebuild.job_status(&context!(self)),
             gives: self.rebuild.gives(self.now),
+            flow_control: self.flow.status(&context!(self)),
             agents_down: self.members.agents_down().to_vec(),
             planned_switchover: self.switchover.scheduled().planned().cloned(),
             maintenance: self.maintenance.all(&context!(self)),

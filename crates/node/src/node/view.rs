@@ -1,6 +1,7 @@
 //! What health checks and metrics need to know, at one moment.
 
 use super::Node;
+use crate::context::context;
 use crate::report::metric_counters::MetricCounters;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -28,6 +29,8 @@ pub struct Checks {
     pub replica: Check,
     /// Whether the node belongs to a cluster and knows its leader.
     pub joined: Check,
+    /// Whether the replicas can take more writes.
+    pub headroom: Check,
     /// When the lag was seen, and the lag, if the leader is heard.
     pub lag: Option<(Instant, Duration)>,
     /// The server replicates from somebody.
@@ -72,6 +75,7 @@ impl Node {
             server: self.server_check(),
             replica: self.replica_check(),
             joined: self.joined_check(),
+            headroom: self.flow.headroom(&context!(self)),
             lag: self.server.observed_at().zip(lag),
             replicates: replication.is_some(),
         }

@@ -1,6 +1,7 @@
 //! `cluster switchover`: a planned handover (T1), after a check for what blocks it.
 
 pub(crate) mod activity;
+mod catch_up;
 mod disable;
 pub(crate) mod drain;
 pub(crate) mod pause;
@@ -9,6 +10,7 @@ mod scheduled_switchover;
 pub(crate) mod stop;
 
 use crate::action::Action;
+use crate::flow::Flow;
 use crate::{Asker, Caller, Context, CoreRequest, Out};
 use activity::{ClientActivity, xa_blocker};
 use disable::Disabling;
@@ -42,6 +44,8 @@ pub(crate) struct Wanted {
     until: Instant,
     reply: Caller,
     preparing: Option<Preparing>,
+    /// The target, while commits are throttled to let it catch up.
+    catching_up: Option<NodeId>,
     /// The XA transactions that were prepared at every check so far.
     prepared_xa: Option<BTreeSet<String>>,
 }
@@ -63,6 +67,7 @@ impl Wanted {
             until,
             reply,
             preparing: None,
+            catching_up: None,
             prepared_xa: None,
         }
     }
@@ -164,6 +169,7 @@ impl Switchover {
         cx: &Context,
         out: &mut Out,
         duties: Option<&Duties>,
+        flow: &Flow,
         Preflight { work, login, purged, activity }: Preflight,
     ) -> Option<CoreRequest> {
         let Some(mut wanted) = self.wanted.take_if(|wanted| wanted.preparing.is_none()) else {
@@ -187,7 +193,17 @@ impl Switchover {
         prepared_xa.retain(|xid| activity.prepared_xa.contains(xid));
         let unfinished_xa = xa_blocker(prepared_xa);
         let mut in_the_way = Vec::new();
-        match cx.core.plan_handover(wanted.target.as_ref()) {
+        let is_clear = login.is_none() && work.as_ref().is_ok_and(|work| blockers(work).is_empty());
+        if wanted.dry_run || !is_clear || !may_pass(cx, wanted.target.as_ref()) {
+            wanted.catching_up = None;
+        } else if wanted.catch_up(cx, flow) {
+            self.wanted = Some(wanted);
+            self.list_blockers(cx, out, duties, RETRY_INTERVAL);
+            return None;
+        }
+        let would_throttle = wanted.dry_run && wanted.drainable(cx, flow, false).is_some();
+        let plan = cx.core.plan_handover(wanted.target.as_ref());
+        match plan.map(|plan| HandoverPlan { behind: plan.behind.filter(|_| !would_throttle), ..plan }) {
             Err(no) if !may_pass(cx, wanted.target.as_ref()) => {
                 out.answer(wanted.reply, Reply::Refused(told(no)));
                 return None;
@@ -217,6 +233,10 @@ impl Switchover {
                 let lacks = own.map_or_else(GtidSet::new, |own| purged.subtract(own));
                 let mut notes = duties.cloned().unwrap_or_default().left_behind(plan.target.as_str(), &lacks);
                 notes.extend(activity.notes());
+                notes
+                    .extend(would_throttle.then(|| {
+                        format!("commits are throttled first, until {} has caught up", plan.target)
+                    }));
                 notes.extend(is_upgraded_last(cx, &plan));
                 notes.extend(plan.left_behind.iter().map(|id| {
                     format!(

@@ -6,7 +6,7 @@ use crate::paint::Paint;
 use crate::session::Answer;
 use crate::{warnings, words};
 use serde::Serialize;
-use xenon_api::{JobKind, Level, MemberStatus, NodeStatus, Outage};
+use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeStatus, Outage};
 use xenon_diagnosis::{Cluster, Health, State};
 
 const COLUMNS: [&str; 6] = ["NODE", "ENDPOINT", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
@@ -23,6 +23,9 @@ pub(super) struct Overview {
     /// For how long clients cannot write.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage: Option<Outage>,
+    /// The expected failover time, and any throttling.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    flow_control: Option<FlowStatus>,
     nodes: Vec<Row>,
     /// For people: endpoints stay in what programs read.
     #[serde(skip)]
@@ -81,8 +84,9 @@ impl Overview {
         let nodes = answers.iter().map(row).collect();
         let outage = Outage::of(answers.iter().filter_map(Answer::status));
         let outage = outage.filter(|_| health.state == State::NoPrimary).cloned();
+        let flow_control = cluster.primary().and_then(|primary| primary.flow_control.clone());
         let cluster = names.cluster().map(str::to_owned);
-        Self { health, cluster, primary, outage, nodes, names }
+        Self { health, cluster, primary, outage, flow_control, nodes, names }
     }
 
     pub(super) fn state(&self) -> State {
@@ -136,6 +140,10 @@ impl Overview {
             let row = cut(&row, width);
             lines.push(if node.level == Level::Ok { row } else { paint.level(node.level, &row) });
         }
+        if let Some(text) = self.flow_control.as_ref().and_then(describe_flow) {
+            lines.push(String::new());
+            lines.extend(wrap(&one_line(&self.names.tell(&text)), width));
+        }
         if !self.health.findings.is_empty() {
             lines.push(String::new());
         }
@@ -149,6 +157,21 @@ impl Overview {
         }
         lines
     }
+}
+
+/// Describes the expected failover time and any throttling.
+fn describe_flow(flow: &FlowStatus) -> Option<String> {
+    let seconds = flow.expected_failover_ms? as f64 / 1000.0;
+    let least = if flow.stalled { "at least " } else { "" };
+    let replica =
+        flow.replica.as_ref().filter(|_| seconds >= 0.1).map(|id| format!(" on {id}")).unwrap_or_default();
+    let throttling = match (&flow.error, flow.delay_us) {
+        (Some(error), _) => format!(" Flow control fails: {error}"),
+        _ if !flow.enabled => " Flow control is off.".to_owned(),
+        (None, 0) => String::new(),
+        (None, us) => format!(" Flow control delays commits by {:.1} ms.", us as f64 / 1000.0),
+    };
+    Some(format!("Expected failover: election + {least}{seconds:.1} s of backlog{replica}.{throttling}"))
 }
 
 fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeStatus>) -> Row {

@@ -1,0 +1,65 @@
+//! Runs the steps of flow control.
+
+use super::{Context, STATEMENT_TIMEOUT};
+use crate::storage::notes::path_of;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use xenon_node::{Input, NoteFile, ThrottleOutcome, ThrottleStep};
+use xenon_plan::flow::Override;
+
+/// The fixed size of the note, which lets one write replace it.
+const NOTE_BYTES: usize = 512;
+/// A write that has timed out keeps this permit, so that it cannot overtake a later one.
+static WRITER: Semaphore = Semaphore::const_new(1);
+
+pub(super) async fn run(context: Arc<Context>, step: ThrottleStep) {
+    let outcome = execute(&context, step).await;
+    context.report(Input::Throttled(outcome)).await;
+}
+
+async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
+    let client = &context.mysql_client;
+    let change = match step {
+        ThrottleStep::Hold(time) => {
+            return client
+                .hold_commits(time, time + STATEMENT_TIMEOUT)
+                .await
+                .map(|()| None)
+                .map_err(|error| error.to_string());
+        }
+        ThrottleStep::Forget => return save(context, None).await.map(|()| None),
+        ThrottleStep::Read => None,
+        ThrottleStep::Restore(change) => Some(change),
+        ThrottleStep::Change(change) => {
+            save(context, Some(change)).await?;
+            Some(change)
+        }
+    };
+    client.group_commit(change, STATEMENT_TIMEOUT).await.map(Some).map_err(|error| error.to_string())
+}
+
+async fn save(context: &Context, change: Option<Override>) -> Result<(), String> {
+    let path = path_of(context.meta_dir(), NoteFile::Throttle);
+    let saving = async {
+        let (permit, path) = (WRITER.acquire().await, path.clone());
+        let work = move || {
+            let _permit = permit;
+            write(&path, change)
+        };
+        tokio::task::spawn_blocking(work).await?
+    };
+    let outcome =
+        tokio::time::timeout(STATEMENT_TIMEOUT, saving).await.unwrap_or_else(|late| Err(late.into()));
+    outcome.map_err(|error| format!("cannot update {}: {error}", path.display()))
+}
+
+/// The note needs no sync, because a crash of the host also resets the server's variables.
+fn write(path: &Path, change: Option<Override>) -> io::Result<()> {
+    let Some(change) = change else { return std::fs::remove_file(path) };
+    let mut text = ThrottleStep::note(&change);
+    text.resize(NOTE_BYTES, b' ');
+    File::options().write(true).create(true).truncate(false).open(path)?.write_all(&text)
+}

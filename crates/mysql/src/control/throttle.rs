@@ -1,0 +1,65 @@
+//! The statements with which flow control delays commits. They do not use the control connection, so that a change of
+//! role never waits for them.
+
+use std::time::Duration;
+
+use xenon_plan::flow::{GroupCommit, Override};
+
+use crate::link::{Purpose, text, until};
+use crate::{MysqlClient, SqlError};
+
+const DELAY: &str = "@@global.binlog_group_commit_sync_delay";
+const COUNT: &str = "@@global.binlog_group_commit_sync_no_delay_count";
+
+impl MysqlClient {
+    /// MySQL: executes a change of the group commit variables, if one is given, and returns their values.
+    ///
+    /// # Errors
+    /// As [`MysqlClient::observe`]. The change may have been executed all the same.
+    pub async fn group_commit(
+        &self,
+        change: Option<Override>,
+        deadline: Duration,
+    ) -> Result<GroupCommit, SqlError> {
+        let what = "adjusting the group commit delay";
+        let swap = |name: &str, from: u64, to: u64| format!("{name} = IF({name} = {from}, {to}, {name})");
+        let set = match change {
+            Some(Override { from, to, .. }) => format!(
+                "SET {}, {}; ",
+                swap(DELAY, from.delay_us, to.delay_us),
+                swap(COUNT, from.count, to.count)
+            ),
+            None => {
+                // A change that timed out must not take effect after this read.
+                self.kill_abandoned(deadline).await?;
+                String::new()
+            }
+        };
+        let sets = self.ask_in_words(what, |_| format!("{set}SELECT {DELAY}, {COUNT}"), deadline).await?;
+        let number = |column| text(sets.iter().flatten().next()?, column)?.parse().ok();
+        let (delay_us, count) =
+            number(0).zip(number(1)).ok_or_else(|| SqlError::decode(what, "no numbers"))?;
+        Ok(GroupCommit { delay_us, count })
+    }
+
+    /// MariaDB: holds all commits for `time`, which must be less than a second.
+    ///
+    /// Commits wait for the backup lock before they reach the binary log, so semi-sync is not involved. The server gets
+    /// all statements at once and releases the lock without the agent. If one fails, the lock ends with the session,
+    /// which `wait_timeout` closes even when the agent is frozen.
+    ///
+    /// # Errors
+    /// As [`MysqlClient::observe`], and when another session, such as a backup, has a conflicting lock.
+    pub async fn hold_commits(&self, time: Duration, deadline: Duration) -> Result<(), SqlError> {
+        let until = until(deadline);
+        let sql = format!(
+            "SET SESSION wait_timeout = 1, max_statement_time = 1; BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; \
+             DO SLEEP({:.4}); BACKUP STAGE END",
+            time.as_secs_f64()
+        );
+        let mut link = self.open(Purpose::Reading, until).await?;
+        let outcome = link.run("taking the backup lock", sql, until).await;
+        link.close();
+        outcome
+    }
+}

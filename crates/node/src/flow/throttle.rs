@@ -1,0 +1,112 @@
+//! Makes the server delay commits as the controller wants, and removes the delay afterwards.
+
+use crate::Out;
+use crate::action::Action;
+use std::time::{Duration, Instant};
+use xenon_plan::flow::{GroupCommit, Lever, Override, hold_cycle};
+
+/// The shortest time between two changes of the group commit delay.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(150);
+/// The pause after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// One step of throttling. Only one runs at a time.
+#[derive(Debug, Clone, Copy)]
+pub enum ThrottleStep {
+    /// Reads the group commit variables.
+    Read,
+    /// Saves the change as [`NoteFile::Throttle`](crate::NoteFile::Throttle), executes it, and reads the variables.
+    Change(Override),
+    /// Executes a change back to the operator's values, and reads the variables. This works on a full disk.
+    Restore(Override),
+    /// Removes the saved change.
+    Forget,
+    /// Holds all commits for this time. The server ends the hold by itself.
+    Hold(Duration),
+}
+
+impl ThrottleStep {
+    /// Returns the text in which a change is saved.
+    pub fn note(change: &Override) -> Vec<u8> {
+        serde_json::to_vec(change).unwrap_or_default()
+    }
+}
+
+/// The variables that a step has read, or its error message.
+pub type ThrottleOutcome = Result<Option<GroupCommit>, String>;
+
+#[derive(Default)]
+pub(super) struct Throttle {
+    /// The last change, until the operator's values are known to be back.
+    change: Option<Override>,
+    /// The variables after the last step.
+    current: Option<GroupCommit>,
+    /// While a step runs: the pause that follows it.
+    running: Option<Duration>,
+    paused_until: Option<Instant>,
+    error: Option<String>,
+}
+
+impl Throttle {
+    /// Takes the change that an earlier agent has saved.
+    pub(super) fn new(saved: Option<Vec<u8>>) -> Throttle {
+        Throttle { change: saved.and_then(|text| serde_json::from_slice(&text).ok()), ..Throttle::default() }
+    }
+
+    pub(super) fn wake_at(&self) -> Option<Instant> {
+        self.paused_until
+    }
+
+    pub(super) fn error(&self) -> Option<&String> {
+        self.error.as_ref()
+    }
+
+    /// Returns whether the operator's values are in force, or cannot be restored at present.
+    pub(super) fn is_settled(&self) -> bool {
+        self.change.is_none() || self.error.is_some()
+    }
+
+    /// Starts the next step towards `delay`, if one is due.
+    pub(super) fn drive(&mut self, now: Instant, out: &mut Out, lever: Lever, delay: Duration) {
+        self.paused_until.take_if(|until| *until <= now || delay.is_zero() && self.error.is_none());
+        if self.running.is_some() || self.paused_until.is_some() {
+            return;
+        }
+        let (step, pause) = match (lever, self.current.take()) {
+            _ if delay.is_zero() && self.change.is_none() => {
+                self.error = None;
+                return;
+            }
+            (Lever::Hold, _) if self.change.take().is_some() => (ThrottleStep::Forget, Duration::ZERO),
+            (Lever::Hold, _) => {
+                let (hold, open) = hold_cycle(delay);
+                (ThrottleStep::Hold(hold), open)
+            }
+            (Lever::GroupDelay, None) => (ThrottleStep::Read, Duration::ZERO),
+            (Lever::GroupDelay, Some(current)) => (self.plan_change(current, delay), CHANGE_INTERVAL),
+        };
+        self.running = Some(pause);
+        out.act(Action::Throttle(step));
+    }
+
+    fn plan_change(&mut self, current: GroupCommit, delay: Duration) -> ThrottleStep {
+        let change = *self.change.insert(Override::plan(self.change, current, delay));
+        if !delay.is_zero() {
+            ThrottleStep::Change(change)
+        } else if current != change.own {
+            ThrottleStep::Restore(change)
+        } else {
+            self.change = None;
+            ThrottleStep::Forget
+        }
+    }
+
+    pub(super) fn on_outcome(&mut self, now: Instant, outcome: ThrottleOutcome) {
+        let pause = self.running.take().filter(|_| outcome.is_ok()).unwrap_or(RETRY_INTERVAL);
+        self.paused_until = Some(now + pause);
+        (self.current, self.error) = match outcome {
+            Ok(current) => (current, None),
+            Err(error) => (None, Some(error)),
+        };
+    }
+}

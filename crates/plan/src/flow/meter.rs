@@ -1,0 +1,135 @@
+//! Measures a replica's backlog as the time that it needs to apply it.
+//!
+//! The meter uses only the replica's monotonic clock and its GTID counts. The server's own lag depends on the clocks of
+//! two hosts, has whole seconds on some versions, and says how old the backlog is rather than how long it will take.
+
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+
+/// The time between observations while there is a backlog.
+const SAMPLE_MS: u64 = 200;
+/// A smaller backlog does not justify extra observations.
+const NEGLIGIBLE_MS: u64 = 50;
+/// An applier that finishes no transaction for this long is stalled.
+const STALL_MS: u64 = 3_000;
+/// Rates are averaged over at least this time and this number of transactions, where the history allows.
+const WINDOW_MS: u64 = 1_000;
+const WINDOW_TRANSACTIONS: u64 = 12;
+/// MariaDB's sequence numbers jump by more than this at each term, without any transactions in between.
+const NUMBER_JUMP: u64 = 1 << 32;
+
+/// The transactions that a replica has received and not applied.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backlog {
+    /// The estimated time to apply them. For a stalled applier this is a lower bound.
+    pub apply_ms: u64,
+    /// The progress of the applier.
+    pub pace: Pace,
+}
+
+/// The progress of an applier.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Pace {
+    /// The applier has finished everything that had arrived by the previous observation.
+    #[default]
+    KeepingUp,
+    /// The applier is behind, and the last observation gave no new rate.
+    Measuring,
+    /// The applier is behind and has worked without a break during a window of time.
+    Applying {
+        /// The length of the window.
+        window_ms: u64,
+        /// The number of transactions that arrived in it.
+        received: u64,
+        /// The number of transactions that were applied in it.
+        applied: u64,
+    },
+    /// The applier is stopped, blocked, delayed or busy with one long statement. Fewer writes would not help.
+    Stalled,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    at_ms: u64,
+    received: u64,
+    applied: u64,
+}
+
+/// Turns a replica's observations into its [`Backlog`].
+#[derive(Debug, Default)]
+pub struct Meter {
+    last: Option<Sample>,
+    /// The recent samples that showed progress while the applier was behind.
+    window: VecDeque<Sample>,
+    /// The last time at which the applier had made progress or had nothing to do.
+    progress_ms: u64,
+    backlog: Backlog,
+}
+
+impl Meter {
+    /// Returns the latest measurement.
+    pub fn backlog(&self) -> Backlog {
+        self.backlog
+    }
+
+    /// Returns the time until the next observation, if the regular one would be too late.
+    pub fn next_sample_in_ms(&self) -> Option<u64> {
+        (self.backlog.apply_ms >= NEGLIGIBLE_MS && self.backlog.pace != Pace::Stalled).then_some(SAMPLE_MS)
+    }
+
+    /// Takes the total numbers of received and applied transactions.
+    pub fn observe(&mut self, at_ms: u64, received: u64, applied: u64) {
+        let sample = Sample { at_ms, received, applied };
+        let unapplied = received.saturating_sub(applied);
+        let continues = |last: &Sample| {
+            let grew = |from: u64, to: u64| to.checked_sub(from).is_some_and(|by| by < NUMBER_JUMP);
+            grew(last.received, received) && grew(last.applied, applied) && unapplied < NUMBER_JUMP
+        };
+        let Some(last) = self.last.filter(continues) else {
+            *self = Meter { last: Some(sample), progress_ms: at_ms, ..Meter::default() };
+            return;
+        };
+        let elapsed_ms = at_ms.saturating_sub(last.at_ms);
+        if elapsed_ms < SAMPLE_MS / 2 && unapplied > 0 {
+            return;
+        }
+        self.last = Some(sample);
+        let idle_ms = at_ms.saturating_sub(self.progress_ms);
+        if applied >= last.received {
+            self.window.clear();
+            self.progress_ms = at_ms;
+            // The applier may have been idle, so its rate says little. The next sample shows whether the backlog lasts.
+            let apply_ms =
+                (unapplied.saturating_mul(elapsed_ms) / (applied - last.applied).max(1)).min(SAMPLE_MS);
+            self.backlog = Backlog { apply_ms, pace: Pace::KeepingUp };
+        } else if applied == last.applied {
+            let pace = if idle_ms >= STALL_MS { Pace::Stalled } else { Pace::Measuring };
+            self.backlog = Backlog { apply_ms: self.backlog.apply_ms.max(idle_ms), pace };
+        } else {
+            if idle_ms >= STALL_MS {
+                self.window.clear();
+            }
+            self.progress_ms = at_ms;
+            let unmeasured =
+                Backlog { apply_ms: self.backlog.apply_ms.max(SAMPLE_MS), pace: Pace::Measuring };
+            self.backlog = self.measure(sample, unapplied).unwrap_or(unmeasured);
+            self.window.push_back(sample);
+        }
+    }
+
+    fn measure(&mut self, now: Sample, unapplied: u64) -> Option<Backlog> {
+        let is_enough = |from: &Sample| {
+            now.at_ms - from.at_ms >= WINDOW_MS && now.applied - from.applied >= WINDOW_TRANSACTIONS
+        };
+        while self.window.get(1).is_some_and(is_enough) {
+            self.window.pop_front();
+        }
+        let from = self.window.front()?;
+        let (window_ms, applied) = (now.at_ms - from.at_ms, now.applied - from.applied);
+        Some(Backlog {
+            apply_ms: unapplied.saturating_mul(window_ms) / applied,
+            pace: Pace::Applying { window_ms, received: now.received - from.received, applied },
+        })
+    }
+}

@@ -1,0 +1,319 @@
+//! Closed-loop properties: the real meter and controller against a model of clients and appliers, for many seeds.
+
+use super::*;
+use std::ops::Range;
+use std::time::Duration;
+
+const TARGET_MS: u64 = 1_000;
+const TICK_MS: u64 = 20;
+const SEEDS: u64 = 200;
+
+struct Random(u64);
+
+impl Random {
+    /// Draws from a range with a logarithmic distribution.
+    fn within(&mut self, range: Range<f64>) -> f64 {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        range.start * (range.end / range.start).powf((self.0 >> 32) as f64 / f64::from(u32::MAX))
+    }
+}
+
+#[derive(Default)]
+struct Applier {
+    /// Transactions per second.
+    capacity: f64,
+    applied: f64,
+    meter: Meter,
+    observe_at_ms: u64,
+}
+
+struct Cluster {
+    random: Random,
+    lever: Lever,
+    goal: Goal,
+    clients: f64,
+    /// Transactions per second without throttling.
+    demand: f64,
+    now_ms: u64,
+    written: f64,
+    appliers: [Applier; 2],
+    controller: Controller,
+    pacemaker: Pacemaker,
+}
+
+/// The values of each tick: the true backlog that a failover needs in seconds, the write rate, and the delay in seconds.
+#[derive(Default)]
+struct Trace {
+    backlog: Vec<f64>,
+    /// The backlog of the slower applier.
+    slowest: Vec<f64>,
+    rate: Vec<f64>,
+    delay: Vec<f64>,
+}
+
+fn max(values: &[f64]) -> f64 {
+    values.iter().copied().fold(0.0, f64::max)
+}
+
+fn min(values: &[f64]) -> f64 {
+    values.iter().copied().fold(f64::MAX, f64::min)
+}
+
+fn mean(values: &[f64]) -> f64 {
+    values.iter().sum::<f64>() / values.len() as f64
+}
+
+#[track_caller]
+fn assert_below(value: f64, limit: f64) {
+    assert!(value < limit, "{value} is not below {limit}");
+}
+
+impl Cluster {
+    fn set_capacity(&mut self, capacity: f64) {
+        self.appliers.iter_mut().for_each(|applier| applier.capacity = capacity);
+    }
+
+    fn write_rate(&self) -> f64 {
+        let delay = self.controller.delay();
+        let one_per_delay = self.clients / (self.clients / self.demand + delay.as_secs_f64());
+        if self.lever == Lever::GroupDelay || delay.is_zero() {
+            return one_per_delay;
+        }
+        let (hold, open) = hold_cycle(delay);
+        one_per_delay.max(self.demand * open.div_duration_f64(hold + open))
+    }
+
+    fn run(&mut self, seconds: u64) -> Trace {
+        let mut trace = Trace::default();
+        let tick = TICK_MS as f64 / 1000.0;
+        for _ in 0..seconds * 1000 / TICK_MS {
+            self.now_ms += TICK_MS;
+            // The heartbeat comes before the observations, so that the leader always sees old measurements.
+            if self.now_ms.is_multiple_of(200) {
+                let replicas = [0, 1].map(|id| Replica {
+                    id,
+                    backlog: self.appliers[id].meter.backlog(),
+                    may_lead: true,
+                });
+                let needed = bottleneck(&replicas, self.lever == Lever::Hold).expect("both may lead");
+                let is_throttling = !self.controller.delay().is_zero();
+                let needed = self.pacemaker.select(self.now_ms, needed, &replicas, is_throttling);
+                self.controller.update(self.now_ms, needed.backlog, self.goal, self.lever);
+            }
+            let rate = self.write_rate();
+            for applier in &mut self.appliers {
+                let work = applier.capacity * tick * self.random.within(0.7..1.4);
+                applier.applied = (applier.applied + work).min(self.written.floor());
+            }
+            self.written += rate * tick * self.random.within(0.7..1.4);
+            for applier in self.appliers.iter_mut().filter(|it| it.observe_at_ms <= self.now_ms) {
+                applier.meter.observe(self.now_ms, self.written as u64, applier.applied as u64);
+                applier.observe_at_ms = self.now_ms + applier.meter.next_sample_in_ms().unwrap_or(1000);
+            }
+            let backlogs =
+                self.appliers.each_ref().map(|it| (self.written.floor() - it.applied) / it.capacity);
+            trace.backlog.push(if self.lever == Lever::Hold { max(&backlogs) } else { min(&backlogs) });
+            trace.slowest.push(max(&backlogs));
+            trace.rate.push(rate);
+            trace.delay.push(self.controller.delay().as_secs_f64());
+        }
+        trace
+    }
+}
+
+/// Checks a property for clusters whose demand is `load` times the appliers' capacity, which the property receives.
+fn for_all(load: Range<f64>, property: impl Fn(&mut Cluster, f64)) {
+    for seed in 0..SEEDS {
+        let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let capacity = random.within(100.0..20_000.0);
+        let demand = capacity * random.within(load.clone());
+        let clients = (demand * random.within(0.001..0.06)).ceil();
+        let lever = if seed % 2 == 0 { Lever::GroupDelay } else { Lever::Hold };
+        eprintln!("seed {seed}: {lever:?}, {clients} clients, demand {demand:.0}, capacity {capacity:.0}");
+        let (now_ms, written, appliers, controller, pacemaker) = Default::default();
+        let goal = Goal::Below(TARGET_MS);
+        let mut cluster = Cluster {
+            random,
+            lever,
+            goal,
+            clients,
+            demand,
+            now_ms,
+            written,
+            appliers,
+            controller,
+            pacemaker,
+        };
+        cluster.set_capacity(capacity);
+        property(&mut cluster, capacity);
+    }
+}
+
+const OVERLOAD: Range<f64> = 1.05..3.0;
+
+#[test]
+fn backlog_stays_below_the_target_without_idle_appliers() {
+    for_all(OVERLOAD, |cluster, capacity| {
+        assert_below(max(&cluster.run(30).backlog), 10.0);
+        let settled = cluster.run(300);
+        assert_below(max(&settled.slowest), 2.0);
+        assert_below(max(&settled.backlog), 1.0);
+        assert_below(0.97, mean(&settled.rate) / capacity);
+    });
+}
+
+#[test]
+fn write_rate_does_not_oscillate() {
+    for_all(OVERLOAD, |cluster, _| {
+        // One replica sets the pace throughout, so that all variation comes from the loop itself.
+        cluster.appliers[1].capacity *= if cluster.lever == Lever::Hold { 10.0 } else { 0.1 };
+        cluster.run(40);
+        let settled = cluster.run(120);
+        assert_below(max(&settled.rate) / min(&settled.rate), 1.5);
+        assert_below(max(&settled.backlog) - min(&settled.backlog), 0.5);
+    });
+}
+
+#[test]
+fn replicas_that_keep_up_cost_nothing() {
+    for_all(0.001..0.95, |cluster, capacity| {
+        assert_eq!(max(&cluster.run(60).delay), 0.0);
+        cluster.written += 0.3 * capacity;
+        assert_eq!(max(&cluster.run(60).delay), 0.0, "after a burst");
+    });
+}
+
+#[test]
+fn throttling_ends_with_the_overload() {
+    for_all(OVERLOAD, |cluster, capacity| {
+        assert_below(0.0, max(&cluster.run(40).delay));
+        cluster.demand = capacity / 10.0;
+        cluster.run(10);
+        assert_eq!(max(&cluster.run(10).delay), 0.0);
+    });
+}
+
+#[test]
+fn clients_keep_the_floor_however_large_the_backlog_is() {
+    for_all(OVERLOAD, |cluster, capacity| {
+        cluster.written += 3600.0 * capacity;
+        cluster.run(20);
+        assert_below(0.45, mean(&cluster.run(60).rate) / capacity);
+        cluster.set_capacity(1.0);
+        assert_eq!(max(&cluster.run(300).delay), 0.5);
+    });
+}
+
+#[test]
+fn stopped_appliers_end_the_throttling() {
+    for_all(OVERLOAD, |cluster, _| {
+        cluster.run(40);
+        cluster.set_capacity(0.0);
+        cluster.run(4);
+        assert_eq!(max(&cluster.run(60).delay), 0.0);
+        assert_below(60_000.0, cluster.appliers[0].meter.backlog().apply_ms as f64);
+    });
+}
+
+#[test]
+fn long_alter_delays_nobody_during_or_after_it() {
+    for_all(0.01..0.35, |cluster, capacity| {
+        cluster.run(5);
+        cluster.set_capacity(0.0);
+        let seconds = cluster.random.within(1.0..120.0) as u64;
+        assert_eq!(max(&cluster.run(seconds).delay), 0.0);
+        cluster.set_capacity(capacity);
+        assert_eq!(max(&cluster.run(120).delay), 0.0);
+    });
+}
+
+#[test]
+fn few_large_transactions_are_limited_by_their_time() {
+    for_all(OVERLOAD, |cluster, _| {
+        let capacity = cluster.random.within(4.0..30.0);
+        cluster.set_capacity(capacity);
+        (cluster.clients, cluster.demand) = (cluster.random.within(1.0..4.0).round(), 1.6 * capacity);
+        cluster.run(90);
+        let settled = cluster.run(120);
+        assert_below(max(&settled.backlog), 1.5);
+        assert_below(0.9, mean(&settled.rate) / capacity);
+    });
+}
+
+#[test]
+fn slow_replica_counts_only_where_a_failover_needs_it() {
+    for_all(0.5..0.9, |cluster, capacity| {
+        cluster.appliers[0].capacity = capacity / 3.0;
+        let (start, settled) = (cluster.run(40), cluster.run(60));
+        match cluster.lever {
+            Lever::GroupDelay => assert_eq!(max(&start.delay) + max(&settled.delay), 0.0),
+            Lever::Hold => assert_below(max(&settled.backlog), 1.0),
+        }
+    });
+}
+
+#[test]
+fn much_slower_replica_does_not_set_the_pace_of_an_overloaded_cluster() {
+    for_all(OVERLOAD, |cluster, capacity| {
+        cluster.lever = Lever::GroupDelay;
+        cluster.appliers[0].capacity = capacity / 2.0;
+        cluster.run(40);
+        assert_below(0.97, mean(&cluster.run(60).rate) / capacity);
+    });
+}
+
+#[test]
+fn replica_that_may_not_lead_is_no_successor() {
+    let replica =
+        |id, may_lead| Replica { id, backlog: Backlog { apply_ms: id, pace: Pace::Measuring }, may_lead };
+    let replicas = [replica(1, false), replica(2, true), replica(3, true)];
+    for acknowledger_applies in [false, true] {
+        assert_eq!(bottleneck(&replicas, acknowledger_applies).map(|it| it.id), Some(2));
+        assert!(bottleneck(&replicas[..1], acknowledger_applies).is_none());
+    }
+}
+
+#[test]
+fn switchover_drains_the_backlog() {
+    for_all(OVERLOAD, |cluster, _| {
+        cluster.run(40);
+        cluster.goal = Goal::Drain;
+        cluster.run(7);
+        assert_below(max(&cluster.run(2).backlog), 0.1);
+    });
+}
+
+#[test]
+fn jump_of_mariadb_numbers_is_no_backlog() {
+    let mut meter = Meter::default();
+    for (second, received, applied) in
+        [(0, 10, 5), (1, 1 << 40, 6), (2, 1 << 40, 7), (3, 1 << 40, 8), (4, 3, 3)]
+    {
+        meter.observe(second * 1000, received, applied);
+        assert_eq!(meter.backlog().apply_ms, 0);
+    }
+}
+
+#[test]
+fn operators_values_survive_concurrent_changes_and_lost_statements() {
+    for seed in 0..SEEDS {
+        let mut random = Random(seed);
+        let mut own = GroupCommit { delay_us: seed % 3 * 100, count: seed % 2 * 8 };
+        let (mut server, mut saved) = (own, None);
+        for step in 1..50 {
+            let delay_us = random.within(1_000.0..500_000.0) as u64;
+            let change = Override::plan(saved, server, Duration::from_micros(delay_us));
+            assert_eq!(change.to.delay_us, own.delay_us + delay_us, "seed {seed}");
+            saved = Some(change);
+            match random.within(1.0..8.0) as u8 {
+                2 => (own.delay_us, server.delay_us) = (step, step),
+                3 => (own.count, server.count) = (step + 8, step + 8),
+                // The agent dies before it sends the statement.
+                4 => continue,
+                _ => {}
+            }
+            server = change.applied_to(server);
+        }
+        assert_eq!(Override::plan(saved, server, Duration::ZERO).applied_to(server), own, "seed {seed}");
+    }
+}

@@ -1,0 +1,36 @@
+//! The steps of flow control on a simulated server.
+
+use crate::world::World;
+use crate::world::queue::{MS, Us};
+use xenon_node::{Input, NoteFile, ThrottleStep};
+
+impl World {
+    pub(super) fn throttle(&mut self, at: usize, step: ThrottleStep) {
+        let node = &mut self.nodes[at];
+        let (server, mut takes) = (&mut node.mysqld, MS);
+        let outcome = match step {
+            ThrottleStep::Change(_) | ThrottleStep::Forget if node.saves.fail || node.saves.stall => {
+                Err("the disk does not answer".to_owned())
+            }
+            ThrottleStep::Forget => {
+                node.notes.remove(&NoteFile::Throttle);
+                Ok(None)
+            }
+            _ if !server.lets_agent_in() => Err("mysqld does not answer".to_owned()),
+            ThrottleStep::Hold(time) => {
+                takes = time.as_micros() as Us;
+                server.commits_held_until = self.now + takes;
+                Ok(None)
+            }
+            ThrottleStep::Read => Ok(Some(server.group_commit)),
+            ThrottleStep::Change(change) | ThrottleStep::Restore(change) => {
+                if matches!(step, ThrottleStep::Change(_)) {
+                    node.notes.insert(NoteFile::Throttle, ThrottleStep::note(&change));
+                }
+                server.group_commit = change.applied_to(server.group_commit);
+                Ok(Some(server.group_commit))
+            }
+        };
+        self.tell_agent(at, takes, Input::Throttled(outcome));
+    }
+}

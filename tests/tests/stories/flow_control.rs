@@ -1,0 +1,124 @@
+//! Flow control under a load that the replicas cannot apply at full speed.
+
+use anyhow::Result;
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval};
+use xenon_api::{FlowStatus, Request};
+use xenon_testkit::{Family, LocalCluster, Sql};
+use xenon_tests::{COMES_UP, http, options_of};
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// Logged as a statement, this takes 60 ms on replicas and no time on the primary, whatever the speed of the machine.
+const WRITE: &str = "UPDATE app.counter SET n = n + 1 + SLEEP(0.06 * @@global.read_only) WHERE id = 1";
+const WRITE_INTERVAL: Duration = Duration::from_millis(30);
+
+/// Starts a client that overloads the replicas until the primary refuses a write.
+async fn start_load(cluster: &LocalCluster, primary: usize) -> Result<tokio::task::JoinHandle<()>> {
+    // The application's account cannot choose its own format. Its session inherits the global one.
+    let mut admin = cluster.admin(primary).await?;
+    admin.run("SET GLOBAL binlog_format = STATEMENT", TIMEOUT).await?;
+    let mut sql = Sql::connect(&cluster.node(primary)?, &cluster.accounts().app).await?;
+    admin.run("SET GLOBAL binlog_format = ROW", TIMEOUT).await?;
+    sql.run(WRITE, TIMEOUT).await?;
+    Ok(tokio::spawn(async move {
+        let mut ticks = interval(WRITE_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while sql.run(WRITE, TIMEOUT).await.is_ok() {
+            ticks.tick().await;
+        }
+    }))
+}
+
+async fn wait_for_flow(
+    cluster: &LocalCluster,
+    node: usize,
+    what: &str,
+    holds: impl Fn(&FlowStatus) -> bool,
+) -> Result<()> {
+    let check = async || cluster.status(node).await.ok()?.flow_control.filter(&holds);
+    cluster.wait_until(TIMEOUT, what, check).await.map(drop)
+}
+
+async fn wait_for_headroom(cluster: &LocalCluster, status: u16) -> Result<()> {
+    for node in cluster.nodes() {
+        let check = async || {
+            http::ask(&node, None, "GET", "/headroom", "", TIMEOUT)
+                .await
+                .ok()
+                .filter(|got| got.status == status)
+        };
+        cluster.wait_until(TIMEOUT, &format!("/headroom answers {status}"), check).await?;
+    }
+    Ok(())
+}
+
+/// Waits until MySQL's group commit delay meets a condition, such as `= 0`.
+async fn wait_for_delay(cluster: &LocalCluster, node: usize, condition: &str) -> Result<()> {
+    let query = format!("SELECT @@global.binlog_group_commit_sync_delay {condition}");
+    let check = async || {
+        cluster.admin(node).await.ok()?.row::<(bool,)>(&query, TIMEOUT).await.ok().filter(|row| row.0)
+    };
+    cluster.wait_until(TIMEOUT, &query, check).await.map(drop)
+}
+
+/// Overloads a new cluster, and switches over without a wait. Returns the cluster with its old and new primary.
+async fn throttle_and_switch_over(family: Family) -> Result<(LocalCluster, usize, usize)> {
+    let mut options = options_of(family, 3)?;
+    options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
+    options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3000.into()));
+    if family == Family::MariaDb {
+        // Parallel workers would conflict on the row and repeat the statement.
+        options.server_lines.push("slave_parallel_threads=0".to_owned());
+    }
+    let cluster = LocalCluster::create(options)?;
+    let leader = cluster.serve(COMES_UP).await?;
+    let mut admin = cluster.admin(leader).await?;
+    admin.run("CREATE TABLE app.counter (id INT PRIMARY KEY, n INT)", TIMEOUT).await?;
+    admin.run("INSERT INTO app.counter VALUES (1, 0)", TIMEOUT).await?;
+    wait_for_headroom(&cluster, 200).await?;
+
+    let load = start_load(&cluster, leader).await?;
+    let is_above = |flow: &FlowStatus| flow.expected_failover_ms.is_none_or(|ms| ms > flow.target_ms);
+    wait_for_flow(&cluster, leader, "commits are delayed", |flow| flow.delay_us > 0).await?;
+    wait_for_headroom(&cluster, 503).await?;
+    // Unthrottled, these writes would leave a backlog of several seconds.
+    let query = "SELECT n FROM app.counter WHERE n > 150";
+    cluster
+        .wait_until(TIMEOUT, "the load continues", async || {
+            cluster.admin(leader).await.ok()?.row::<(u64,)>(query, TIMEOUT).await.ok()
+        })
+        .await?;
+    wait_for_flow(&cluster, leader, "the backlog is below the target", |flow| !is_above(flow)).await?;
+    assert!(!load.is_finished(), "a throttled write failed");
+
+    let target = (leader + 1) % 3;
+    let request =
+        Request::Switchover { target: Some(cluster.node(target)?.id()), dry_run: false, wait_ms: 0 };
+    cluster.caller().demand(&cluster.node(leader)?.endpoint, request, TIMEOUT).await?;
+    wait_for_flow(&cluster, target, "the target serves without a delay", |flow| flow.delay_us == 0).await?;
+    load.abort();
+    cluster.wait_all_following(2, TIMEOUT).await?;
+    wait_for_headroom(&cluster, 200).await?;
+    Ok((cluster, leader, target))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_bounds_the_backlog_and_restores_the_operators_delay() -> Result<()> {
+    let (cluster, old, primary) = throttle_and_switch_over(Family::MySql).await?;
+    wait_for_delay(&cluster, old, "= 0").await?;
+
+    let load = start_load(&cluster, primary).await?;
+    wait_for_delay(&cluster, primary, "> 1000").await?;
+    cluster.admin(primary).await?.run("SET GLOBAL binlog_group_commit_sync_delay = 7", TIMEOUT).await?;
+    wait_for_delay(&cluster, primary, "> 1000").await?;
+    cluster.kill_agent(primary)?;
+    load.abort();
+    cluster.start_agent(primary)?;
+    wait_for_delay(&cluster, primary, "= 7").await?;
+    cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_bounds_the_backlog_and_switches_over() -> Result<()> {
+    throttle_and_switch_over(Family::MariaDb).await?.0.end()
+}
