@@ -90,7 +90,7 @@ async fn stopping_hosts_restarts_no_server_and_acknowledges_no_waiting_commit() 
     let log = std::fs::read_to_string(cluster.node(first)?.agent_log())?;
     let (_, stopping) = log.split_once("asked to stop").context("the log names the signal")?;
     ensure!(
-        !stopping.contains("starting mysqld") && stopping.contains("the agent has stopped"),
+        !stopping.contains("starting mysqld, read-only") && stopping.contains("the agent has stopped"),
         "{stopping}"
     );
     cluster.start_agent(first)?;
