@@ -70,7 +70,8 @@ mod work;
 pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use backup::{
     BackupFile, BackupOrigin, BackupPhase, BackupProgress, BackupRequest, BackupRoom, Manifest, ServerKind,
-    abandon_backup, backup_method, check_backup, check_backup_target, copy_backup, read_backup, take_backup,
+    abandon_backup, backup_method, check_backup, check_backup_source, check_backup_target, copy_backup,
+    read_backup, take_backup,
 };
 pub use check_up::{ServerSettings, ServerThread, is_encrypted_at, rights_at, source_at};
 pub use control::{

@@ -63,11 +63,21 @@ impl MariaDb {
 
     /// With data of its own, running.
     fn new(base: &Path, folder: &Path, id: u32) -> Self {
-        let mut server = Self::at(base, folder, id);
+        Self::at(base, folder, id).initialized()
+    }
+
+    fn with_options(self, lines: &str) -> Self {
+        let path = self.folder.join("my.cnf");
+        std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + lines).unwrap();
+        self
+    }
+
+    fn initialized(self) -> Self {
+        let mut server = self;
         std::fs::create_dir_all(server.data()).unwrap();
         let mut sql = b"CREATE DATABASE mysql;\nUSE mysql;\n".to_vec();
         for file in ["mysql_system_tables.sql", "mysql_system_tables_data.sql"] {
-            sql.extend(sql_files::read(base, file));
+            sql.extend(sql_files::read(&server.base, file));
         }
         sql_files::bootstrap(server.mysqld().arg("--skip-log-bin"), &sql);
         server.start();
@@ -300,7 +310,11 @@ async fn server_mariadb_says_why_its_tool_has_failed() {
 async fn server_mariadb_is_backed_up_and_restored() {
     let Some(base) = base() else { return };
     let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let server = MariaDb::new(&base, &folder.path().join("1"), 1);
+    // The tool finds both only in the copy's backup-my.cnf.
+    let options = "innodb-page-size = 8k\ninnodb-data-file-path = ibdata1:12M;ibdata2:12M:autoextend\n";
+    let server = MariaDb::at(&base, &folder.path().join("1"), 1).with_options(options).initialized();
+    server.sql("CREATE DATABASE shared; SET GLOBAL innodb_file_per_table = OFF;
+         CREATE TABLE shared.t SELECT REPEAT('x', 1000000) b FROM shared.seq_1_to_12; SET GLOBAL innodb_file_per_table = ON");
     server.sql(
         "CREATE DATABASE app; CREATE DATABASE empty; CREATE TABLE app.t (id INT PRIMARY KEY, b LONGBLOB);
          SET SESSION server_id = 9; INSERT INTO app.t VALUES (1, REPEAT('x', 3000000)); SET SESSION server_id = 1;
@@ -327,7 +341,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
     println!("{} bytes in {:?}", manifest.bytes, began.elapsed());
     let state: GtidSet = set_of(&server.sql("SELECT @@gtid_binlog_state")).unwrap();
     assert_eq!((manifest.server, manifest.method.as_str()), (ServerKind::MariaDb, "mariabackup"));
-    assert_eq!((&manifest.gtid_executed, manifest.tables, manifest.page_bytes), (&state, 2, 16384));
+    assert_eq!((&manifest.gtid_executed, manifest.tables, manifest.page_bytes), (&state, 3, 8192));
     assert!(!server.folder.join("meta/stream-backup").exists(), "no file with a password is left");
     assert_eq!(std::fs::read_dir(&to).unwrap().count(), 3);
     assert_eq!(read_backup(&to).await.expect("read"), manifest);
@@ -345,7 +359,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
     assert_eq!(read_backup(&to).await.expect("read"), manifest);
     assert!(!folder.path().join("backup.incomplete").exists());
 
-    let mut node = MariaDb::at(&base, &folder.path().join("2"), 2);
+    let mut node = MariaDb::at(&base, &folder.path().join("2"), 2).with_options(options);
     copy_backup(&to, &manifest, &node.data(), never, |_| {}).await.expect("copied");
     node.start();
     let client = node.mysql_client();
@@ -353,6 +367,25 @@ async fn server_mariadb_is_backed_up_and_restored() {
     node.follow(&server);
     server.sql("INSERT INTO app.t VALUES (2, 'later')");
     node.has_all_of(&server);
+    assert_eq!(node.sql("SELECT SUM(LENGTH(b)) FROM shared.t"), "12000000");
     let rows = "SELECT id, LENGTH(b) FROM app.t; SELECT * FROM app.old; SHOW DATABASES LIKE 'empty'";
     assert_eq!(node.sql(rows), "1\t3000000\n2\t5\n7\nempty");
+}
+
+#[tokio::test]
+async fn server_mariadb_is_copied_after_a_failed_file_creation() {
+    let Some(base) = base() else { return };
+    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let donor = MariaDb::new(&base, folder.path(), 1);
+    donor.sql("CREATE DATABASE app");
+    let (obstacle, create) = (donor.data().join("app/t.ibd"), "CREATE TABLE app.t (id INT)");
+    std::fs::write(&obstacle, "").unwrap();
+    donor.client("root", create).expect_err("the file exists");
+    // Some versions remove it themselves.
+    let _ = std::fs::remove_file(obstacle);
+    donor.sql(create);
+    let kit = find_kit(Tool::Mariabackup, &donor.places()).await.expect("the tools");
+    let copy = folder.path().join("copy");
+    copied(&kit, &donor, &copy, folder.path()).await;
+    assert!(copy.join("app/t.ibd").is_file());
 }

@@ -1,7 +1,7 @@
 //! `doctor`: this node checks its server, its host, and its connections to every other node.
 
 use super::judge::{self, Beside, Findings};
-use super::{address, busy, names, next_start, places, replication_tls};
+use super::{address, busy, names, next_start, places, preflight, replication_tls};
 use crate::io::{Context, address as service_address};
 use crate::storage::events::{patiently, unix_ms};
 use futures_util::StreamExt;
@@ -169,6 +169,11 @@ impl Order {
         }
         if host.is_ok() {
             self.check_next_start(known, &mut found).await;
+            if let Some(settings) = known {
+                let members = self.status.members.iter().map(|member| member.id.clone());
+                let donors: Vec<_> = members.filter(|id| *id != self.context.me).collect();
+                Box::pin(preflight::check(&self.context, settings, &donors, &mut found)).await;
+            }
         }
         if let Some(settings) = known {
             found.0.extend(Box::pin(replication_tls::check(&self.context, settings)).await.0);
@@ -239,6 +244,8 @@ impl Order {
             .or_else(|| self.data_dir.clone())
             .or_else(|| self.context.config.backup.backupdir.clone());
         let binlogs = folder_of("log_bin_basename").and_then(|base| base.parent().map(Path::to_owned));
+        // The server resolves a relative path against its data directory.
+        let binlogs = binlogs.map(|path| data.clone().unwrap_or_default().join(path));
         let mut all = Vec::new();
         all.extend(data.clone().map(|path| ("data", path)));
         all.extend(

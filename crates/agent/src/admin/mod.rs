@@ -13,6 +13,7 @@ mod judge;
 mod names;
 mod next_start;
 mod places;
+mod preflight;
 mod replication_tls;
 mod stacks;
 

@@ -28,7 +28,7 @@ pub(super) async fn compare_data(context: Arc<Context>, leader: NodeId) {
     context.report(xenon_node::Input::Lacked(lacked)).await;
 }
 
-pub(super) struct RealHost<'a> {
+pub(crate) struct RealHost<'a> {
     context: &'a Context,
     mysqld: MysqldOptions,
     began: Instant,
@@ -36,7 +36,7 @@ pub(super) struct RealHost<'a> {
 
 impl<'a> RealHost<'a> {
     /// `data_dir` is the data directory as the server has reported it.
-    pub(super) fn new(context: &'a Context, data_dir: Option<PathBuf>) -> Self {
+    pub(crate) fn new(context: &'a Context, data_dir: Option<PathBuf>) -> Self {
         Self { context, mysqld: context.mysqld_options(data_dir), began: Instant::now() }
     }
 }

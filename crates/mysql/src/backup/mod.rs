@@ -24,7 +24,8 @@ pub use manifest::{BackupFile, BackupOrigin, Manifest, ServerKind};
 pub use method::backup_method;
 pub use restore::{check_backup, copy_backup, read_backup};
 pub use take::{
-    BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_target, take_backup,
+    BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_source, check_backup_target,
+    take_backup,
 };
 
 /// The data folder in a backup.

@@ -75,6 +75,8 @@ pub(super) async fn copy_itself(
     give.finish().await?;
     take.finish().await?;
     forget_stream(&order.mysqld.meta_dir).await?;
+    let (mysqld, copy) = (order.mysqld.clone(), to.to_owned());
+    blocking(move || crate::Keyring::of(&mysqld)?.configure_prepare(&copy)).await?;
     prepare_copy(kit, to, work.path(), memory_bytes(&order.stream.memory)?, limits).await?;
     let (copy, like) = (to.to_owned(), data_dir.to_owned());
     blocking(move || {

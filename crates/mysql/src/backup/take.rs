@@ -97,13 +97,26 @@ impl BackupPhase {
 /// # Errors
 /// See [`CopyError`].
 pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupRoom, CopyError> {
-    let (mysqld, to) = (order.mysqld.clone(), order.to.clone());
-    let room = blocking(move || check_target(&to, &Layout::of(&mysqld)?)).await?;
+    let (layout, _) = check_backup_source(&order.mysqld, &order.mysql_client, &order.stream.places).await?;
+    let to = order.to.clone();
+    let room = blocking(move || check_target(&to, &layout)).await?;
     if let Some(old) = &room.replaces {
         may_replace(old, &order.origin, &room.to)?;
     }
-    backup_method(&order.mysql_client, &order.stream.places).await?;
     Ok(room)
+}
+
+/// Runs the checks that do not depend on the target directory. Returns the server's layout and the copy method.
+///
+/// # Errors
+/// The layout is not supported, or no method copies all data.
+pub async fn check_backup_source(
+    mysqld: &MysqldOptions,
+    client: &MysqlClient,
+    places: &crate::KitPlaces,
+) -> Result<(Layout, CopyMethod), CopyError> {
+    let mysqld = mysqld.clone();
+    Ok((blocking(move || Layout::of(&mysqld)).await?, backup_method(client, places).await?))
 }
 
 /// Makes a backup. When it is cancelled or fails, what is there of it is removed.

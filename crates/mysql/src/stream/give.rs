@@ -12,6 +12,7 @@ use super::child::{Running, Start, option};
 use super::option_file::OptionFile;
 use super::{Kit, StreamError, StreamLimits, Tool, end_marked};
 use crate::copy::blocking;
+use crate::link::{Purpose, until};
 use crate::{MysqlClient, ServerVersion, WorkFolder};
 
 /// Read at once, bytes.
@@ -194,13 +195,18 @@ fn arguments(tool: Tool, order: &ServeRequest, login: &Path, target: &Path) -> V
 
 /// Moves earlier DDL out of the redo log that mariadb-backup reads.
 ///
-/// A crash during TRUNCATE, which `SET gtid_slave_pos` also runs, can leave two tablespace IDs for one file in that log.
-/// The tool then copies the file twice and fails with "File exists" until the next checkpoint. Its own
+/// InnoDB logs the creation of a file first, and logs no deletion if the creation fails. `SET gtid_slave_pos` creates a
+/// file, too. After a second attempt the log has two tablespace IDs for one file, so the tool streams that file twice
+/// and mbstream fails with "File exists" until the next checkpoint. The tool's own
 /// `--innodb-log-checkpoint-now` chooses the starting point before it waits for the checkpoint.
 async fn checkpoint(client: &MysqlClient) {
-    let statement = "SET GLOBAL innodb_log_checkpoint_now = ON";
+    let written = async {
+        let until = until(STATEMENT_TIMEOUT);
+        let mut link = client.open(Purpose::Reading, until).await?;
+        link.run("writing a checkpoint", "SET GLOBAL innodb_log_checkpoint_now = ON", until).await
+    };
     // Older servers lack the variable, and most copies succeed without a checkpoint.
-    if let Err(error) = client.ask("writing a checkpoint", statement, STATEMENT_TIMEOUT).await {
+    if let Err(error) = written.await {
         tracing::info!(%error, "the copy starts from the previous checkpoint");
     }
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, DonorFacts, Refusal, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_plan::rebuild::{
-    Candidate, CopyMethod, Denial, Donor, Permit, Side, ToolSeen, choose, choose_way, permit, room_needed,
+    Candidate, CopyMethod, Denial, Donor, Permit, Recipient, Side, ToolSeen, choose, choose_way, permit,
+    room_needed,
 };
 
 /// How long the leader may take to grant the rebuild lock.
@@ -34,23 +35,8 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Checke
     // A refused check is repeated every few seconds, so this comes before the donor measures its data.
     let space = check_disk(host, &request).await?;
     let facts = donor_facts(host, &NodeId::new(best.id.clone())).await?;
-    let way = choose_method(host, &request, &best.id, &facts).await?;
-    let needed = room_needed(facts.data_bytes);
-    if space.free_bytes < needed {
-        let detail = format!(
-            "{} are needed beside {} (the data of {} and a little more), and {} are free: the old data is kept until \
-             the new data is verified",
-            bytes(needed),
-            space.data.display(),
-            best.id,
-            bytes(space.free_bytes)
-        );
-        return Err(BlockedRepair::new(
-            BlockCause::Disk,
-            detail,
-            "free space on that disk, or give the node a larger one",
-        ));
-    }
+    let way = choose_method(host, &request.recipient, request.wanted, &best.id, &facts).await?;
+    let needed = check_space(&space, &best.id, &facts)?;
     if !request.dry_run {
         take_lock(host, &request).await?;
     }
@@ -67,6 +53,50 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Checke
     ];
     let DonorFacts { data_bytes, host, port, .. } = facts;
     Ok(Checked { way, donor: Donor { id: best.id, host, port, data_bytes, executed: best.executed }, lines })
+}
+
+/// Runs the checks of [`admit`] that do not depend on the cluster's current health, against the first of `donors` that
+/// offers its data. Returns that donor and the method, or `None` if there is no donor.
+///
+/// # Errors
+/// The first obstacle.
+pub async fn preflight(
+    host: &impl Host,
+    recipient: &Recipient,
+    space: &DiskSpace,
+    donors: &[NodeId],
+) -> Result<Option<(NodeId, CopyMethod)>, BlockedRepair> {
+    for donor in donors {
+        if status_of(host, donor).await.is_ok_and(|status| status.mysql.alive)
+            && let Ok(facts) = donor_facts(host, donor).await
+        {
+            let method = choose_method(host, recipient, None, donor.as_str(), &facts).await?;
+            check_space(space, donor.as_str(), &facts)?;
+            return Ok(Some((donor.clone(), method)));
+        }
+    }
+    Ok(None)
+}
+
+/// Checks that the copy fits, and returns the bytes that it needs.
+fn check_space(space: &DiskSpace, donor: &str, facts: &DonorFacts) -> Result<u64, BlockedRepair> {
+    let needed = room_needed(facts.data_bytes);
+    if space.free_bytes < needed {
+        let detail = format!(
+            "{} are needed beside {} (the data of {} and a little more), and {} are free: the old data is kept until \
+             the new data is verified",
+            bytes(needed),
+            space.data.display(),
+            donor,
+            bytes(space.free_bytes)
+        );
+        return Err(BlockedRepair::new(
+            BlockCause::Disk,
+            detail,
+            "free space on that disk, or give the node a larger one",
+        ));
+    }
+    Ok(needed)
 }
 
 /// Checks again before the old data is replaced. During the copy, members may have failed, and a new leader may have
@@ -200,23 +230,27 @@ async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, Blo
 
 async fn choose_method(
     host: &impl Host,
-    request: &CheckRequest,
+    recipient: &Recipient,
+    wanted: Option<CopyMethod>,
     donor: &str,
     facts: &DonorFacts,
 ) -> Result<CopyMethod, BlockedRepair> {
-    let (mut cause, mut hint) = (BlockCause::NoDonor, "fix that, or name another donor with --from");
+    let (mut cause, mut hint) = (
+        BlockCause::NoDonor,
+        "install the missing plugin or tool on the named hosts, or rebuild with another --method or --from",
+    );
     let ipv6 = facts.host.contains(':').then(|| format!("CLONE takes no IPv6 address ({})", facts.host));
     let mut no_clone = facts.no_clone.clone().or(ipv6);
     if no_clone.is_none() {
-        no_clone = clone_login_error(host, request, facts).await;
+        no_clone = clone_login_error(host, recipient, facts).await;
         if no_clone.is_some() {
             cause = BlockCause::DonorLogin;
             hint = "check replication.user and replication.passwd, and that account's host and privileges on the donor";
         }
     }
     let (tools, no_clone_here) = host.copy_tools().await;
-    let version = request.recipient.version.clone();
-    let here = Side { id: request.me.to_string(), version, no_clone: no_clone_here, no_logical: None, tools };
+    let version = recipient.version.clone();
+    let here = Side { id: recipient.id.clone(), version, no_clone: no_clone_here, no_logical: None, tools };
     let tools = facts.tools.iter().map(|tool| ToolSeen {
         way: tool.method,
         found: tool.version.clone().ok_or_else(|| tool.lacks.clone()),
@@ -224,7 +258,7 @@ async fn choose_method(
     let no_logical = match &facts.logical {
         None => Some("its agent is too old for logical copies: upgrade it".to_owned()),
         // Repairing the account is cheaper than a slow copy, and replication needs the account afterwards.
-        Some(Ok(())) if cause == BlockCause::DonorLogin && request.wanted.is_none() => {
+        Some(Ok(())) if cause == BlockCause::DonorLogin && wanted.is_none() => {
             Some("it is used only with --method logical while the account is wrong".to_owned())
         }
         Some(support) => support.clone().err(),
@@ -236,17 +270,17 @@ async fn choose_method(
         no_logical,
         tools: tools.collect(),
     };
-    choose_way(request.wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why, hint))
+    choose_way(wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why, hint))
 }
 
 /// CLONE logs in from this host as the replication account, and the donor may have several accounts of that name.
-async fn clone_login_error(host: &impl Host, request: &CheckRequest, facts: &DonorFacts) -> Option<String> {
+async fn clone_login_error(host: &impl Host, recipient: &Recipient, facts: &DonorFacts) -> Option<String> {
     let grants = match host.grants_at(facts).await {
         Ok(grants) => grants,
         Err(error) => {
             // The server's answer names the address that it saw. The full error would advise about mysql.admin.
             let why = error.answer().map_or_else(|| error.to_string(), |(_, answer)| answer);
-            return Some(format!("the replication account cannot log in from {}: {why}", request.me));
+            return Some(format!("the replication account cannot log in from {}: {why}", recipient.id));
         }
     };
     let global = || grants.iter().filter(|grant| grant.contains(" ON *.* TO "));

@@ -97,6 +97,12 @@ fn tool_suits(way: CopyMethod, tool: &str, server: &str) -> bool {
     }
 }
 
+/// XtraBackup 8.0.22 to 8.0.33 refuses a server of a later point release.
+fn predates_server(tool: &str, server: &str) -> bool {
+    let patch = |version: &str| version.strip_prefix("8.0.")?.split('-').next()?.parse::<u32>().ok();
+    matches!((patch(tool), patch(server)), (Some(tool @ 22..=33), Some(server)) if tool < server)
+}
+
 /// Why `side` cannot copy this way; `None` when it can.
 fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
     let id = &side.id;
@@ -116,6 +122,10 @@ fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
             way.word(),
             server_name(server),
             if series(server) == "5.7" { "2.4" } else { series(server) }
+        )),
+        Ok(version) if predates_server(version, server) => Some(format!(
+            "{id}: its xtrabackup {version} refuses the newer {}: install 8.0.34 or later",
+            server_name(server)
         )),
         Ok(_) => None,
     }
@@ -289,6 +299,15 @@ mod tests {
         let why =
             choose_way(None, &side("d", "5.7.44", None), &current("r", "", None)).expect_err("an old donor");
         assert!(why.contains("by logical: d: its agent is too old"), "{why}");
+    }
+
+    #[test]
+    fn xtrabackup_before_8_0_34_refuses_a_newer_point_release() {
+        for (tool, suits) in [("8.0.30-23", false), ("8.0.32-26", true), ("8.0.35-30", true)] {
+            let host = side("d", "8.0.32-24", Some(tool));
+            assert_eq!(choose_way(Some(CopyMethod::Xtrabackup), &host, &host).is_ok(), suits, "{tool}");
+        }
+        assert!(!predates_server("8.0.34-29", "8.0.40"));
     }
 
     #[test]

@@ -77,7 +77,7 @@ pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut F
             check,
             Level::Warn,
             why.clone(),
-            "install it on every node: rebuilds and backups of MariaDB need it",
+            "install it on every node: without it, rebuilds and backups use the slower logical copy",
         ),
     }
 }

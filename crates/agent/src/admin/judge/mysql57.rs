@@ -32,7 +32,7 @@ pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
 /// The program that copies: `tool` is its version, or what is missing.
 pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut Findings) {
     let check = "backup-tool";
-    let hint = "install Percona XtraBackup 2.4 on every node: rebuilds and backups of MySQL 5.7 need it";
+    let hint = "install Percona XtraBackup 2.4 on every node: without it, rebuilds and backups use the slower logical copy";
     match tool {
         Ok(version) if version.starts_with("2.4.") => {
             found.ok(check, format!("xtrabackup {version} is installed"));

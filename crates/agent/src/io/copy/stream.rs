@@ -114,7 +114,7 @@ pub(super) async fn copy(order: &CopyRequest, stream: &StreamCopyRequest, tell: 
         };
         let kit = find_kit(tool, &stream.places).await?;
         receive(stream, &kit, &work, limits, tell).await?;
-        prepare(stream, &kit, &work, limits, tell).await
+        prepare(&order.mysqld, stream, &kit, &work, limits, tell).await
     });
     let copied = match tokio::time::timeout(limits.total, copying).await {
         Ok(result) => result,
@@ -174,6 +174,7 @@ async fn receive(
 }
 
 async fn prepare(
+    mysqld: &MysqldOptions,
     stream: &StreamCopyRequest,
     kit: &Kit,
     work: &WorkFolder,
@@ -185,6 +186,8 @@ async fn prepare(
     let _ = tell.send(Told::Line(line)).await;
     let memory = xenon_mysql::memory_bytes(&stream.memory).map_err(text)?;
     let copy = work.path().join(COPY);
+    let (mysqld, directory) = (mysqld.clone(), copy.clone());
+    blocking(move || xenon_mysql::Keyring::of(&mysqld)?.configure_prepare(&directory)).await?;
     xenon_mysql::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(text)
 }
 
