@@ -129,6 +129,24 @@ groups:
           summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
           description: "A failover to it takes as long as applying what it has received."
 
+      - alert: XenonFailoverWouldBeSlow
+        expr: xenon_expected_failover_seconds > 5 * xenon_flow_control_target_seconds
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A failover from {{ $labels.instance }} would take {{ $value | humanizeDuration }}"
+          description: "Flow control is off or cannot reduce the backlog. xenoncli status names the replica."
+
+      - alert: XenonCommitsThrottled
+        expr: avg_over_time(xenon_flow_control_delay_seconds[5m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Flow control keeps delaying commits on {{ $labels.instance }}"
+          description: "The replicas limit the write rate. Give them more applier threads or faster disks, or slow batch jobs down."
+
       - alert: XenonErrantTransactions
         expr: xenon_gtid_errant_transactions > 0
         labels:

@@ -241,6 +241,15 @@ story('an outage: a clock from its first second, the dead primary, and the way t
   assert.equal(await rows.count(), 3, 'one outage is one row');
 });
 
+story('the primary shows the expected failover time and the throttling', async (t) => {
+  const scene = healthy();
+  const flow = { enabled: true, target_ms: 1000, expected_failover_ms: 640, stalled: false, delay_us: 22_000 };
+  scene.cluster.nodes[0].status.flow_control = flow;
+  const { page } = await shown(t, scene);
+  await card(page, ids()[0]).getByText('election + 0.6 s of backlog').waitFor();
+  await card(page, ids()[0]).getByText('commits wait 22.0 ms').waitFor();
+});
+
 story('the last hours are small lines in each card', async (t) => {
   const { page } = await shown(t, healthy());
   const lines = (id) => card(page, id).getByRole('img');

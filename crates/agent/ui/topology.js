@@ -283,6 +283,13 @@ function facts(node) {
   if (here.length > 0) say('Address', here.join(', '));
   const semiSync = semiSyncWords(node);
   if (semiSync && mysql.alive) say('Semi-sync', semiSync);
+  const flow = status.flow_control;
+  if (typeof flow?.expected_failover_ms === 'number') {
+    const seconds = (flow.expected_failover_ms / 1000).toFixed(1);
+    say('Failover', `election + ${flow.stalled ? 'at least ' : ''}${seconds} s of backlog`);
+  }
+  if (flow?.error) say('Throttling', `fails: ${flow.error}`);
+  else if (flow?.delay_us) say('Throttling', `commits wait ${(flow.delay_us / 1000).toFixed(1)} ms`);
   return out;
 }
 
