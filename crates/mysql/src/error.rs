@@ -19,9 +19,22 @@ pub(crate) trait FromDriver {
     fn from_statement(what: &str, error: Error) -> Self;
 }
 
+fn is_bad_certificate(error: &std::io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|inner| inner.downcast_ref()),
+        Some(rustls::Error::InvalidCertificate(_))
+    )
+}
+
 impl FromDriver for SqlError {
     fn from_connect(what: &str, address: &str, error: Error) -> Self {
         match error {
+            Error::Io(IoError::Io(io)) if is_bad_certificate(&io) => Self::unsupported(
+                what,
+                format!(
+                    "{io}; the certificate of {address} must name that host and be signed by replication.ssl-ca"
+                ),
+            ),
             Error::Io(IoError::Io(io)) => Self::Unreachable {
                 what: what.to_owned(),
                 address: address.to_owned(),

@@ -60,7 +60,7 @@ async fn verifies_the_source(family: Family) -> Result<()> {
     doctor_reports(&story, "uses TLS, but the source is not verified").await?;
 
     trust(cluster, replica, &other_ca, false).await?;
-    story.doctor_error(replica, "invalid peer certificate", HEALS).await?;
+    story.doctor_error(replica, "be signed by replication.ssl-ca", HEALS).await?;
 
     trust(cluster, replica, &ca, true).await?;
     if family == Family::MySql {

@@ -64,9 +64,9 @@ pub fn disk_missing(options: &MysqldOptions) -> Option<PathBuf> {
     data_dir(options).is_none_or(|data| data == note.data).then_some(top)
 }
 
-/// Where the server served last, when neither the option file nor the server has said it to this agent. Blocking.
+/// Returns the last data directory, for when neither the option file nor the server names one. Blocking.
 pub(super) fn noted_folder(options: &MysqldOptions) -> Option<PathBuf> {
-    data_dir(options).is_none().then(|| read(&options.disk_path())).flatten().map(|note| note.data)
+    read(&options.disk_path()).map(|note| note.data)
 }
 
 /// Other data takes the folder's place, wherever that is. Blocking.
@@ -83,8 +83,9 @@ pub fn forget_disk(options: &MysqldOptions) -> io::Result<()> {
 /// As [`disk_missing`], and what is in the folder is another server's data: most likely that of the time before the disk. What
 /// somebody has moved there has the name of the one that served last.
 pub(super) fn is_hidden_by_disk(options: &MysqldOptions, folder: &Path) -> Option<PathBuf> {
-    let top = disk_missing(options)?;
-    let known = read(&options.disk_path())?.server_uuid?;
+    let note = read(&options.disk_path()).filter(|note| note.data == folder)?;
+    let top = note.mounted_at.filter(|top| !is_top(top))?;
+    let known = note.server_uuid?;
     let found = server_uuid_in(folder).ok().flatten()?;
     (found != known).then_some(top)
 }

@@ -176,11 +176,10 @@ impl Mysqld {
             if let Some(running) = super::find::hold_by_folder(&data_dir) {
                 return Err(StartError::Running { pid: running.pid() });
             }
-        }
-        // After a restart of the host its disk may be missing, and another server's data lie below.
-        if let Some(data_dir) = noted_folder(options)
+        } else if let Some(data_dir) = noted_folder(options)
             && let Some(mounted_at) = is_hidden_by_disk(options, &data_dir)
         {
+            // After a restart of the host its disk may be missing, and another server's data lie below.
             return Err(StartError::NotMounted { data_dir, mounted_at });
         }
         see_to_closed_start(options, &dialect, &prepared.defaults, named.clone()).await?;
