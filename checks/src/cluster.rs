@@ -411,7 +411,9 @@ impl fmt::Display for Cluster {
         if !self.changes.is_empty() {
             write!(f, ", {} config changes", self.changes.len())?;
         }
-        if self.standers.len() < self.slots.len() {
+        if self.standers.is_empty() {
+            write!(f, ", nobody stands unasked")?;
+        } else if self.standers.len() < self.slots.len() {
             let names: Vec<_> = self.standers.iter().map(|at| format!("n{}", at + 1)).collect();
             write!(f, ", only {} may stand", names.join(" "))?;
         }
