@@ -2,7 +2,7 @@
 
 use std::fs::{File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 /// The file is there as it was or as it is to be, whatever happens meanwhile; with the owner and rights of `like` (a
@@ -20,7 +20,7 @@ pub(crate) fn replace_file(path: &Path, bytes: &[u8], like: Option<&Metadata>) -
     if let Some(meta) = like {
         let own = file.metadata()?;
         if (own.uid(), own.gid()) != (meta.uid(), meta.gid()) {
-            fchown(&file, Some(meta.uid()), Some(meta.gid()))?;
+            crate::copy::set_owner(&new, meta.uid(), meta.gid())?;
         }
     }
     file.write_all(bytes)?;

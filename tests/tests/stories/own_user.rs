@@ -114,3 +114,30 @@ async fn nightly_owns_nothing_above_the_data_folder() -> Result<()> {
     story.end(2, Vec::new()).await?;
     Ok(())
 }
+
+/// Kubernetes' `fsGroup` gives a volume to the group and leaves root as its owner.
+#[tokio::test(flavor = "multi_thread")]
+async fn rebuilds_a_writable_data_directory_of_another_owner() -> Result<()> {
+    let programs = tempfile::tempdir()?;
+    if programs.path().metadata()?.uid() != 0 {
+        eprintln!("SKIPPED: other users need root");
+        return Ok(());
+    }
+    let mut options = xenon_tests::options_of(xenon_testkit::Family::MySql, 2)?;
+    (options.base, options.bins) = for_everybody(programs.path(), &options.base, &options.bins)?;
+    options.user = Some(USER);
+    let cluster = xenon_testkit::LocalCluster::create(options)?;
+    for node in cluster.nodes() {
+        std::os::unix::fs::chown(node.data(), Some(0), Some(USER))?;
+        std::fs::set_permissions(node.data(), std::fs::Permissions::from_mode(0o2770))?;
+    }
+    let (story, leader) = Story::quiet_on(cluster).await?;
+    let replica = 1 - leader;
+    let rebuilt = story.xenoncli(replica, &["mysql", "rebuildme", "--force"]).await?;
+    ensure!(rebuilt.status.success(), "{}", story.cluster.picture().await);
+    story.insert_ids(leader, 0..1).await?;
+    story.wait_for_count(replica, "app.t", 1).await?;
+    let data = story.cluster.node(replica)?.data().metadata()?;
+    ensure!((data.uid(), data.mode() & 0o7777) == (0, 0o2770), "{data:?}");
+    Ok(())
+}

@@ -30,7 +30,7 @@ mod scratch;
 mod swap;
 mod work_folder;
 
-pub(crate) use facts::{is_of_57, is_of_mariadb, walk};
+pub(crate) use facts::{is_of_57, is_of_mariadb, set_owner, walk};
 pub(crate) use required_keys::required_keys;
 pub(crate) use scratch::blocking;
 pub(crate) use work_folder::{MARK, sync_folder};
