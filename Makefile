@@ -107,7 +107,8 @@ servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQ
 guides: setup ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.20 and 8.0.20 (as root)
 	@scripts/mysql older 5.7.20 >/dev/null && scripts/mysql older 8.0.20 >/dev/null && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	XENON_BIN_DIR='$(BIN_DIR)' cargo nextest run --workspace --cargo-profile $(PROFILE) --profile guides $(ARGS) && \
+	MYSQL_BASEDIR=$$(scripts/mysql older 8.0.20) XENON_BIN_DIR='$(BIN_DIR)' \
+		cargo nextest run --workspace --cargo-profile $(PROFILE) --profile guides $(ARGS) && \
 	scripts/skipped '$(TARGET)/nextest/guides/junit.xml'
 
 nightly: ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
