@@ -4,7 +4,7 @@
 
 use crate::login::AgentAccount;
 use crate::routes::Routes;
-use crate::server::{Failure, MALFORMED, Value, with_deadline};
+use crate::server::{Failure, MALFORMED, Server, Value, with_deadline};
 use crate::sql::leftover::{FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE};
 use crate::sql::state_used_by;
 use std::future::pending;
@@ -96,24 +96,40 @@ struct Object {
 async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
     let selects = SOURCES.map(|(table, prefix, definition)| {
         format!(
-            "SELECT {}, CAST({prefix}_schema AS BINARY), CAST({prefix}_name AS BINARY), CAST({definition} AS BINARY) \
+            "SELECT '{table}', CAST({prefix}_schema AS BINARY), CAST({prefix}_name AS BINARY), CAST({definition} AS BINARY) \
              FROM information_schema.{table} WHERE {definition} <> 'NULL' \
-             AND {prefix}_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')",
-            table == "routines"
+             AND {prefix}_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')"
         )
     });
-    let answer = account.query(&selects.join(" UNION ALL ")).await?;
-    let text = |value: Value<'_>| String::from_utf8_lossy(value.bytes.unwrap_or_default()).to_lowercase();
-    let object = |index| {
-        let [is_routine, schema, name, definition] = answer.row(index)?[..] else { return Err(MALFORMED) };
-        Ok(Object {
-            is_routine: is_routine.number()? == 1,
-            schema: text(schema),
-            name: text(name),
-            definition: text(definition),
-        })
-    };
-    (0..answer.rows.len()).map(object).collect()
+    let mut server = account.log_in().await?;
+    let answer = server.query(&selects.join(" UNION ALL ")).await?;
+    let mut objects = Vec::new();
+    for index in 0..answer.rows.len() {
+        let [table, schema, name, definition] = answer.row(index)?[..] else { return Err(MALFORMED) };
+        let [table, schema, name, mut definition] = [table, schema, name, definition].map(text);
+        if table == "views" && definition.is_empty() {
+            definition = show_view(&mut server, &schema, &name).await?;
+        }
+        let [schema, name, definition] = [schema, name, definition].map(|text| text.to_lowercase());
+        objects.push(Object { is_routine: table == "routines", schema, name, definition });
+    }
+    server.quit().await;
+    Ok(objects)
+}
+
+/// Reads a definition that `information_schema` hides. MySQL 8.0.20 shows it there only to the view's definer.
+async fn show_view(server: &mut Server, schema: &str, name: &str) -> Result<String, Failure> {
+    let [schema, name] = [schema, name].map(|part| part.replace('`', "``"));
+    match server.query(&format!("SHOW CREATE VIEW `{schema}`.`{name}`")).await {
+        Ok(answer) => answer.values().map(|[_, statement, _, _]| text(statement)),
+        // The view has been dropped, or the agent lacks SHOW VIEW.
+        Err(Failure::Refused(_)) => Ok(String::new()),
+        Err(failure) => Err(failure),
+    }
+}
+
+fn text(value: Value<'_>) -> String {
+    String::from_utf8_lossy(value.bytes.unwrap_or_default()).into_owned()
 }
 
 /// Returns the state that any object uses, and warns of uses that affect switchovers and are not `known` yet.

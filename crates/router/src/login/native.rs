@@ -51,7 +51,14 @@ impl AgentAccount {
             .await
     }
 
-    pub(crate) async fn query(&self, sql: &str) -> Result<Answer, Failure> {
+    async fn query(&self, sql: &str) -> Result<Answer, Failure> {
+        let mut server = self.log_in().await?;
+        let answer = server.query(sql).await;
+        server.quit().await;
+        answer
+    }
+
+    pub(crate) async fn log_in(&self) -> Result<Server, Failure> {
         let mut handshake = Handshake::own(&self.user);
         handshake.capabilities |= CapabilityFlags::CLIENT_SSL;
         let server = match &self.socket {
@@ -65,10 +72,7 @@ impl AgentAccount {
             }
             None => connect(&self.target, None).await?,
         };
-        let mut server = prove(server, handshake, &self.secret).await?;
-        let answer = server.query(sql).await;
-        server.quit().await;
-        answer
+        prove(server, handshake, &self.secret).await
     }
 }
 

@@ -69,8 +69,9 @@ pub(super) async fn start_server(cluster: &LocalCluster, index: usize) -> Result
     let mut command = Command::new(&cluster.base().mysqld);
     command.arg(format!("--defaults-file={}", cluster.node(index)?.defaults_file().display()));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // The cluster reaps its servers.
-    cluster.network().context("hosts")?.within(index, || Ok(command.spawn().map(drop)?))?;
+    let mut server = cluster.network().context("hosts")?.within(index, || Ok(command.spawn()?))?;
+    // A shell would reap it, and the agent waits for that before a restart.
+    std::thread::spawn(move || server.wait());
     Ok(cluster
         .wait_until(COMES_UP, "the server answers", async || cluster.admin(index).await.ok())
         .await?
