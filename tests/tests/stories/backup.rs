@@ -76,11 +76,6 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
         refused(&story, node, &["mysql", "backup", &words], says).await?;
     }
     refused(&story, node, &["mysql", "cancelbackup"], "no backup").await?;
-    let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.old (id INT) ENGINE = MyISAM", STATEMENT).await?;
-    story.cluster.wait_all_following(2, HEALS).await?;
-    refused_when_there(&story, node, &["mysql", "backup", &to(&one)], "app.old (MyISAM)").await?;
-    sql.run("DROP TABLE app.old", STATEMENT).await?;
     story.some_more().await?;
 
     let mut logs = Vec::new();
@@ -197,19 +192,6 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     goes_well(&story, leader, &["cluster", "add", id.as_str()]).await?;
     story.end(3, Vec::new()).await?;
     Ok(())
-}
-
-/// As [`refused`], when the statement that is the reason has reached the node.
-async fn refused_when_there(story: &Story, node: usize, words: &[&str], says: &str) -> Result<()> {
-    let mut sql = story.cluster.admin(node).await?;
-    story
-        .cluster
-        .wait_until(HEALS, "the table is there", async || {
-            let sql = sql.row::<(u64,)>("SELECT COUNT(*) FROM app.old", STATEMENT).await;
-            sql.ok().map(drop)
-        })
-        .await?;
-    refused(story, node, words, says).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -152,6 +152,7 @@ async fn rewound_tails(tails: &[&[&[&str]]]) -> Result<()> {
 async fn nightly_or_not_and_says_why() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut sql = story.cluster.admin(leader).await?;
+    story.rejoin(xenon_election::Rejoin::Ask).await?;
     sql.run("CREATE TABLE app.m (id INT PRIMARY KEY) ENGINE = MyISAM", STATEMENT).await?;
     let died = story.die_with_tail(leader, &[&["INSERT INTO app.m VALUES (2)"]]).await?;
     story.served_again(died.at, BOUND).await?;

@@ -4,7 +4,7 @@ use std::path::{Component, Path, PathBuf};
 
 use super::BackupOrigin;
 use super::replace::replaceable;
-use crate::copy::{is_of_mariadb, walk};
+use crate::copy::walk;
 use crate::{CopyError, Layout};
 
 const WHAT: &str = "making a backup";
@@ -101,14 +101,13 @@ const OTHER_ENGINES: [&str; 6] = [".MYD", ".MYI", ".MAD", ".MAI", ".CSV", ".ARZ"
 /// What is copied: tablespaces, without logs and temporary files.
 fn copied_bytes(data: &Path) -> Result<u64, CopyError> {
     let mut bytes = 0;
-    let by_stream = is_of_mariadb(data);
     walk(data, &mut |path, meta| {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let copied = name.ends_with(".ibd")
             || name.ends_with(".ibu")
             || name.starts_with("ibdata")
             || name.starts_with("undo")
-            || by_stream && OTHER_ENGINES.iter().any(|ending| name.ends_with(ending));
+            || OTHER_ENGINES.iter().any(|ending| name.ends_with(ending));
         if copied && meta.is_file() {
             bytes += std::os::unix::fs::MetadataExt::blocks(meta) * 512;
         }

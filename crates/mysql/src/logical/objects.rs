@@ -86,7 +86,9 @@ impl Objects {
         for row in connection.rows(sql).await? {
             let [name, collation] = strings(&row);
             // Older servers list every directory, such as lost+found, with this prefix.
-            if name.starts_with("#mysql50#") {
+            let is_directory = name.starts_with("#mysql50#");
+            // MySQL creates its system schema itself, and rejects changes to it.
+            if is_directory || name == "mysql" && !connection.dialect.is_mariadb() {
                 continue;
             }
             let schema = identifier(&name);
