@@ -1,11 +1,12 @@
 //! What a message is about, and how it reads.
 
 use super::NOT_ARRIVING;
+use super::service::{escape, length_limit};
 use crate::storage::events::IS_PRIMARY;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use xenon_api::{Event, EventKind};
-use xenon_config::{WebhookBody, WebhookEvent};
+use xenon_config::{WebhookBody, WebhookEvent, WebhookService};
 use xenon_gtid::Uuid;
 
 /// How the event of a warning's end begins.
@@ -32,32 +33,48 @@ pub(super) fn is_wanted(event: &Event, wanted: &[WebhookEvent]) -> bool {
 }
 
 /// The JSON that is sent.
-pub(super) fn write(event: &Event, cluster: Option<Uuid>, body: Option<&WebhookBody>) -> String {
+pub(super) fn write(
+    event: &Event,
+    cluster: Option<Uuid>,
+    body: Option<&WebhookBody>,
+    service: WebhookService,
+) -> String {
     let message = serde_json::to_value(Message { cluster, event }).unwrap_or_default();
     match (body, &message) {
-        (Some(body), Value::Object(fields)) => filled(&body.0, fields).to_string(),
+        (Some(body), Value::Object(fields)) => filled(&body.0, fields, service).to_string(),
         _ => message.to_string(),
     }
 }
 
-fn filled(body: &Value, fields: &Map<String, Value>) -> Value {
+fn filled(body: &Value, fields: &Map<String, Value>, service: WebhookService) -> Value {
     match body {
-        Value::String(text) => with_fields(text, fields).into(),
-        Value::Array(items) => items.iter().map(|item| filled(item, fields)).collect(),
+        Value::String(text) => {
+            // Only the event's text is truncated, so the rest of the template survives.
+            let render = |event: &str| with_fields(text, fields, event);
+            let room = length_limit(service).saturating_sub(render("").len())
+                / text.matches("{text}").count().max(1);
+            let event = fields.get("text").and_then(Value::as_str).unwrap_or_default();
+            render(&escape(service, event, room)).into()
+        }
+        Value::Array(items) => items.iter().map(|item| filled(item, fields, service)).collect(),
         Value::Object(members) => {
-            members.iter().map(|(key, value)| (key.clone(), filled(value, fields))).collect()
+            members.iter().map(|(key, value)| (key.clone(), filled(value, fields, service))).collect()
         }
         other => other.clone(),
     }
 }
 
 /// What stands in braces in a field's own text is left as it is.
-fn with_fields(text: &str, fields: &Map<String, Value>) -> String {
+fn with_fields(text: &str, fields: &Map<String, Value>, event_text: &str) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, behind)) = rest.split_once('{') {
         filled.push_str(before);
         let field = behind.split_once('}').and_then(|(name, behind)| Some((fields.get(name)?, behind)));
         rest = match field {
+            Some((_, after)) if behind.starts_with("text}") => {
+                filled.push_str(event_text);
+                after
+            }
             Some((Value::String(text), behind)) => {
                 filled.push_str(text);
                 behind
@@ -131,7 +148,8 @@ mod tests {
         let cluster: Uuid = "3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a uuid");
         let mut wanted = serde_json::to_value(&event).expect("JSON");
         wanted["cluster"] = cluster.to_string().into();
-        let sent: Value = serde_json::from_str(&write(&event, Some(cluster), None)).expect("JSON");
+        let sent: Value =
+            serde_json::from_str(&write(&event, Some(cluster), None, WebhookService::Generic)).expect("JSON");
         assert_eq!(sent, wanted);
     }
 
@@ -139,7 +157,9 @@ mod tests {
     fn a_form_is_filled_in_and_stays_json() {
         let event = event(EventKind::Warning, "a \"quoted\" {node}\nand a \\");
         let form = serde_json::json!({"a": [{"{text}": "{kind} {seq} {text}"}], "b": 1, "c": "{ {nothing} {cluster}{"});
-        let sent: Value = serde_json::from_str(&write(&event, None, Some(&WebhookBody(form)))).expect("JSON");
+        let sent: Value =
+            serde_json::from_str(&write(&event, None, Some(&WebhookBody(form)), WebhookService::Generic))
+                .expect("JSON");
         let text = format!("trouble 7 {}", event.text);
         assert_eq!(sent, serde_json::json!({"a": [{"{text}": text}], "b": 1, "c": "{ {nothing} null{"}));
     }
@@ -149,7 +169,8 @@ mod tests {
         let event = event(EventKind::Warning, "the disk is \"full\"");
         let text = "10.0.0.2:8801: the disk is \"full\"";
         let sent = |sample| -> Value {
-            serde_json::from_str(&write(&event, None, Some(&body(sample)))).expect("JSON")
+            serde_json::from_str(&write(&event, None, Some(&body(sample)), WebhookService::Generic))
+                .expect("JSON")
         };
         let slack = sent(include_str!("../../../../docs/samples/webhook-slack.json"));
         assert_eq!(slack, serde_json::json!({"text": text}));

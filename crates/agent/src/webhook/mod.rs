@@ -4,6 +4,7 @@
 
 mod message;
 mod receiver;
+mod service;
 #[cfg(test)]
 mod tests;
 
@@ -96,7 +97,7 @@ impl Messenger {
             self.collect().await;
             let Some(event) = self.waiting.front().cloned() else { continue };
             self.ask_cluster().await;
-            let message = message::write(&event, self.cluster, self.body.as_ref());
+            let message = message::write(&event, self.cluster, self.body.as_ref(), self.receiver.service);
             match self.receiver.post(message).await {
                 Ok(()) => self.on_taken(),
                 Err(failure) => self.on_failure(&failure).await,
@@ -160,7 +161,7 @@ impl Messenger {
         self.tries += 1;
         self.failures = self.failures.saturating_add(1);
         let is_last = failure.is_final || self.tries >= TRIES_MAX;
-        if !self.is_away && (is_last || self.failures >= AWAY_AFTER) {
+        if !self.is_away && (is_last || self.failures >= AWAY_AFTER || failure.retry_after > PAUSE_MAX) {
             self.is_away = true;
             let text = format!(
                 "{NOT_ARRIVING} {}: {}; check that host, webhook.url and webhook.token-file",
@@ -173,7 +174,7 @@ impl Messenger {
         }
         if !failure.is_final {
             let doubled = PAUSE_MIN.saturating_mul(1 << (self.failures - 1).min(16));
-            sleep(doubled.min(PAUSE_MAX)).await;
+            sleep(doubled.min(PAUSE_MAX).max(failure.retry_after)).await;
         }
     }
 }

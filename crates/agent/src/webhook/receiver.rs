@@ -1,11 +1,19 @@
 //! One POST to the receiver of messages.
 
-use http_body_util::Full;
-use hyper::body::Bytes;
+use super::service;
+use anyhow::Context;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
-use hyper::{Request, StatusCode};
+use hyper::header::{
+    AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, PROXY_AUTHORIZATION, RETRY_AFTER, USER_AGENT,
+};
+use hyper::http::request::Builder;
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use jiff::Timestamp;
+use jiff::fmt::rfc2822::DateTimeParser;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -18,10 +26,14 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use xenon_config::{Config, Secret, WebhookUrl};
+use xenon_config::{Config, Secret, WebhookService, WebhookUrl};
 
 /// From looking up the receiver's name to its answer.
-const TRY_TIMEOUT: Duration = if cfg!(test) { Duration::from_millis(500) } else { Duration::from_secs(10) };
+const TRY_TIMEOUT: Duration = if cfg!(test) { Duration::from_secs(5) } else { Duration::from_secs(10) };
+/// The longest `Retry-After` that is honoured.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+/// The longest reply that is searched for an error code, bytes.
+const REPLY_MAX: usize = 64 << 10;
 /// Where systems keep the certificates of the authorities that they trust: Debian, Red Hat, SUSE.
 const AUTHORITIES: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
@@ -30,6 +42,9 @@ const AUTHORITIES: [&str; 3] =
 pub(super) struct Receiver {
     pub(super) url: WebhookUrl,
     token: Option<Secret>,
+    pub(super) service: WebhookService,
+    proxy: Option<WebhookUrl>,
+    proxy_login: Option<Secret>,
     /// Files with certificates of authorities; the first one that is there counts.
     pub(super) authorities: Vec<PathBuf>,
 }
@@ -41,6 +56,14 @@ pub(super) struct Failure {
     pub(super) why: String,
     /// The receiver would never take it.
     pub(super) is_final: bool,
+    /// The pause that the receiver has asked for.
+    pub(super) retry_after: Duration,
+}
+
+impl Failure {
+    fn temporary(why: String) -> Self {
+        Self { why, is_final: false, retry_after: Duration::ZERO }
+    }
 }
 
 impl Receiver {
@@ -48,37 +71,58 @@ impl Receiver {
     pub(super) fn new(config: &Config) -> Option<Receiver> {
         let url = config.webhook.url.clone()?;
         let authorities = AUTHORITIES.map(PathBuf::from).to_vec();
-        Some(Receiver { url, token: config.webhook_token.clone(), authorities })
+        Some(Receiver {
+            url,
+            token: config.webhook_token.clone(),
+            service: service::detect(&config.webhook),
+            proxy: config.webhook.proxy.clone(),
+            proxy_login: config.webhook.proxy_login.clone(),
+            authorities,
+        })
     }
 
     /// Sends a message once. It may have been taken though this fails: an answer can be lost.
     pub(super) async fn post(&self, message: String) -> Result<(), Failure> {
+        // Drives the connections, and closes them when this call ends.
+        let mut connections = JoinSet::new();
         // On the heap: the states of a handshake are large.
-        let status = match timeout(TRY_TIMEOUT, Box::pin(self.exchange(message))).await {
-            Ok(Ok(status)) => status,
-            Ok(Err(error)) => return Err(Failure { why: format!("{error:#}"), is_final: false }),
-            Err(_) => {
-                let why = format!("no answer within {} ms", TRY_TIMEOUT.as_millis());
-                return Err(Failure { why, is_final: false });
-            }
-        };
+        let response = timeout(TRY_TIMEOUT, Box::pin(self.exchange(message, &mut connections)))
+            .await
+            .map_err(|_| Failure::temporary(format!("no answer within {} ms", TRY_TIMEOUT.as_millis())))?
+            .map_err(|error| Failure::temporary(format!("{error:#}")))?;
+        let status = response.status();
+        let header = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let retry_after = header.and_then(|value| retry_after(value, Timestamp::now())).unwrap_or_default();
         let may_pass = status.is_server_error()
             || matches!(
                 status,
                 StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_EARLY | StatusCode::TOO_MANY_REQUESTS
             );
-        match status {
-            _ if status.is_success() => Ok(()),
-            _ if status.is_redirection() => {
-                let why = format!("it answers {status}, which is not followed");
-                Err(Failure { why, is_final: true })
-            }
-            _ => Err(Failure { why: format!("it answers {status}"), is_final: !may_pass }),
-        }
+        let (why, is_final) = if status.is_success() {
+            // A reply that is too long or incomplete does not contradict its status.
+            let body = timeout(TRY_TIMEOUT, Limited::new(response.into_body(), REPLY_MAX).collect()).await;
+            let code = body.ok().and_then(|body| service::error_code(self.service, &body.ok()?.to_bytes()));
+            let Some(code) = code else { return Ok(()) };
+            // Rate limits are reported in this way too, so the message is retried.
+            (format!("it answers {status} with error code {code}"), false)
+        } else if status.is_redirection() {
+            (format!("it answers {status}, which is not followed"), true)
+        } else {
+            (format!("it answers {status}"), !may_pass)
+        };
+        Err(Failure { why, is_final, retry_after })
     }
 
-    async fn exchange(&self, message: String) -> anyhow::Result<StatusCode> {
-        let mut request = Request::post(self.url.expose_path())
+    async fn exchange(
+        &self,
+        message: String,
+        connections: &mut Connections,
+    ) -> anyhow::Result<Response<Incoming>> {
+        let request = match self.proxy.is_some() && !self.url.is_tls {
+            true => self.with_proxy_login(Request::post(format!("{}{}", self.url, self.url.expose_path()))),
+            false => Request::post(self.url.expose_path()),
+        };
+        let mut request = request
             .header(HOST, self.url.authority())
             .header(USER_AGENT, concat!("xenon/", env!("CARGO_PKG_VERSION")))
             .header(CONTENT_TYPE, "application/json");
@@ -88,12 +132,34 @@ impl Receiver {
             request = request.header(AUTHORIZATION, value);
         }
         let request = request.body(Full::new(Bytes::from(message)))?;
-        let stream = TcpStream::connect((self.url.host.as_str(), self.url.port)).await?;
+        let stream = match &self.proxy {
+            Some(proxy) => TcpStream::connect((proxy.host.as_str(), proxy.port))
+                .await
+                .with_context(|| format!("proxy {proxy}"))?,
+            None => TcpStream::connect((self.url.host.as_str(), self.url.port)).await?,
+        };
         if !self.url.is_tls {
-            return send(stream, request).await;
+            return send(stream, request, connections).await;
         }
-        let name = ServerName::try_from(self.url.host.clone())?;
-        send(TlsConnector::from(self.tls()?).connect(name, stream).await?, request).await
+        let (tls, name) = (TlsConnector::from(self.tls()?), ServerName::try_from(self.url.host.clone())?);
+        let Some(proxy) = &self.proxy else {
+            return send(tls.connect(name, stream).await?, request, connections).await;
+        };
+        // CONNECT needs the port even if it is the default.
+        let target = self.url.authority() + if self.url.port == 443 { ":443" } else { "" };
+        let connect = self.with_proxy_login(Request::connect(&target).header(HOST, &target));
+        let response = send(stream, connect.body(Full::default())?, connections).await?;
+        anyhow::ensure!(response.status().is_success(), "proxy {proxy} answers {}", response.status());
+        let tunnel = TokioIo::new(hyper::upgrade::on(response).await?);
+        send(tls.connect(name, tunnel).await?, request, connections).await
+    }
+
+    fn with_proxy_login(&self, request: Builder) -> Builder {
+        match &self.proxy_login {
+            Some(login) => request
+                .header(PROXY_AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(login.expose()))),
+            None => request,
+        }
     }
 
     /// Read for each message, so that a certificate that was added counts without a restart.
@@ -113,13 +179,26 @@ impl Receiver {
     }
 }
 
-async fn send<IO>(stream: IO, request: Request<Full<Bytes>>) -> anyhow::Result<StatusCode>
+type Connections = JoinSet<hyper::Result<()>>;
+
+async fn send<IO>(
+    stream: IO,
+    request: Request<Full<Bytes>>,
+    connections: &mut Connections,
+) -> anyhow::Result<Response<Incoming>>
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // Ends with this call, however that ends.
-    let mut driver = JoinSet::new();
-    driver.spawn(connection);
-    Ok(sender.send_request(request).await?.status())
+    connections.spawn(connection.with_upgrades());
+    Ok(sender.send_request(request).await?)
+}
+
+/// Parses a `Retry-After` header, which holds seconds or a date.
+pub(super) fn retry_after(value: &str, now: Timestamp) -> Option<Duration> {
+    let seconds = match value.parse() {
+        Ok(seconds) => seconds,
+        Err(_) => DateTimeParser::new().parse_timestamp(value).ok()?.duration_since(now).as_secs_f64(),
+    };
+    Some(Duration::try_from_secs_f64(seconds).ok()?.min(RETRY_AFTER_MAX))
 }

@@ -25,6 +25,8 @@ const PATH: &str = "/geheim-path?key=geheim-key";
 #[derive(Clone, Copy)]
 enum Act {
     Answer(&'static str),
+    /// Answers with status 200 and this body.
+    Body(&'static str),
     /// Closes amid its answer.
     Break,
     Hang,
@@ -84,6 +86,10 @@ async fn answer(
             let text = format!("HTTP/1.1 {status}\r\nContent-Length: 2\r\n\r\nok");
             stream.write_all(text.as_bytes()).await.ok()
         }
+        Act::Body(body) => {
+            let text = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            stream.write_all(text.as_bytes()).await.ok()
+        }
         Act::Break => stream.write_all(b"HTTP/1.1 20").await.ok(),
         Act::Hang => std::future::pending().await,
     }
@@ -99,11 +105,14 @@ struct Scene {
 impl Scene {
     /// An agent's events, and its messenger to this address.
     fn begin(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>) -> Scene {
+        Self::with_config(scheme, to, authorities, Config::default())
+    }
+
+    fn with_config(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>, mut config: Config) -> Scene {
         let folder = tempfile::tempdir().unwrap();
         let (event_store, earlier) = EventStore::open(folder.path());
         let events = Events::new(NodeId::new("10.0.0.1:8801"), event_store, earlier);
         events.push(EventKind::Warning, "before it began");
-        let mut config = Config::default();
         config.webhook.url = Some(format!("{scheme}://{to}{PATH}").parse().unwrap());
         config.webhook_token = Some(Secret::from(TOKEN));
         let mut receiver = Receiver::new(&config).unwrap();
@@ -282,6 +291,22 @@ async fn over_tls_the_receivers_certificate_counts() {
     let (listener, address) = listen().await;
     let mut requests = serve(listener, Some(TlsAcceptor::from(Arc::new(config))), Vec::new());
 
+    let (proxy, proxy_address) = listen().await;
+    let proxied = Scene::with_config("https", address, vec![trusted.clone()], with_proxy(proxy_address));
+    proxied.warn("through the tunnel");
+    let (mut client, _) = timeout(BOUND, proxy.accept()).await.unwrap().unwrap();
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        head.push(client.read_u8().await.unwrap().into());
+    }
+    assert!(head.starts_with(&format!("CONNECT {address} ")) && head.contains("Basic dTpw"), "{head}");
+    assert!(!head.contains("geheim"), "{head}");
+    client.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n").await.unwrap();
+    let mut server = tokio::net::TcpStream::connect(address).await.unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+    let (head, body) = next(&mut requests).await;
+    assert!(body["text"] == "through the tunnel" && !head.contains("proxy-authorization"), "{head}");
+
     let scene = Scene::begin("https", address, vec![folder.path().join("none.pem"), trusted]);
     scene.warn("one");
     assert_eq!(next_text(&mut requests).await, "one");
@@ -292,4 +317,60 @@ async fn over_tls_the_receivers_certificate_counts() {
         assert!(texts.iter().any(|text| text.starts_with(NOT_ARRIVING) && text.contains(why)), "{texts:?}");
     }
     assert!(requests.try_recv().is_err());
+}
+
+fn with_proxy(proxy: SocketAddr) -> Config {
+    let mut config = Config::default();
+    config.webhook.proxy = format!("http://{proxy}").parse().ok();
+    config.webhook.proxy_login = Some(Secret::from("u:p"));
+    config
+}
+
+#[tokio::test]
+async fn a_proxy_gets_plain_requests_with_the_full_url() {
+    let ((_receiver, address), (proxy, proxy_address)) = (listen().await, listen().await);
+    let mut requests = serve(proxy, None, Vec::new());
+    let scene = Scene::with_config("http", address, Vec::new(), with_proxy(proxy_address));
+    scene.warn("one");
+    let (head, _) = next(&mut requests).await;
+    assert!(head.starts_with(&format!("post http://{address}{PATH} ")), "{head}");
+    assert!(head.contains("proxy-authorization: basic dtpw"), "{head}");
+}
+
+#[tokio::test]
+async fn an_error_code_in_a_200_reply_is_reported_and_retried() {
+    let (listener, address) = listen().await;
+    let _requests = serve(listener, None, vec![Act::Body(r#"{"errcode":310000,"errmsg":"geheim"}"#); 3]);
+    let scene = Scene::begin("http", address, Vec::new());
+    scene.warn("one");
+    let texts = scene.told("messages arrive at").await;
+    assert!(texts.iter().any(|text| text.contains("error code 310000")), "{texts:?}");
+}
+
+#[tokio::test]
+async fn retry_after_delays_the_next_request() {
+    let (listener, address) = listen().await;
+    let mut requests = serve(listener, None, vec![Act::Answer("429 Too Many Requests\r\nRetry-After: 1")]);
+    let scene = Scene::begin("http", address, Vec::new());
+    let began = std::time::Instant::now();
+    scene.warn("one");
+    assert_eq!([next_text(&mut requests).await, next_text(&mut requests).await], ["one", "one"]);
+    // A slow machine cannot break a lower bound.
+    assert!(began.elapsed() >= Duration::from_secs(1));
+
+    let seconds = |value| receiver::retry_after(value, jiff::Timestamp::UNIX_EPOCH).map(|it| it.as_secs());
+    let values = ["Thu, 01 Jan 1970 00:00:08 GMT", "999999", "-1", "soon"];
+    assert_eq!(values.map(seconds), [Some(8), Some(3600), None, None]);
+}
+
+#[tokio::test]
+async fn a_list_body_is_sent_with_its_text_truncated() {
+    let (listener, address) = listen().await;
+    let mut requests = serve(listener, None, Vec::new());
+    let mut config = Config::default();
+    config.webhook.service = xenon_config::WebhookService::PagerDuty;
+    config.webhook.body = Some(WebhookBody(serde_json::json!(["{text} ({kind})"])));
+    let scene = Scene::with_config("http", address, Vec::new(), config);
+    scene.warn(&"x".repeat(1500));
+    assert_eq!(next(&mut requests).await.1[0], format!("{}… (trouble)", "x".repeat(1011)));
 }
