@@ -2,7 +2,7 @@
 
 use crate::cluster::voters;
 use crate::{Cluster, Remedy};
-use xenon_api::{Code, NodeStatus};
+use xenon_api::{Code, Command, NodeStatus};
 use xenon_election::NodeId;
 
 /// The reason why no server takes writes.
@@ -47,6 +47,14 @@ impl Cluster<'_> {
             )));
         }
         if let Some(leader) = self.leader() {
+            if leader.warns_of(&[Code::FencingBlocked]) {
+                let command = Command::SkipFencing;
+                let text = format!(
+                    "no primary: {} cannot fence the old primary. If that host is off or isolated, run: {command}",
+                    leader.id
+                );
+                return Some(NoPrimary { text, remedy: Some(Remedy::new(&leader.id, command)) });
+            }
             let missing = self.servers_missing(own).unwrap_or_default();
             return Some(NoPrimary::because(format!(
                 "no primary: {} leads, and its server does not take writes{missing}",

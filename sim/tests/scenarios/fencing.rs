@@ -10,7 +10,7 @@ const STARTED: &str = "its agent is unreachable";
 
 fn with_device(device: FenceDevice, scenario: impl Fn(&mut Scenario, usize)) {
     for seed in 1..=SEEDS {
-        let family = if seed % 2 == 0 { " mariadb" } else { "" };
+        let family = if seed % 2 == 0 { " mariadb 1" } else { "" };
         let mut cluster = Scenario::formed_with(&format!("seed {seed} nodes 3{family}"), Some(device));
         let leader = cluster.leader();
         scenario(&mut cluster, leader);

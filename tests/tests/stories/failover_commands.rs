@@ -10,6 +10,9 @@ use xenon_api::{Code, Report, ReportKind};
 use xenon_testkit::Signal;
 use xenon_tests::{COMES_UP, HEALS, Story, patient, secrets, strike, xenoncli};
 
+/// The port of a mock SSH server on the old primary's loopback address.
+const SSH_PORT: u16 = 8822;
+
 async fn begin(keys: &[(&str, &str, Value)]) -> Result<(Story, usize)> {
     let mut options = patient(3)?;
     options.agent_keys.extend(
@@ -45,24 +48,17 @@ async fn mha_scripts_move_the_address_fence_and_report() -> Result<()> {
             directory.path().display()
         ))
     };
-    let ssh = TcpListener::bind("127.0.0.1:0").await?;
-    let ssh_port = ssh.local_addr()?.port();
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = ssh.accept().await {
-            let _ = stream.write_all(b"SSH-2.0-mock\r\n").await;
-        }
-    });
     let (story, first) = begin(&[
         ("mha", "master-ip-failover-script", script("address")),
         ("mha", "shutdown-script", script("shutdown")),
         ("mha", "report-script", script("report")),
-        ("mha", "ssh-port", json!(ssh_port)),
+        ("mha", "ssh-port", json!(SSH_PORT)),
         ("failover", "on-fence-failure", json!("wait")),
         ("failover", "report-command", json!(format!("cat >> {}", reports.display()))),
     ])
     .await?;
     let (cluster, nodes) = (&story.cluster, story.cluster.nodes());
-    let address = |node: usize| directory.path().join(format!("address-{}", nodes[node].mysql_port));
+    let address = |node: usize| directory.path().join(format!("address-{}", nodes[node].address));
     let password = cluster.accounts().admin.password;
     let held_by = async |holder: usize| {
         let is_held = async || {
@@ -79,16 +75,17 @@ async fn mha_scripts_move_the_address_fence_and_report() -> Result<()> {
     cluster.wait_all_following(2, HEALS).await?;
     ensure!(!std::fs::read_to_string(&calls)?.contains("shutdown command"), "a switchover has fenced a host");
 
+    let ssh = TcpListener::bind((nodes[old].address, SSH_PORT)).await?;
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = ssh.accept().await {
+            let _ = stream.write_all(b"SSH-2.0-mock\r\n").await;
+        }
+    });
     story.served_again(lose_host(&story, old)?, HEALS).await?;
     held_by(cluster.wait_for_leader(HEALS).await?.value).await?;
-    let port = format!("port={} ", nodes[old].mysql_port);
-    line_with(
-        &story,
-        &calls,
-        &["shutdown command=stopssh host=127.0.0.1 ip=127.0.0.1", &port, "ssh_user=root"],
-    )
-    .await?;
-    line_with(&story, &calls, &["report body=", "new_slave_hosts=127.0.0.1", "succeeded"]).await?;
+    let target = format!("host={0} ip={0} port={1} ", nodes[old].address, nodes[old].mysql_port);
+    line_with(&story, &calls, &["shutdown command=stopssh", &target, "ssh_user=root"]).await?;
+    line_with(&story, &calls, &["report body=", "new_slave_hosts=127.", "succeeded"]).await?;
     let report: Report =
         serde_json::from_str(&line_with(&story, &reports, &["\"fenced\"", "\"open\""]).await?)?;
     let phase = |name| report.phases.iter().position(|phase| phase.name == name);
@@ -131,8 +128,7 @@ async fn failed_fencing_survives_a_restart_and_blocks_until_it_is_skipped() -> R
     cluster.start_agent(fencer)?;
 
     let blocked = async || {
-        // The command exits with an error while there is no primary.
-        let text = xenoncli(cluster, fencer, &["status"]).err()?.to_string();
+        let text = xenoncli(cluster, fencer, &["status"]).ok()?;
         (text.contains("xenoncli cluster skip-fencing") && text.contains("BMC")).then_some(text)
     };
     println!("{}", cluster.wait_until(HEALS, "status prints the command", blocked).await?.value);
