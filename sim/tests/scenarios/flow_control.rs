@@ -5,7 +5,7 @@ use xenon_sim::Scenario;
 
 /// Runs a scenario on both server families, with a primary that has just begun to throttle.
 fn while_throttling(scenario: impl Fn(&mut Scenario, usize)) {
-    for nodes in ["nodes 3", "nodes 3 mariadb"] {
+    for nodes in ["nodes 3", "nodes 3 mariadb 1"] {
         in_each(nodes, |cluster, leader| {
             cluster.run_for(2 * SECOND);
             for replica in <[usize; 2]>::from(others(leader)) {

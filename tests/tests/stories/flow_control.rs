@@ -102,6 +102,37 @@ async fn throttle_and_switch_over(family: Family) -> Result<(LocalCluster, usize
     Ok((cluster, leader, target))
 }
 
+/// One transaction waits for the row lock of another, whose next statement arrives while writes are being closed.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_switchover_does_not_deadlock_with_row_locks() -> Result<()> {
+    let cluster = LocalCluster::create(xenon_tests::patient(3)?)?;
+    let leader = cluster.serve(COMES_UP).await?;
+    let (mut owner, mut waiter) =
+        (cluster.admin(leader).await?, Sql::connect(&cluster.node(leader)?, &cluster.accounts().app).await?);
+    owner
+        .run("CREATE TABLE app.t (id INT PRIMARY KEY); BEGIN; INSERT INTO app.t VALUES (1)", TIMEOUT)
+        .await?;
+    tokio::spawn(async move { waiter.run("DELETE FROM app.t", TIMEOUT).await });
+    let runs = async |statement: &str| {
+        let query = format!(
+            "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND INFO LIKE '{statement}'"
+        );
+        cluster.admin(leader).await.ok()?.row::<(u8,)>(&query, TIMEOUT).await.ok()
+    };
+    cluster.wait_until(TIMEOUT, "the second transaction waits", async || runs("DELETE%").await).await?;
+    let target = (leader + 1) % 3;
+    let (endpoint, request) =
+        (cluster.node(leader)?.endpoint, Request::HandOver { target: Some(cluster.node(target)?.id()) });
+    let begins = async || cluster.caller().demand(&endpoint, request.clone(), TIMEOUT).await.ok();
+    cluster.wait_until(TIMEOUT, "the handover begins", begins).await?;
+    cluster
+        .wait_until(TIMEOUT, "writes are being closed", async || runs("%SET GLOBAL %read_only = 1%").await)
+        .await?;
+    owner.run("INSERT INTO app.t VALUES (2); ROLLBACK", TIMEOUT).await?;
+    wait_for_flow(&cluster, target, "the target serves", |_| true).await?;
+    cluster.end()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_bounds_the_backlog_and_restores_the_operators_delay() -> Result<()> {
     let (cluster, old, primary) = throttle_and_switch_over(Family::MySql).await?;

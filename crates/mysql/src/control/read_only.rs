@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Control;
-use crate::link::{Link, Purpose, Rows, until};
+use crate::link::{Link, Purpose, Rows, text, until};
 use crate::{MysqlClient, SqlError};
 
 /// "Query execution was interrupted": KILL QUERY worked.
 const INTERRUPTED: u16 = 1317;
 /// "Lock wait timeout exceeded".
 const LOCK_WAIT_TIMEOUT: u16 = 1205;
+/// A switchover that has waited this long for running statements checks whether they wait for row locks.
+const ROW_LOCK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The outcome of closing the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +34,12 @@ impl Control {
     /// [`SqlError::Timeout`].
     pub async fn set_read_only(&mut self, bound: Duration) -> Result<ReadOnlyOutcome, SqlError> {
         let mysql_client = self.mysql_client.clone();
-        match close(self.link()?, &mysql_client, bound).await {
+        let outcome = close(self.link()?, &mysql_client, bound).await;
+        self.closing_outcome(outcome)
+    }
+
+    fn closing_outcome(&mut self, outcome: Result<Vec<Rows>, SqlError>) -> Result<ReadOnlyOutcome, SqlError> {
+        match outcome {
             Ok(_) => Ok(ReadOnlyOutcome::Done),
             Err(error) if error.is_code(INTERRUPTED) || error.is_code(LOCK_WAIT_TIMEOUT) => {
                 // The session's lock_wait_timeout is still short.
@@ -40,6 +47,41 @@ impl Control {
                 Ok(ReadOnlyOutcome::TimedOut)
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// As [`Control::set_read_only`], but starts again while a statement waits for a row lock.
+    ///
+    /// The `SET` waits for that statement, and the next statement of the lock's owner waits behind the `SET`. The server
+    /// does not detect this deadlock. Withdrawing the `SET` resolves it without an error for any client. The last
+    /// quarter of `bound` is one uninterrupted attempt.
+    pub(super) async fn set_read_only_under_load(
+        &mut self,
+        bound: Duration,
+    ) -> Result<ReadOnlyOutcome, SqlError> {
+        let (client, end) = (self.mysql_client.clone(), until(bound));
+        let what = "withdrawing the wait for read_only";
+        loop {
+            let link = self.link()?;
+            let kill = format!("KILL QUERY {}", link.id());
+            let (outcome, is_withdrawn) = {
+                let closing = close(link, &client, end.saturating_duration_since(Instant::now()));
+                tokio::pin!(closing);
+                tokio::select! {
+                    biased;
+                    outcome = &mut closing => (outcome, false),
+                    Some(mut side) = Box::pin(row_lock_wait(&client, end - bound / 4)) => {
+                        (tokio::join!(closing, side.run(what, kill, end)).0, true)
+                    }
+                }
+            };
+            match &outcome {
+                Err(error) if is_withdrawn && error.is_code(INTERRUPTED) => continue,
+                // The KILL came too late for the SET, and must not hit a statement that matters.
+                Ok(_) if is_withdrawn => drop(link.run(what, "DO 1", until(bound)).await),
+                _ => {}
+            }
+            return self.closing_outcome(outcome);
         }
     }
 
@@ -74,6 +116,21 @@ impl Control {
         }
         Ok(())
     }
+}
+
+/// Returns a second connection as soon as a statement waits for a row lock, or `None` if none does until `end`.
+async fn row_lock_wait(client: &MysqlClient, end: Instant) -> Option<Link> {
+    sleep(ROW_LOCK_INTERVAL).await;
+    let mut side = client.open(Purpose::Reading, end).await.ok()?;
+    while Instant::now() < end {
+        let sql = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
+        let sets = side.ask("looking for row lock waits", sql, end).await.ok()?;
+        if text(sets.first()?.first()?, 1)? != "0" {
+            return Some(side);
+        }
+        sleep(ROW_LOCK_INTERVAL).await;
+    }
+    None
 }
 
 async fn close(link: &mut Link, mysql_client: &MysqlClient, bound: Duration) -> Result<Vec<Rows>, SqlError> {

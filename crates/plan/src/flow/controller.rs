@@ -15,6 +15,8 @@ const SETPOINT: f64 = 0.6;
 const SHARE_MIN: f64 = 0.5;
 /// A deviation from the setpoint is corrected over this many measurement windows.
 const HORIZON: f64 = 4.0;
+/// Throttling does not begin on rates from a shorter window, which one hiccup of the applier distorts.
+const EVIDENCE_MS: u64 = 800;
 /// The time for which commits run freely between two holds.
 const OPEN: Duration = Duration::from_millis(50);
 /// Each hold has a fixed cost, so holds become rarer instead of shorter than this.
@@ -86,7 +88,7 @@ impl Controller {
                     }
                 };
                 // A burst that stays below the setpoint costs nothing.
-                if self.delay > 0.0 || share < 1.0 {
+                if self.delay > 0.0 || share < 1.0 && window_ms >= EVIDENCE_MS {
                     let ratio = (received as f64 / applied / share).clamp(0.25, 4.0);
                     // A client needs some time per transaction even without a delay. This is a low estimate of it.
                     let cycle = (2.0 * seconds(window_ms) / applied).min(0.05)
