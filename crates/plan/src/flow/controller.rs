@@ -14,7 +14,7 @@ const SETPOINT: f64 = 0.6;
 /// The floor: clients may always write this share of what the replica applies.
 const SHARE_MIN: f64 = 0.5;
 /// A deviation from the setpoint is corrected over this many measurement windows.
-const HORIZON: f64 = 4.0;
+const HORIZON: f64 = 6.0;
 /// Throttling does not begin on rates from a shorter window, which one hiccup of the applier distorts.
 const EVIDENCE_MS: u64 = 800;
 /// The time for which commits run freely between two holds.
