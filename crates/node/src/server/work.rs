@@ -155,6 +155,12 @@ impl Server {
         } else {
             local.promoted = None;
         }
+        let applier_runs =
+            local.server().and_then(|it| it.replication.as_ref()).is_some_and(|it| it.applier_running);
+        if !same_work && applier_runs && matches!(role, DesiredRole::Replica { .. }) {
+            // The receiver's last error may be the crash of this same source, whose marker now waits for it.
+            local.threads_retry = local.threads_retry.map(|at| at.min(cx.now));
+        }
         local.role = role;
         self.watch_process(out);
         self.note_role(cx.core.record().term);
