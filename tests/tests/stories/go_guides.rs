@@ -16,13 +16,13 @@ use xenon_tests::{COMES_UP, HEALS, Story, strike, xenoncli};
 const SERVER_USER: u32 = 65_534;
 
 /// Sends a signal to a server, and waits until the agent has noticed its end. SIGTERM has the effect of `SHUTDOWN`.
-async fn end_server(story: &Story, node: usize, signal: Signal) -> Result<Instant> {
-    let server = story.cluster.mysqld(node)?;
-    let pid = story.cluster.status(node).await?.mysqld.pid;
-    let fault = strike(server, signal)?;
+async fn end_server(story: &Story, node: usize, signal: Signal) -> Result<()> {
+    // The agent itself kills a server whose data directory is gone, and may be first.
+    let Some(server) = story.cluster.node(node)?.mysqld() else { return Ok(()) };
+    let _ = server.signal(signal);
+    let pid = Some(u32::try_from(server.pid)?);
     let is_noticed = async || story.cluster.status(node).await.ok().filter(|status| status.mysqld.pid != pid);
-    story.cluster.wait_until(HEALS, "the server has ended", is_noticed).await?;
-    Ok(fault)
+    story.cluster.wait_until(HEALS, "the server has ended", is_noticed).await.map(drop)
 }
 
 /// Moves the data directory of a running server away, and shuts the server down. Returns the new path.
@@ -128,11 +128,19 @@ fn nightly_two_nodes_of_5_7_20() -> Result<()> {
         story.served_again(Instant::now(), HEALS).await?;
         rebuild(&story, replica).await?;
 
-        // The primary of two may have committed alone, so the replica takes over only on an operator's command.
+        // The primary of two may have committed alone, so writes resume only when its directory is back.
         println!("drill: the primary's data directory is moved away");
         let primary = settle(&story, 1).await?;
         let moved = move_data_away(&story, primary).await?;
-        story.xenoncli(1 - primary, &["status"]).await?;
+        let is_reported = async || {
+            story
+                .cluster
+                .status(primary)
+                .await
+                .ok()
+                .filter(|it| it.warns_of(&[xenon_api::Code::DataDirectoryLost]))
+        };
+        story.cluster.wait_until(HEALS, "the lost directory is reported", is_reported).await?;
         fs::rename(moved, story.cluster.node(primary)?.data())?;
         settle(&story, 1).await?;
         story.end(1, Vec::new()).await.map(drop)
@@ -154,7 +162,9 @@ fn nightly_an_agent_as_root_rebuilds_5_7_20_for_the_servers_user() -> Result<()>
     on_release("5.7.20", 3, async |mut options| {
         let programs = tempfile::tempdir()?;
         options.base = public_copy(&options.base, programs.path())?;
-        options.server_lines.push("user=nobody".to_owned());
+        options
+            .server_lines
+            .extend(["user=nobody".to_owned(), format!("basedir={}", programs.path().display())]);
         let cluster = LocalCluster::create(options)?;
         fs::set_permissions(cluster.folder(), fs::Permissions::from_mode(0o755))?;
         for node in cluster.nodes() {

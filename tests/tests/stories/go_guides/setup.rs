@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use serde_json::json;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use xenon_election::Standing;
 use xenon_testkit::{LocalCluster, Network, Options, Sql};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of_release, xenoncli};
 
@@ -104,7 +105,7 @@ pub(super) async fn form(cluster: LocalCluster) -> Result<Story> {
     Story::of(cluster).await
 }
 
-/// Waits until so many replicas follow, only the primary has the service address, and writes work. Returns the primary.
+/// Waits until so many replicas follow and vote, only the primary has the service address, and writes work. Returns the primary.
 pub(super) async fn settle(story: &Story, replicas: usize) -> Result<usize> {
     let cluster = &story.cluster;
     let network = cluster.network().context("hosts")?;
@@ -114,9 +115,12 @@ pub(super) async fn settle(story: &Story, replicas: usize) -> Result<usize> {
     };
     let is_settled = async || {
         let primary = cluster.followed_by(replicas).await?;
-        let is_sure = cluster.statuses().await.iter().flatten().all(|status| status.possible_loss.is_none());
+        let all_vote = cluster.statuses().await.iter().flatten().all(|status| {
+            status.possible_loss.is_none()
+                && status.members.iter().all(|member| member.standing == Standing::Voter)
+        });
         let is_placed = (0..cluster.nodes().len()).all(|host| has_address(host) == Some(host == primary));
-        (is_sure && is_placed).then_some(primary)
+        (all_vote && is_placed).then_some(primary)
     };
     let primary =
         cluster.wait_until(REBUILT, "the primary has replicas and the address", is_settled).await?.value;
