@@ -22,7 +22,9 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<GroupCommit, SqlError> {
         let what = "adjusting the group commit delay";
-        let swap = |name: &str, from: u64, to: u64| format!("{name} = IF({name} = {from}, {to}, {name})");
+        let swap = |name: &str, from: u64, to: u64| {
+            format!("{name} = CAST(IF({name} = {from}, {to}, {name}) AS UNSIGNED)")
+        };
         let set = match change {
             Some(Override { from, to, .. }) => format!(
                 "SET {}, {}; ",
