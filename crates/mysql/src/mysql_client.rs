@@ -31,6 +31,8 @@ const SHORT_OBSERVATIONS: u32 = 30;
 const ALIVE_WINDOW: Duration = Duration::from_millis(100);
 /// Observations that may be outstanding at once; more than one only when an earlier one is being given up.
 const OBSERVERS: usize = 2;
+/// Occasional queries that may run at once.
+const OCCASIONAL: usize = 4;
 
 /// The client of one server. A clone is another handle of the same client.
 #[derive(Clone)]
@@ -63,6 +65,8 @@ struct Inner {
     resting: Resting,
     notes: Arc<Notes>,
     observers: Lane,
+    /// Occasional queries, such as scans of all tables, which must not delay observations.
+    occasional: Lane,
     probes: Lane,
     controls: Lane,
 }
@@ -134,6 +138,7 @@ impl MysqlClient {
                 resting: Resting::default(),
                 notes: Arc::default(),
                 observers: Lane::new(OBSERVERS, 1),
+                occasional: Lane::new(OCCASIONAL, 0),
                 probes: Lane::new(PROBES, IDLE_PROBES),
                 controls: Lane::new(1, 1),
             }),
@@ -214,7 +219,7 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<Vec<Rows>, SqlError> {
         let until = until(deadline);
-        let _turn = self.inner.observers.turn(what, deadline, until).await?;
+        let _turn = self.inner.occasional.turn(what, deadline, until).await?;
         let mut link = self.open(Purpose::Reading, until).await?;
         let sql = statements(&link.dialect());
         link.ask(what, sql, until).await
