@@ -10,7 +10,7 @@ use crate::leader::Leader;
 use crate::message::{Applying, Message, Report};
 use crate::position::Position;
 use crate::rules::Rule;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use xenon_gtid::GtidSet;
 
 /// Heartbeat rounds (a minute) before a leader yields again to a node that did not open the last time.
@@ -36,8 +36,8 @@ impl Backlog {
 /// The attempts that this node has made since it last saw an open primary.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct YieldAttempts {
-    /// The nodes that it has yielded to.
-    targets: BTreeSet<NodeId>,
+    /// The nodes that it has yielded to, each with the data that this node had then.
+    targets: BTreeMap<NodeId, GtidSet>,
     /// Its last fetch from a leader's relay logs.
     fetch: Option<(Term, Ticket)>,
 }
@@ -75,8 +75,9 @@ impl Election {
             return;
         };
         let ready = leader.peers.iter().filter(|(id, _)| {
-            let is_due = !self.yield_attempts.targets.contains(*id) || leader.round > ROUNDS_BEFORE_RETRY;
-            is_due && self.check_ready(leader, id).is_ok()
+            // New data shows that a primary has served since, even if it crashed before its next heartbeat.
+            let has_failed = self.yield_attempts.targets.get(*id) == Some(&leader.elected_at);
+            (!has_failed || leader.round > ROUNDS_BEFORE_RETRY) && self.check_ready(leader, id).is_ok()
         });
         if let Some((target, _)) = ready.min_by_key(|(id, peer)| self.place(leader, config, id, &peer.report))
         {
@@ -103,12 +104,13 @@ impl Election {
 
     /// Steps down at once. If this node led on, a delayed request could depose it after it has opened.
     fn yield_to(&mut self, target: NodeId, out: &mut Out) {
+        let Role::Leader(leader) = &self.role else { return };
+        self.yield_attempts.targets.insert(target.clone(), leader.elected_at.clone());
         let what =
             format!("yielding to {target}, which has executed everything that this node is still applying");
         out.send(&target, Message::TimeoutNow { term: self.record.term, after: None });
         out.note(Note::HandOver { what, given_up: false });
         self.step_down(&format!("{target} can open sooner"), out);
-        self.yield_attempts.targets.insert(target);
     }
 
     /// Checks that the target could be elected and open now, and returns the obstacle otherwise.

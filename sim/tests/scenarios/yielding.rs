@@ -66,3 +66,20 @@ fn a_mariadb_leader_does_not_yield_to_a_replica_that_it_could_not_acknowledge() 
         cluster.heal();
     });
 }
+
+#[test]
+fn the_restarted_primary_of_two_leads_although_the_replica_began_a_rescue() {
+    for nodes in ["nodes 2", "nodes 2 mariadb 1"] {
+        in_each(nodes, |cluster, primary| {
+            let replica = 3 - primary;
+            cluster.set_applier_busy(replica, true);
+            serves_for(cluster, SECOND);
+            cluster.fault(&format!("cut n{primary} n{replica} servers 400"));
+            cluster.run_for(SECOND / 5);
+            cluster.fault(&format!("server-kill n{primary}"));
+            cluster.run_until("the crash", SECOND, |it| !it.is_open(primary));
+            cluster.run_until("the old primary opens", 20 * SECOND, |it| it.is_open(primary));
+            cluster.heal();
+        });
+    }
+}

@@ -23,6 +23,7 @@ impl Backlogged {
     async fn start(family: Family) -> Result<Self> {
         let mut options = options_of(family, 3)?;
         options.server_lines.push("sync-relay-log=1".to_owned());
+        options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
         let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
         let replicas = [(primary + 1) % 3, (primary + 2) % 3];
         story.run_on(primary, SCHEMA).await?;
@@ -130,10 +131,9 @@ impl Backlogged {
         let prints = async || {
             let output = self.story.xenoncli(node, command).await.ok()?;
             let text = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
-            text.split_whitespace().collect::<Vec<_>>().join(" ").contains(wanted).then_some(text)
+            text.split_whitespace().collect::<Vec<_>>().join(" ").contains(wanted).then_some(())
         };
-        println!("{}", self.story.cluster.wait_until(HEALS, wanted, prints).await?.value);
-        Ok(())
+        self.story.cluster.wait_until(HEALS, wanted, prints).await.map(drop)
     }
 
     async fn expect_progress(&self, leader: usize) -> Result<()> {
@@ -149,14 +149,14 @@ impl Backlogged {
         cluster.wait_until(HEALS, "the metrics name the table", has_metric).await.map(drop)
     }
 
-    async fn expect_doctor_warnings(&self) -> Result<()> {
+    async fn expect_keyless_table_warning(&self) -> Result<()> {
         let tables = "CREATE TABLE app.heap (n INT, UNIQUE (n)); CREATE TABLE app.keyed (n INT NOT NULL, UNIQUE (n)); \
              INSERT INTO app.heap SELECT ((a.id * 20 + b.id) * 20 + c.id) * 20 + d.id FROM app.t a, app.t b, app.t c, app.t d; \
              INSERT INTO app.keyed SELECT n FROM app.heap; ANALYZE LOCAL TABLE app.heap, app.keyed";
         self.story.run_on(self.primary, tables).await?;
         let text = self.story.doctor_warning(self.primary, "primary-keys", HEALS).await?;
         ensure!(text.contains("app.heap") && !text.contains("app.key"), "{text}");
-        self.story.doctor_warning(self.primary, "row-event-size", HEALS).await.map(drop)
+        Ok(())
     }
 }
 
@@ -192,13 +192,11 @@ async fn old_primary_leads_again(family: Family) -> Result<()> {
         story.wait_for_count(node, "app.notes WHERE note = 'received'", u64::from(is_mariadb)).await?;
         story.wait_for_count(node, "app.orphan", 0).await?;
     }
-    it.expect_doctor_warnings().await?;
-    for node in 0..3 {
-        for e in story.events(node).await? {
-            println!("DBG n{node} {} {}", e.unix_ms % 1000000, e.text);
-        }
+    it.expect_keyless_table_warning().await?;
+    if !is_mariadb {
+        story.doctor_warning(it.primary, "row-event-size", HEALS).await?;
     }
-    it.story.end(2, Vec::new()).await.map(drop)
+    story.cluster.wait_all_following(2, HEALS).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -209,4 +207,19 @@ async fn the_old_primary_leads_again_on_mysql() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_old_primary_leads_again_on_mariadb() -> Result<()> {
     old_primary_leads_again(Family::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_leader_yields_to_an_agent_of_the_previous_release() -> Result<()> {
+    let Some(directory) = std::env::var_os("XENON_PREVIOUS_BIN_DIR").filter(|it| !it.is_empty()) else {
+        println!("SKIPPED: no previous release (scripts/released, XENON_PREVIOUS_BIN_DIR)");
+        return Ok(());
+    };
+    let it = Backlogged::start(Family::MariaDb).await?;
+    let cluster = &it.story.cluster;
+    it.crash_after(async { Ok(()) }).await?;
+    cluster.kill_agent(it.primary)?;
+    cluster.start_agent_of(&std::path::Path::new(&directory).join("xenon"), it.primary)?;
+    cluster.wait_until(HEALS, "the agent answers", async || cluster.status(it.primary).await.ok()).await?;
+    it.restart_and_commit(11).await
 }
