@@ -13,6 +13,7 @@ use super::WHAT;
 use super::catalog::{self, Access, Table};
 use super::connection::{Connection, Server, strings};
 use super::objects::Objects;
+use crate::link::named;
 use crate::{CopyError, SqlError};
 
 /// Shorter than the recipient's idle timeout, so that the reason for a failure reaches it.
@@ -58,6 +59,8 @@ enum Obstacle {
     PreparedXa,
     #[error("transactions or DDL were being committed")]
     Commits,
+    #[error("its only applier thread is never idle, so set slave_parallel_threads above 0")]
+    ApplierBusy,
     #[error(transparent)]
     Sql(#[from] SqlError),
 }
@@ -121,10 +124,14 @@ impl DonorSnapshot {
         mut locked: Connection,
         mut transaction: Connection,
     ) -> Result<Self, Obstacle> {
+        let is_applier_settled = is_between_transactions(guard).await?;
         let position = position(guard).await?;
         require_no_prepared_xa(guard).await?;
         let (to_lock, others): (Vec<_>, Vec<_>) =
             catalog::tables(guard).await?.into_iter().partition(|table| table.access == Access::Locked);
+        if !is_applier_settled && to_lock.iter().any(|table| !table.is_system) {
+            return Err(Obstacle::ApplierBusy);
+        }
         if !to_lock.is_empty() {
             let locks: Vec<_> = to_lock.iter().map(|table| format!("{} READ", table.name)).collect();
             locked.run(format!("LOCK TABLES {}", locks.join(","))).await?;
@@ -143,6 +150,21 @@ impl DonorSnapshot {
             transaction: Reader { connection: transaction, tables: others },
         })
     }
+}
+
+/// The global read lock can stop MariaDB's serial applier after a non-transactional change, but before it records the GTID.
+/// Parallel workers pause between transactions, and MySQL records the GTID with the change.
+async fn is_between_transactions(connection: &mut Connection) -> Result<bool, SqlError> {
+    if !connection.dialect.is_mariadb() {
+        return Ok(true);
+    }
+    let Some(status) = connection.rows("SHOW SLAVE STATUS").await?.pop() else { return Ok(true) };
+    let [workers] = strings(&connection.row("SELECT @@slave_parallel_threads").await?);
+    let field = |name| named(&status, &[name]).unwrap_or_default();
+    let is_parallel = workers != "0" && field("Parallel_Mode") != "none";
+    let is_idle = field("Relay_Master_Log_File") == field("Master_Log_File")
+        && field("Exec_Master_Log_Pos") == field("Read_Master_Log_Pos");
+    Ok(is_parallel || is_idle || field("Slave_SQL_Running") == "No")
 }
 
 /// The position includes the GTID of a prepared branch, but a snapshot does not see its rows.
