@@ -104,6 +104,7 @@ fn all_options_come_back_as_they_went_in() {
         repl_password: Secret::from(nasty),
         secret: Secret::from(format!("{nasty}{nasty}")),
         meta_datadir: PathBuf::from("/meta"),
+        ..InitOptions::default()
     };
     let config = read(&given).config;
     assert_eq!(config.server.endpoint.to_string(), "[fd00::11]:9000");
