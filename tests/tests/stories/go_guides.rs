@@ -99,9 +99,9 @@ fn nightly_three_nodes_of_8_0_20() -> Result<()> {
         cluster.start_agent(new)?;
         cluster.wait_for_agents(COMES_UP).await?;
         xenoncli(cluster, primary, &["cluster", "add", &cluster.node(new)?.endpoint])?;
-        cluster
-            .wait_until(HEALS, "it knows the leader", async || cluster.status(new).await.ok()?.leader)
-            .await?;
+        // Its accounts are errant transactions.
+        let is_invalid = async || cluster.status(new).await.ok().filter(|status| !status.errant.is_empty());
+        cluster.wait_until(HEALS, "the new node is INVALID", is_invalid).await?;
         rebuild(&story, new).await?;
         settle(&story, 3).await?;
         story.end(3, Vec::new()).await.map(drop)

@@ -8,7 +8,7 @@ use std::time::Instant;
 use tokio::time::timeout;
 use xenon_api::Request;
 use xenon_testkit::{LocalCluster, Signal, Sql};
-use xenon_tests::{COMES_UP, HEALS, Story, configure, options_of_release, strike};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options_of_release, strike};
 
 const RELEASE: &str = "5.7.20";
 
@@ -99,6 +99,8 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     let fault = strike(cluster.mysqld(encrypted)?, Signal::KILL)?;
     story.taken_over(fault, HEALS).await?;
     drop(holders);
+    // The old primary is rebuilt if it crashed with a transaction that nobody else has.
+    cluster.wait_all_following(2, REBUILT).await?;
     story.end(2, Vec::new()).await.map(drop)
 }
 
