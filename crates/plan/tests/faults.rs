@@ -209,3 +209,10 @@ fn a_broken_applier_is_told_whatever_the_node_is_to_be() {
         assert!(warnings.contains("may not lead"), "{warnings}");
     }
 }
+
+#[test]
+fn an_unsupported_server_gets_no_password_advice() {
+    let locked_out = Some(LockedOut::Unsupported("MySQL 5.6.51 is too old".to_owned()));
+    let warnings = format!("{:?}", Faults { locked_out, ..Faults::default() }.warnings());
+    assert!(warnings.contains("5.6.51 is too old") && !warnings.contains("mysql.passwd"), "{warnings}");
+}
