@@ -128,7 +128,7 @@ async fn nightly_switchover_does_not_deadlock_with_row_locks() -> Result<()> {
     cluster
         .wait_until(TIMEOUT, "writes are being closed", async || runs("%SET GLOBAL %read_only = 1%").await)
         .await?;
-    owner.run("INSERT INTO app.t VALUES (2); ROLLBACK", TIMEOUT).await?;
+    assert!(owner.run("INSERT INTO app.t VALUES (2)", TIMEOUT).await.is_err());
     wait_for_flow(&cluster, target, "the target serves", |_| true).await?;
     cluster.end()
 }

@@ -70,7 +70,7 @@ impl Control {
         // Asked before closing, because clients wait from then on.
         let has_privileged_routines = is_mariadb && !self.rows_of(PRIVILEGED_ROUTINE).await?.is_empty();
         let deadline = until(bound);
-        if Box::pin(self.set_read_only_under_load(bound)).await? == ReadOnlyOutcome::TimedOut {
+        if self.set_read_only_under_load(bound).await? == ReadOnlyOutcome::TimedOut {
             return Ok(Err(StillWriting::Statements));
         }
         let still_writing = match (is_mariadb, has_privileged_routines) {

@@ -12,7 +12,7 @@ use crate::{MysqlClient, SqlError};
 const INTERRUPTED: u16 = 1317;
 /// "Lock wait timeout exceeded".
 const LOCK_WAIT_TIMEOUT: u16 = 1205;
-/// A switchover that has waited this long for running statements checks whether they wait for row locks.
+/// The time between two checks for row lock waits while a switchover closes writes.
 const ROW_LOCK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The outcome of closing the server.
@@ -34,12 +34,7 @@ impl Control {
     /// [`SqlError::Timeout`].
     pub async fn set_read_only(&mut self, bound: Duration) -> Result<ReadOnlyOutcome, SqlError> {
         let mysql_client = self.mysql_client.clone();
-        let outcome = close(self.link()?, &mysql_client, bound).await;
-        self.closing_outcome(outcome)
-    }
-
-    fn closing_outcome(&mut self, outcome: Result<Vec<Rows>, SqlError>) -> Result<ReadOnlyOutcome, SqlError> {
-        match outcome {
+        match close(self.link()?, &mysql_client, bound).await {
             Ok(_) => Ok(ReadOnlyOutcome::Done),
             Err(error) if error.is_code(INTERRUPTED) || error.is_code(LOCK_WAIT_TIMEOUT) => {
                 // The session's lock_wait_timeout is still short.
@@ -50,38 +45,21 @@ impl Control {
         }
     }
 
-    /// As [`Control::set_read_only`], but starts again while a statement waits for a row lock.
+    /// As [`Control::set_read_only`], but breaks a deadlock that the server does not detect.
     ///
-    /// The `SET` waits for that statement, and the next statement of the lock's owner waits behind the `SET`. The server
-    /// does not detect this deadlock. Withdrawing the `SET` resolves it without an error for any client. The last
-    /// quarter of `bound` is one uninterrupted attempt.
+    /// The `SET` waits for a statement that waits for a row lock, and the next statement of the lock's owner waits behind
+    /// the `SET`. Repeating the `SET` does not help under contention, where this happens every time.
     pub(super) async fn set_read_only_under_load(
         &mut self,
         bound: Duration,
     ) -> Result<ReadOnlyOutcome, SqlError> {
-        let (client, end) = (self.mysql_client.clone(), until(bound));
-        let what = "withdrawing the wait for read_only";
-        loop {
-            let link = self.link()?;
-            let kill = format!("KILL QUERY {}", link.id());
-            let (outcome, is_withdrawn) = {
-                let closing = close(link, &client, end.saturating_duration_since(Instant::now()));
-                tokio::pin!(closing);
-                tokio::select! {
-                    biased;
-                    outcome = &mut closing => (outcome, false),
-                    Some(mut side) = Box::pin(row_lock_wait(&client, end - bound / 4)) => {
-                        (tokio::join!(closing, side.run(what, kill, end)).0, true)
-                    }
-                }
-            };
-            match &outcome {
-                Err(error) if is_withdrawn && error.is_code(INTERRUPTED) => continue,
-                // The KILL came too late for the SET, and must not hit a statement that matters.
-                Ok(_) if is_withdrawn => drop(link.run(what, "DO 1", until(bound)).await),
-                _ => {}
-            }
-            return self.closing_outcome(outcome);
+        let client = self.mysql_client.clone();
+        let breaking = Box::pin(break_deadlocks(&client, self.link()?.id(), until(bound / 2)));
+        let mut closing = Box::pin(self.set_read_only(bound));
+        tokio::select! {
+            biased;
+            outcome = &mut closing => outcome,
+            _ = breaking => closing.await,
         }
     }
 
@@ -118,19 +96,30 @@ impl Control {
     }
 }
 
-/// Returns a second connection as soon as a statement waits for a row lock, or `None` if none does until `end`.
-async fn row_lock_wait(client: &MysqlClient, end: Instant) -> Option<Link> {
-    sleep(ROW_LOCK_INTERVAL).await;
+/// While statements wait for row locks, ends the sessions that wait behind the session `closing`. The server would refuse
+/// their writes anyway, and their rollback releases their row locks.
+async fn break_deadlocks(client: &MysqlClient, closing: u32, end: Instant) -> Option<()> {
+    let what = "ending sessions that block the closing of writes";
+    sleep(2 * ROW_LOCK_INTERVAL).await;
     let mut side = client.open(Purpose::Reading, end).await.ok()?;
+    // D1: on MariaDB any other KILL could release a commit that waits for its acknowledgement.
+    let kill = if side.dialect().is_mariadb() { "KILL SOFT" } else { "KILL" };
+    let sql = format!(
+        "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'; \
+         SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> {closing} AND USER <> 'system user' \
+         AND STATE IN ('Waiting for global read lock', 'Waiting for backup lock')"
+    );
     while Instant::now() < end {
-        let sql = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
-        let sets = side.ask("looking for row lock waits", sql, end).await.ok()?;
+        let sets = side.ask(what, &sql, end).await.ok()?;
         if text(sets.first()?.first()?, 1)? != "0" {
-            return Some(side);
+            for id in sets.get(1)?.iter().filter_map(|row| text(row, 0)) {
+                // The session may have ended already.
+                let _ = side.run(what, format!("{kill} {id}"), end).await;
+            }
         }
         sleep(ROW_LOCK_INTERVAL).await;
     }
-    None
+    Some(())
 }
 
 async fn close(link: &mut Link, mysql_client: &MysqlClient, bound: Duration) -> Result<Vec<Rows>, SqlError> {
