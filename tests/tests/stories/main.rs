@@ -26,6 +26,7 @@ mod failover_commands;
 mod fencing;
 mod flow_control;
 mod follower_killed;
+mod forced_repair;
 mod form;
 mod go_guides;
 mod health;

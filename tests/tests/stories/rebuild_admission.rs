@@ -117,6 +117,7 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     ] {
         session.run(sql, SHORT).await?;
     }
+    story.some_more().await?;
     story.cluster.switch_off(empty)?;
     std::fs::remove_dir_all(story.cluster.node(empty)?.data())?;
     story.cluster.start_agent(empty)?;
@@ -124,16 +125,6 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     let hears = async || story.cluster.status(empty).await.ok()?.leader;
     story.cluster.wait_until(HEALS, "the empty node hears the leader", hears).await?;
     story.cluster.switch_off(lost)?;
-    let advice = "SET sql_log_bin = 0; XA ROLLBACK 'a'";
-    let advises = async || {
-        let status = xenon_tests::xenoncli(&story.cluster, leader, &["status", "-o", "json"]);
-        status.unwrap_or_else(|error| error.to_string()).contains(advice).then_some(())
-    };
-    story.cluster.wait_until(REBUILT, "the status asks for a decision on the branch", advises).await?;
-    let mut operator = story.cluster.admin(leader).await?;
-    for statement in advice.split("; ") {
-        operator.run(statement, SHORT).await?;
-    }
     story.rebuilt(empty, REBUILT).await?;
     ensure!(story.cluster.status(leader).await?.mysqld.starts == 2, "expected one restart of the primary");
     let branches: Vec<mysql_async::Row> = story.cluster.admin(empty).await?.rows("XA RECOVER", SHORT).await?;

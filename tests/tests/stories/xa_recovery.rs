@@ -58,27 +58,34 @@ async fn expect_everywhere(cluster: &LocalCluster, ids: &[u32], prepared: usize)
     Ok(())
 }
 
-/// MariaDB logs a one-phase commit without its XID, and a crash can leave it prepared. The test builds that state: the
-/// row is in the binary log and on the replicas, and the primary has it only in an unlogged branch.
+/// MariaDB logs a one-phase commit without its XID, and a crash leaves it prepared.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_possible_one_phase_commit_is_not_rolled_back_on_mariadb() -> Result<()> {
+async fn one_phase_commits_are_told_from_unlogged_branches_on_mariadb() -> Result<()> {
     let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
-    let primary = cluster.serve(COMES_UP).await?;
-    let mut admin = cluster.admin(primary).await?;
-    let insert = "INSERT INTO app.t VALUES (1)";
-    for statement in ["CREATE TABLE app.t (id INT PRIMARY KEY)", insert] {
-        admin.run(statement, HEALS).await?;
+    let mut primary = cluster.serve(COMES_UP).await?;
+    cluster.admin(primary).await?.run("CREATE TABLE app.t (id INT PRIMARY KEY)", HEALS).await?;
+    for (id, has_unlogged_branch, ids) in [(1, false, &[11][..]), (2, true, &[11, 12])] {
+        let mut admin = cluster.admin(primary).await?;
+        admin.run(&format!("INSERT INTO app.t VALUES ({id})"), HEALS).await?;
+        if has_unlogged_branch {
+            let branch = "SET sql_log_bin = 0; XA START 'u'; INSERT INTO app.t VALUES (99); XA END 'u'; XA PREPARE 'u'";
+            admin.run(branch, HEALS).await?;
+        }
+        let mut client = Sql::connect(&cluster.node(primary)?, &cluster.accounts().app).await?;
+        client
+            .run(&format!("XA START 'x'; UPDATE app.t SET id = id + 10 WHERE id = {id}; XA END 'x'"), HEALS)
+            .await?;
+        primary = crash_during(&cluster, primary, client, "XA COMMIT 'x' ONE PHASE".to_owned()).await?;
+        expect_everywhere(&cluster, ids, 0).await?;
     }
-    expect_everywhere(&cluster, &[1], 0).await?;
-    cluster.wait_for_successor(HEALS).await?;
-    for statement in
-        ["SET sql_log_bin = 0", "DELETE FROM app.t", "XA START 'x'", insert, "XA END 'x'", "XA PREPARE 'x'"]
-    {
-        admin.run(statement, HEALS).await?;
+    let logs = cluster
+        .nodes()
+        .iter()
+        .map(|node| std::fs::read_to_string(node.agent_log()))
+        .collect::<Result<String, _>>()?;
+    for decision in ["ran XA COMMIT 'x'", "ran XA ROLLBACK 'u'", "ran XA COMMIT 'xenon-redo'"] {
+        ensure!(logs.contains(decision), "no agent {decision}");
     }
-    cluster.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
-    expect_everywhere(&cluster, &[1], 0).await?;
-    cluster.wait_all_following(2, HEALS).await?;
     cluster.end()
 }
 

@@ -187,6 +187,19 @@ fn c5_a_leader_elected_by_the_witness_does_without_the_dead_one_before_its_marke
 }
 
 #[test]
+fn c5_two_of_three_servers_suffice_while_the_witness_still_votes() {
+    let mut node = Node::start("n1", record(1, None, Some(witnessed("n1 n2 n3 n4"))), "n4:1");
+    node.observe("n4:1").hear("n4", Message::TimeoutNow { term: 1, after: None }).frozen("n4:1");
+    for voter in ["n2", "n3"] {
+        node.hear(voter, Message::VoteReply { term: 2, refusal: None });
+    }
+    node.reply("n2", 1, "n4:1");
+    assert!(matches!(node.core.directive(), Directive::Lead { acknowledgements: 2, .. }));
+    node.witness_reply("n3", 1);
+    assert!(matches!(node.core.directive(), Directive::Lead { acknowledgements: 1, .. }));
+}
+
+#[test]
 fn c5_back_beside_a_witness_it_acknowledges_and_catches_up_before_it_votes() {
     let mut config = witnessed("n1 n2+ n3");
     config.id.version = 4;

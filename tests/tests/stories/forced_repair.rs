@@ -1,0 +1,123 @@
+//! C6, I8: the command that `status` prints opens a primary whose data conflicts with its logs.
+
+use anyhow::{Result, ensure};
+use std::time::Instant;
+use xenon_testkit::{Family, Fault, LocalCluster, Whom};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of, xenoncli};
+
+/// The repair must find the end of a row with any of these column types.
+const SCHEMA: &str = "CREATE TABLE app.orders (id INT PRIMARY KEY, code INT UNIQUE, note MEDIUMTEXT, \
+     a TINYINT DEFAULT 1, b SMALLINT DEFAULT 2, c MEDIUMINT DEFAULT 3, d BIGINT DEFAULT 4, e FLOAT DEFAULT 5, \
+     f DOUBLE DEFAULT 6, g DECIMAL(21, 5) DEFAULT 7, h BIT(11) DEFAULT 8, i DATE DEFAULT '2020-01-01', \
+     j TIME(1) DEFAULT '1:2:3', k DATETIME(6) DEFAULT NOW(6), l TIMESTAMP(3) DEFAULT NOW(3), m YEAR DEFAULT 2020, \
+     n CHAR(3) DEFAULT 'n', o CHAR(200) DEFAULT 'o', p VARCHAR(9) DEFAULT 'p', q VARCHAR(300) DEFAULT 'q', \
+     r ENUM('r') DEFAULT 'r', s SET('s') DEFAULT 's', t JSON, u INT AS (a + 1)) CHARSET utf8mb4; \
+     CREATE TABLE app.items (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES app.orders (id) ON DELETE CASCADE); \
+     CREATE TABLE app.keyless (n INT); INSERT INTO app.keyless VALUES (1), (1), (2); \
+     INSERT INTO app.orders (id, code) VALUES (1, 1), (2, 2), (3, 3), (4, 4); INSERT INTO app.items VALUES (3), (4)";
+const LOCAL_CHANGES: &str = "BEGIN; DELETE FROM app.orders WHERE id < 3; DELETE FROM app.keyless WHERE n = 2; \
+     INSERT INTO app.orders (id, code, note) VALUES (5, 50, 'stray'), (60, 6, 'stray'), (70, 7, 'stray'); COMMIT";
+/// Every transaction conflicts with the local changes. An idempotent applier would skip the updates.
+const ACKNOWLEDGED: &str = "UPDATE app.orders SET note = REPEAT('a', 100000), t = '[1]' WHERE id IN (1, 3); \
+     DELETE FROM app.orders WHERE id IN (2, 4); UPDATE app.orders SET code = 7 WHERE id = 3; \
+     ALTER TABLE app.orders ADD v INT; \
+     BEGIN; INSERT INTO app.orders (id, code) VALUES (5, 5), (6, 6); UPDATE app.orders SET id = 8 WHERE id = 5; COMMIT; \
+     XA START 'x'; UPDATE app.keyless SET n = n + 10; UPDATE app.keyless SET n = n + 10; XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'";
+
+async fn contents(cluster: &LocalCluster, node: usize) -> Result<Vec<Vec<mysql_async::Value>>> {
+    let (mut sql, mut all) = (cluster.admin(node).await?, Vec::new());
+    for table in ["orders", "items", "keyless"] {
+        let rows: Vec<mysql_async::Row> =
+            sql.rows(&format!("SELECT * FROM app.{table} ORDER BY 1"), HEALS).await?;
+        all.extend(rows.into_iter().map(mysql_async::Row::unwrap));
+    }
+    Ok(all)
+}
+
+/// Waits until `status` prints the command, checks its dry run, and runs it.
+async fn run_printed_command(story: &Story, node: usize, effect: &str) -> Result<()> {
+    let printed = async || {
+        let status = String::from_utf8(story.xenoncli(node, &["status"]).await.ok()?.stdout).ok()?;
+        let words: Vec<String> = status.split_whitespace().map(str::to_owned).collect();
+        words.windows(5).find(|it| it[0] == "xenoncli" && it[3] == "--confirm").map(|it| it[1..].to_vec())
+    };
+    let command = story.cluster.wait_until(HEALS, "status prints a command", printed).await?.value;
+    let plan = xenoncli(&story.cluster, node, &["cluster", "force-majority", "--dry-run"])?;
+    println!("{plan}");
+    ensure!(plan.contains(effect), "{plan}");
+    xenoncli(&story.cluster, node, &command.iter().map(String::as_str).collect::<Vec<_>>()).map(drop)
+}
+
+/// `before` and `after` surround the local changes on both replicas.
+async fn acknowledged_rows_win(family: Family, before: &str, after: &str) -> Result<()> {
+    let mut options = options_of(family, 3)?;
+    // MariaDB then splits the large transaction over several relay log files.
+    options.server_lines.push("max-relay-log-size=65536".to_owned());
+    let (story, primary) = Story::begin_with(options, COMES_UP).await?;
+    let (cluster, replicas) = (&story.cluster, [(primary + 1) % 3, (primary + 2) % 3]);
+    story.rejoin(xenon_election::Rejoin::Ask).await?;
+    cluster.admin(primary).await?.run(SCHEMA, HEALS).await?;
+    let initial = contents(cluster, primary).await?;
+    for node in replicas {
+        let has_rows = async || contents(cluster, node).await.ok().filter(|rows| *rows == initial);
+        cluster.wait_until(HEALS, "the replica has the initial rows", has_rows).await?;
+        // The agent may close the server in between.
+        let change = async || {
+            cluster.admin(node).await.ok()?.run(&format!("{before}{LOCAL_CHANGES}{after}"), HEALS).await.ok()
+        };
+        cluster.wait_until(HEALS, "the replica is changed", change).await?;
+    }
+    cluster.admin(primary).await?.run(ACKNOWLEDGED, HEALS).await?;
+    let expected = contents(cluster, primary).await?;
+    story.some_more().await?;
+    story.strike(Fault::Kill(primary, Whom::Both)).await?;
+
+    run_printed_command(&story, replicas[0], "overwritten").await?;
+    let chosen = cluster.wait_for_leader(HEALS).await?.value;
+    ensure!(contents(cluster, chosen).await? == expected, "the new primary differs from the lost one");
+    let other = 3 - primary - chosen;
+    let allow_rebuilds = async || story.rejoin(xenon_election::Rejoin::Auto).await.ok();
+    cluster.wait_until(HEALS, "rebuilds are automatic again", allow_rebuilds).await?;
+    story.rebuilt(other, REBUILT).await?;
+    ensure!(contents(cluster, other).await? == expected, "the rebuilt replica differs");
+    story.end(1, vec![primary]).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_with_all_appliers_stopped() -> Result<()> {
+    acknowledged_rows_win(
+        Family::MySql,
+        "SET sql_log_bin = 0; SET GLOBAL super_read_only = 0; ",
+        "; SET GLOBAL super_read_only = 1",
+    )
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_with_errant_rows_on_all_replicas() -> Result<()> {
+    acknowledged_rows_win(Family::MariaDb, "", "").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_with_all_appliers_stopped() -> Result<()> {
+    acknowledged_rows_win(Family::MariaDb, "SET sql_log_bin = 0; ", "").await
+}
+
+/// Without an error log, the agent has no evidence to decide the branch.
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_with_an_undecided_xa_branch() -> Result<()> {
+    let mut options = options_of(Family::MariaDb, 1)?;
+    options.server_lines.push("skip-log-error".to_owned());
+    let (story, node) = Story::begin_with(options, COMES_UP).await?;
+    let branch = "CREATE TABLE app.xa (id INT PRIMARY KEY); SET sql_log_bin = 0; \
+         XA START 'x'; INSERT INTO app.xa VALUES (1); XA END 'x'; XA PREPARE 'x'";
+    let mut session = story.cluster.admin(node).await?;
+    session.run(branch, HEALS).await?;
+    story.some_more().await?;
+    story.strike(Fault::Kill(node, Whom::Mysqld)).await?;
+    run_printed_command(&story, node, "'x'").await?;
+    story.served_again(Instant::now(), HEALS).await?;
+    let ids: Vec<u32> = story.cluster.admin(node).await?.rows("SELECT id FROM app.xa", HEALS).await?;
+    ensure!(ids == [1], "the branch was not committed");
+    story.end(0, Vec::new()).await.map(drop)
+}
