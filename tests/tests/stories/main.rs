@@ -35,6 +35,7 @@ mod host_setup;
 mod http;
 mod imported_dump;
 mod large;
+mod layouts;
 mod logical_copy;
 mod lost_acknowledgement;
 mod lost_rows;
