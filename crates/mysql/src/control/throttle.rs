@@ -6,6 +6,7 @@ use std::time::Duration;
 use xenon_plan::flow::{GroupCommit, Override};
 
 use crate::link::{Purpose, text, until};
+use crate::mariadb::locks::FLOW_CONTROL_LOCK;
 use crate::{MysqlClient, SqlError};
 
 const DELAY: &str = "@@global.binlog_group_commit_sync_delay";
@@ -55,8 +56,8 @@ impl MysqlClient {
     pub async fn hold_commits(&self, time: Duration, deadline: Duration) -> Result<(), SqlError> {
         let until = until(deadline);
         let sql = format!(
-            "SET SESSION wait_timeout = 1, max_statement_time = 1; BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; \
-             DO SLEEP({:.4}); BACKUP STAGE END",
+            "SET SESSION wait_timeout = 1, max_statement_time = 1; DO GET_LOCK('{FLOW_CONTROL_LOCK}', 1); \
+             BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; DO SLEEP({:.4}); BACKUP STAGE END",
             time.as_secs_f64()
         );
         let mut link = self.open(Purpose::Reading, until).await?;

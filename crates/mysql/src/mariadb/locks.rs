@@ -27,7 +27,10 @@ pub(crate) const SESSIONS: &str = "SELECT ID, USER, HOST, COMMAND, STATE, LEFT(I
 const HELD: &str = "SELECT THREAD_ID, REPLACE(LOCK_MODE, 'MDL_', ''), TABLE_SCHEMA, TABLE_NAME \
      FROM information_schema.METADATA_LOCK_INFO WHERE LOCK_TYPE = 'Table metadata lock' \
      OR LOCK_TYPE = 'Backup lock' AND LOCK_MODE REGEXP '_(FTWRL[12]|WAIT_FLUSH|WAIT_DDL|WAIT_COMMIT|BLOCK_DDL)$' \
+     OR LOCK_TYPE = 'User lock' AND TABLE_SCHEMA = 'xenon flow control' \
      LIMIT 10000";
+/// The user lock that marks the short-lived sessions of flow control in [`HELD`].
+pub(crate) const FLOW_CONTROL_LOCK: &str = "xenon flow control";
 /// Its folder, where it is not loaded.
 const PLUGIN_FOLDER: &str = "SELECT @@plugin_dir FROM DUAL WHERE NOT EXISTS \
      (SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'METADATA_LOCK_INFO')";
@@ -131,7 +134,9 @@ impl MysqlClient {
                 table: table.map(|table| (text(row, 2).unwrap_or_default(), table)),
             })
         };
-        Ok(rows.iter().filter_map(held).collect())
+        let mark = rows.iter().find(|row| text(row, 2).as_deref() == Some(FLOW_CONTROL_LOCK));
+        let throttling = mark.and_then(|row| text(row, 0));
+        Ok(rows.iter().filter(|row| text(row, 0) != throttling).filter_map(held).collect())
     }
 }
 
