@@ -132,6 +132,8 @@ impl DonorSnapshot {
         if !is_applier_settled && to_lock.iter().any(|table| !table.is_system) {
             return Err(Obstacle::ApplierBusy);
         }
+        // MySQL 8.0.20 rejects SHOW CREATE TRIGGER in the session that holds the global read lock.
+        let objects = Objects::read(&mut locked).await?;
         if !to_lock.is_empty() {
             let locks: Vec<_> = to_lock.iter().map(|table| format!("{} READ", table.name)).collect();
             locked.run(format!("LOCK TABLES {}", locks.join(","))).await?;
@@ -145,7 +147,7 @@ impl DonorSnapshot {
         }
         Ok(Self {
             position,
-            objects: Objects::read(guard).await?,
+            objects,
             locked: Reader { connection: locked, tables: to_lock },
             transaction: Reader { connection: transaction, tables: others },
         })
