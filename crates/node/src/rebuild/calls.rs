@@ -391,6 +391,10 @@ impl Rebuild {
         }
         // Of a server that does not answer nothing is known: then more is kept than need be.
         let mut known = cx.server.observed().map(|server| server.executed.clone()).unwrap_or_default();
+        // A copy from a lagging donor may not have caught up with the old data yet.
+        if let Some((_, leader)) = cx.core.followed() {
+            known = known.union(&leader.received.subtract(&journal.errant));
+        }
         let record = cx.core.record();
         if let Some(config) = record.config.as_ref().filter(|_| record.term > 0) {
             // Markers of terms that came to nothing are nobody's data.
