@@ -36,7 +36,7 @@ impl Pair {
         let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
         control.semi_sync_replica(true, LONG).await.unwrap();
         control
-            .point_at(&pair.address(), "repl", &pair.password, &PeerTls::new(ssl, None), true, LONG)
+            .point_at(&pair.address(), "repl", &pair.password, &PeerTls::new(ssl, false, None), true, LONG)
             .await
             .unwrap();
         control.start_replication(LONG).await.unwrap();

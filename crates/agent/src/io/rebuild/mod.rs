@@ -248,7 +248,10 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
             .map(|data_bytes| DonorFacts { data_bytes, ..facts })
     };
     let answer = match checked {
-        Ok(facts) => Reply::Ok(Response::Donor(facts)),
+        Ok(mut facts) => {
+            facts.data_bytes += copy::outside_bytes(context.mysqld_options(Some(data_dir))).await;
+            Reply::Ok(Response::Donor(facts))
+        }
         Err(why) => Reply::refused(
             why,
             "name another donor with --from; xenoncli doctor shows which nodes can be copied",
