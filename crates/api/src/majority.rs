@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use xenon_election::{ConfigId, NodeId, Position};
+use xenon_election::{ConfigId, GroupConfig, NodeId, Position};
 use xenon_gtid::{GtidSet, Uuid};
 
 /// What a member knows that is left.
@@ -12,6 +12,9 @@ pub struct SurvivorFacts {
     pub cluster: Option<Uuid>,
     /// Its list of members.
     pub config: ConfigId,
+    /// That list in full, for a chosen node that has missed it. A status leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members: Option<GroupConfig>,
     /// Its term.
     pub term: u64,
     /// The leader that it hears or is.

@@ -91,7 +91,10 @@ impl<'a> Survivors<'a> {
         // While a majority answers, a member that neither votes nor can lead, such as an idle node, must not block the choice.
         let has_majority = self.answering_voters().count() > self.voters.len() / 2;
         let with_data = self.facts.iter().filter(move |(id, facts)| {
-            let is_bystander = has_majority && facts.unfit.is_some() && !self.voters.contains_key(*id);
+            let is_bystander = has_majority
+                && facts.unfit.is_some()
+                && facts.repair.is_none()
+                && !self.voters.contains_key(*id);
             !facts.is_witness && !is_bystander
         });
         with_data.filter_map(|(id, facts)| Some((*id, *facts, facts.position.as_ref()?)))

@@ -73,6 +73,12 @@ impl Election {
     /// others while they can.
     fn is_reserve(&self, leader: &KnownLeader) -> bool {
         let rests = leader.info.reserves == Reserves::Rest && self.rules.keep(Rule::ErrantDoNotFollow);
-        rests && !self.record.errant.is_empty()
+        // MariaDB: resting restarts the receiver, which costs a stopped applier its acknowledged relay logs.
+        let must_go_on = self
+            .local
+            .server
+            .as_ref()
+            .is_some_and(|it| it.waits_for_one && it.cannot_apply && it.acknowledging);
+        rests && !self.record.errant.is_empty() && !must_go_on
     }
 }

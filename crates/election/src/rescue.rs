@@ -90,7 +90,8 @@ impl Election {
         let Some(Donor { id: from, position: theirs, is_dead }) = &rescue.donor else { return };
         // MariaDB resumes by position, so the other node would never receive what precedes the rescued transactions here.
         let is_mariadb = self.local.server.as_ref().is_some_and(|server| server.waits_for_one);
-        if is_mariadb && !theirs.lacks(position).is_empty() {
+        // A harmless transaction counts, too: it has taken the number of the first rescued one.
+        if is_mariadb && !theirs.data.contains_set(&position.data.subtract(&position.errant)) {
             return;
         }
         // T1: with a receiver that still runs it freezes first, and asks again.

@@ -2,7 +2,6 @@
 //! in no doubt.
 
 use super::BOUND;
-use crate::mysqld::MARKER;
 use crate::world::World;
 use crate::world::queue::{Happening, MS, SECOND, Us};
 use xenon_election::{Directive, Standing};
@@ -79,17 +78,19 @@ impl World {
             let directive = agent.core().directive();
             return Some(format!("{} does not follow {}: it has {directive:?}", node.id, source.id));
         }
-        let behind = source.mysqld.executed.subtract(&server.executed);
+        // A MariaDB replica that is already past a new leader's FLUSH never receives it. That costs no rows.
+        let passed = source.mysqld.binlog.iter().filter(|tx| tx.is_empty() && server.refuses(&tx.gtid));
+        let behind =
+            source.mysqld.executed.subtract(&server.executed).subtract(&passed.map(|tx| tx.gtid).collect());
         if !behind.is_empty() {
             return Some(format!("{} lacks {behind} of its leader {}", node.id, source.id));
         }
         // F2: a marker of a failed term is no history.
         let more = server.executed.subtract(&source.mysqld.executed);
         let more = self.history.clusters.iter().fold(more, |more, cluster| more.without_uuid(cluster));
-        // A MariaDB rescue may skip a marker. It changes no rows, and the leader's position covers it.
+        // A MariaDB rescue may skip a marker or a FLUSH. It changes no rows, and the leader's position covers it.
         let covered = self.shown(leader, &source.mysqld.executed);
-        let skipped =
-            server.binlog.iter().filter(|tx| tx.content & MARKER != 0 && covered.contains(&tx.gtid));
+        let skipped = server.binlog.iter().filter(|tx| tx.is_empty() && covered.contains(&tx.gtid));
         let more = more.subtract(&skipped.map(|tx| tx.gtid).collect());
         if !more.is_empty() {
             return Some(format!("{} has {more}, which its leader {} never took over", node.id, source.id));

@@ -26,7 +26,7 @@ impl World {
     /// Counts a command with which the operator accepts a risk to the data.
     pub(crate) fn note_decision(&mut self) {
         self.decisions += 1;
-        if self.decisions > 1 {
+        if self.decisions > if self.hidden_conflict { 2 } else { 1 } {
             self.history.broken("I8", "the status asks for a second decision".to_owned());
         }
     }

@@ -210,6 +210,10 @@ impl World {
         if server.hit_stray_row {
             (server.applier, server.applying) = (false, false);
             server.applier_error = "error 1062: Duplicate entry";
+            if self.leader() == Some(at) {
+                // I8: a conflict that appears only after the election needs a decision of its own.
+                self.hidden_conflict = true;
+            }
             self.tell(at, "mysqld", || format!("cannot apply {}: duplicate entry", tx.gtid));
             return self.wake_operation(at);
         }

@@ -159,6 +159,8 @@ pub(crate) struct World {
     status_read: Us,
     /// Number of commands with which the operator has chosen a primary.
     pub(crate) decisions: u64,
+    /// An elected leader's applier has stopped on a stray row.
+    pub(crate) hidden_conflict: bool,
     /// Everything is as it should be.
     pub(crate) settled: Option<Us>,
 }
@@ -200,6 +202,7 @@ impl World {
             awaits_primary: None,
             status_read: 0,
             decisions: 0,
+            hidden_conflict: false,
             settled: None,
         };
         for at in 0..count {

@@ -74,7 +74,8 @@ async fn acknowledged_rows_win(family: Family, before: &str, after: &str) -> Res
 
     run_printed_command(&story, replicas[0], "overwritten").await?;
     let chosen = cluster.wait_for_leader(HEALS).await?.value;
-    ensure!(contents(cluster, chosen).await? == expected, "the new primary differs from the lost one");
+    let (found, events) = (contents(cluster, chosen).await?, story.events(chosen).await?);
+    ensure!(found == expected, "the new primary has {found:?}\ninstead of {expected:?}\n{events:?}");
     let other = 3 - primary - chosen;
     let allow_rebuilds = async || story.rejoin(xenon_election::Rejoin::Auto).await.ok();
     cluster.wait_until(HEALS, "rebuilds are automatic again", allow_rebuilds).await?;

@@ -74,9 +74,12 @@ impl Control {
         let mut link = self.mysql_client.open(Purpose::Changing, until).await?;
         let mode = match link.dialect().is_mariadb() {
             true => "SET GLOBAL slave_exec_mode = IDEMPOTENT",
-            false => "SET GLOBAL super_read_only = 0; SET SESSION rbr_exec_mode = IDEMPOTENT",
+            // A format description makes MySQL expect a GTID.
+            false => {
+                "SET gtid_next = AUTOMATIC; SET GLOBAL super_read_only = 0; SET SESSION rbr_exec_mode = IDEMPOTENT"
+            }
         };
-        let begin = format!("SET SESSION sql_log_bin = 0; {mode}; {}; BEGIN", binlog_statement(format));
+        let begin = format!("SET SESSION sql_log_bin = 0; {}; {mode}; BEGIN", binlog_statement(format));
         link.run(WHAT, begin, until).await?;
         for events in statements {
             link.run(WHAT, binlog_statement(&events), until).await?;

@@ -12,7 +12,7 @@ use crate::server::op::Op;
 use crate::switchover::stop::ToStop;
 use std::collections::BTreeMap;
 use xenon_api::Reply;
-use xenon_election::{NodeId, State};
+use xenon_election::{Event, Message, NodeId, State};
 
 impl Node {
     pub(super) fn keep_maintenance(&mut self) {
@@ -44,6 +44,17 @@ impl Node {
         question: SurvivorQuestion,
         answers: BTreeMap<NodeId, SurvivorAnswer>,
     ) {
+        // C2: while no node campaigns, nothing else tells this node of a newer config.
+        let configs = answers.iter().filter_map(|(id, answer)| match answer {
+            SurvivorAnswer::Facts(facts) => Some((id.clone(), facts.members.clone()?)),
+            _ => None,
+        });
+        let known = self.core.record().config.as_ref();
+        let newer = configs
+            .filter(|(_, it)| known.is_some_and(|known| known.cluster == it.cluster && known.id < it.id));
+        if let Some((from, config)) = newer.max_by_key(|(_, config)| config.id) {
+            self.step(Event::Message { from, cluster: config.cluster, message: Message::Offer { config } });
+        }
         let own = self.survivor_facts();
         if let Some((decision, (ask, asker))) =
             on_survivors(&context!(self), &mut self.out, own, question, answers)

@@ -57,7 +57,11 @@ impl Node {
             counters: self.reports.counters(),
             unfit: self.core.unfit(),
             unfit_code: self.unfit_code(),
-            election: self.core.leader().is_none().then(|| Box::new(self.survivor_facts())),
+            election: self
+                .core
+                .leader()
+                .is_none()
+                .then(|| Box::new(SurvivorFacts { members: None, ..self.survivor_facts() })),
             errant: record.errant.clone(),
             doing: self.server.doing().to_vec(),
             warnings: warnings.iter().map(|warning| warning.message.clone()).collect(),

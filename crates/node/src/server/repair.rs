@@ -20,6 +20,8 @@ impl Server {
         } else if has_conflict || self.own_write_blocks_relay_log() {
             "local changes that conflict with the relay log are overwritten, and all other local changes stay"
                 .to_owned()
+        } else if precedes_replicated(&cx.core.record().errant, &server.executed) {
+            "its errant rows stay, and replication cannot deliver them".to_owned()
         } else {
             return None;
         };
@@ -43,4 +45,10 @@ impl Server {
         since.insert_range(server.server_uuid, None, mariadb::first_number(term).max(1), NUMBER_MAX);
         (mariadb::last_term(&own)? == term).then(|| own.intersect(&since))
     }
+}
+
+/// MariaDB resumes by position, so a replica that has a later transaction would never receive the errant ones.
+fn precedes_replicated(errant: &GtidSet, executed: &GtidSet) -> bool {
+    let last = |set: &GtidSet| mariadb::last_of_domains(set).iter().map(|last| last.number).max();
+    last(errant).is_some() && last(errant) < last(executed)
 }

@@ -108,6 +108,7 @@ impl Members {
         SurvivorFacts {
             cluster: config.map(|config| config.cluster),
             config: config.map(|config| config.id).unwrap_or_default(),
+            members: config.cloned(),
             term: record.term,
             leader: cx.core.leader().cloned(),
             is_disabled: cx.core.state() == xenon_election::State::Stopped,

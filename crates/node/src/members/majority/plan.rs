@@ -150,7 +150,9 @@ impl<'a> Left<'a> {
     fn first(&self, wanted: Option<&NodeId>) -> Result<&NodeId, Refusal> {
         let with_data = self.with_data()?;
         let survivors = self.survivors();
-        let Some(best) = survivors.best(Some(self.me)) else {
+        // The dry run of a repair must describe the node that the status names.
+        let preferred = self.repair_of(self.me).is_none().then_some(self.me);
+        let Some(best) = survivors.best(preferred) else {
             let ids: Vec<NodeId> = with_data.iter().map(|(id, ..)| (*id).clone()).collect();
             return Err(match ids.is_empty() {
                 true => {
