@@ -74,8 +74,8 @@ async fn acknowledged_rows_win(family: Family, before: &str, after: &str) -> Res
 
     run_printed_command(&story, replicas[0], "overwritten").await?;
     let chosen = cluster.wait_for_leader(HEALS).await?.value;
-    let (found, events) = (contents(cluster, chosen).await?, story.events(chosen).await?);
-    ensure!(found == expected, "the new primary has {found:?}\ninstead of {expected:?}\n{events:?}");
+    let found = contents(cluster, chosen).await?;
+    ensure!(found == expected, "the new primary has {found:?}\ninstead of {expected:?}");
     let other = 3 - primary - chosen;
     let allow_rebuilds = async || story.rejoin(xenon_election::Rejoin::Auto).await.ok();
     cluster.wait_until(HEALS, "rebuilds are automatic again", allow_rebuilds).await?;
@@ -100,7 +100,7 @@ async fn mariadb_with_errant_rows_on_all_replicas() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_mariadb_with_all_appliers_stopped() -> Result<()> {
+async fn mariadb_with_all_appliers_stopped() -> Result<()> {
     acknowledged_rows_win(Family::MariaDb, "SET sql_log_bin = 0; ", "").await
 }
 
