@@ -54,6 +54,7 @@ impl<'a> Left<'a> {
     pub(super) fn plan(&self, wanted: Option<&NodeId>) -> Result<MajorityPlan, Refusal> {
         self.ensure_deadlock()?;
         let keep = self.first(wanted)?;
+        self.ensure_all_follow_a_repair(keep)?;
         let lost = self.lost.iter().map(|(id, why)| LeftOrLost {
             node: id.clone(),
             is_lost: true,
@@ -75,6 +76,20 @@ impl<'a> Left<'a> {
             format!("{keep} is repaired first: {effect}. All other nodes are rebuilt from it")
         }));
         Ok(MajorityPlan { keep: keep.clone(), nodes, losses })
+    }
+
+    /// A repair is not logged. An agent of version 0.1.0, which reports no members, would not rebuild its node.
+    fn ensure_all_follow_a_repair(&self, keep: &NodeId) -> Result<(), Refusal> {
+        let older = self.with_data()?.into_iter().find(|(_, facts, _)| facts.members.is_none());
+        match older.filter(|_| self.repair_of(keep).is_some()) {
+            Some((id, ..)) => Err(Refusal::new(
+                format!(
+                    "{keep} needs a repair, and the agent of {id} is too old to rebuild its node afterwards"
+                ),
+                "upgrade that agent first",
+            )),
+            None => Ok(()),
+        }
     }
 
     fn repair_of(&self, id: &NodeId) -> Option<&str> {
@@ -391,6 +406,19 @@ mod tests {
             "n5 has more than n4, which lacks 2 of its transaction(s); try: go on with n5"
         );
         assert_eq!(asked(5, 5, &left, true).unwrap().lost(), [node(1), node(2), node(3)]);
+    }
+
+    #[test]
+    fn repair_is_refused_beside_an_older_agent() {
+        let broken = |has| SurvivorFacts {
+            unfit: Some("error 1062".to_owned()),
+            members: Some(voters(5)),
+            ..replica(has)
+        };
+        let chosen = SurvivorFacts { repair: Some("rows are overwritten".to_owned()), ..broken(7) };
+        let beside = |other| told(&asked(5, 5, &[(4, other), (5, chosen.clone())], true));
+        assert!(beside(broken(5)).starts_with("keep n5"));
+        assert!(beside(SurvivorFacts { members: None, ..broken(5) }).contains("the agent of n4 is too old"));
     }
 
     #[test]
