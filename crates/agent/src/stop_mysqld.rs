@@ -4,6 +4,7 @@ use crate::boot::mysql_client;
 use crate::io::process;
 use crate::storage::record::{Store, StoreError};
 use anyhow::{bail, ensure};
+use std::path::Path;
 use std::time::Duration;
 use xenon_config::Config;
 use xenon_mysql::{MysqlClient, Mysqld, ReadOnlyOutcome, SqlError};
@@ -32,7 +33,7 @@ pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
         return Ok(());
     };
     let pid = mysqld.pid();
-    match drain_commits(&client).await {
+    match drain_commits(&client, Path::new(&format!("/proc/{pid}/fd"))).await {
         Ok(()) => {
             tracing::info!("shutting down mysqld (process {pid})");
             mysqld.terminate(&client)?;
@@ -50,10 +51,10 @@ pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
 }
 
 /// D2: a shutdown reports success for commits that wait for a replica, so there must be none, and no new ones.
-async fn drain_commits(client: &MysqlClient) -> anyhow::Result<()> {
+async fn drain_commits(client: &MysqlClient, descriptors: &Path) -> anyhow::Result<()> {
     let source = match client.observe(QUERY_TIMEOUT).await {
-        // The server is still starting, or is shutting down already.
-        Err(SqlError::Unreachable { .. }) => return Ok(()),
+        // A server without sockets is starting or shutting down. Any other one may have clients that the agent cannot see.
+        Err(SqlError::Unreachable { .. }) if matches!(has_sockets(descriptors), Ok(false)) => return Ok(()),
         observed => observed?.semi_sync_source,
     };
     if source.is_some_and(|source| source.enabled) {
@@ -63,4 +64,50 @@ async fn drain_commits(client: &MysqlClient) -> anyhow::Result<()> {
         ensure!(source.is_none_or(|source| source.waiting_sessions == 0), "commits wait for a replica");
     }
     Ok(())
+}
+
+/// Searches a `/proc/PID/fd` directory. The standard streams do not count, because they can lead to the journal.
+fn has_sockets(descriptors: &Path) -> std::io::Result<bool> {
+    for entry in std::fs::read_dir(descriptors)? {
+        let path = entry?.path();
+        if ["0", "1", "2"].iter().any(|stream| path.ends_with(stream)) {
+            continue;
+        }
+        match std::fs::read_link(path) {
+            Ok(target) if target.to_string_lossy().starts_with("socket:") => return Ok(true),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::symlink;
+    use xenon_mysql::MysqlClientOptions;
+
+    #[tokio::test]
+    async fn an_unreachable_server_is_drained_only_if_it_has_no_sockets() {
+        // A bound port without a listener refuses connections.
+        let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+        reserved.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let descriptors = directory.path();
+        let client = MysqlClient::new(MysqlClientOptions {
+            host: "127.0.0.1".to_owned(),
+            port: reserved.local_addr().unwrap().port(),
+            socket: Some(descriptors.join("removed.sock")),
+            user: "admin".to_owned(),
+            password: "".into(),
+            connect_deadline: QUERY_TIMEOUT,
+        });
+        symlink("socket:[10]", descriptors.join("2")).unwrap();
+        symlink("ibdata1", descriptors.join("3")).unwrap();
+        drain_commits(&client, descriptors).await.unwrap();
+        assert!(drain_commits(&client, &descriptors.join("unreadable")).await.is_err());
+        symlink("socket:[11]", descriptors.join("12")).unwrap();
+        assert!(drain_commits(&client, descriptors).await.is_err());
+    }
 }
