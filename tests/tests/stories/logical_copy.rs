@@ -78,6 +78,8 @@ async fn rebuilds_backs_up_and_restores(mut options: Options) -> Result<()> {
     cluster.admin(primary).await?.run(&create, HEALS).await?;
     let old_file = directories[1].join("outside.ibd");
     std::fs::copy(directories[0].join("app/outside.ibd"), &old_file)?;
+    // A link file marks the stand-in as the replica's own.
+    std::fs::write(cluster.node(replica)?.data().join("outside.isl"), old_file.display().to_string())?;
 
     let term = cluster.status(primary).await?.view_id;
     let backup = cluster.folder().join("backup");

@@ -209,9 +209,17 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
             xenon_mysql::own_like(&copy, &like)?;
         }
         xenon_mysql::sync_all(&copy)?;
-        let external = ExternalFiles::find(&options, &layout.data, &stamp)?;
+        let (external, others) = ExternalFiles::find(&options, &layout.data, &stamp)?;
+        if let Some(file) = others.first() {
+            let line = format!(
+                "{} external tablespace(s) may belong to another server and stay in place, such as {}",
+                others.len(),
+                file.display()
+            );
+            let _ = tell.blocking_send(Told::Line(line));
+        }
         for file in external.kept() {
-            let line = format!("an old tablespace will be kept as {}: remove it afterwards", file.display());
+            let line = format!("an old tablespace will be kept as {}", file.display());
             let _ = tell.blocking_send(Told::Line(line));
         }
         Ok(CopyPaths { swap: Some(Swap::plan(layout, &copy, &stamp)?), had_data, executed, external })
