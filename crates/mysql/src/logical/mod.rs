@@ -8,6 +8,7 @@ mod catalog;
 mod connection;
 mod export;
 mod frame;
+mod json;
 mod load;
 mod objects;
 mod rows;

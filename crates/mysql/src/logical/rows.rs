@@ -4,6 +4,7 @@ use mysql_async::Row;
 use serde::{Deserialize, Serialize};
 
 use super::connection::{Connection, bytes, strings};
+use super::json;
 use crate::literal::identifier;
 use crate::{CopyError, SqlError};
 
@@ -15,9 +16,9 @@ enum Encoding {
     Text,
     /// Read as a DOUBLE, because the server prints only six digits of a FLOAT.
     Float,
-    /// The number of an ENUM or SET value, because labels can be empty or numeric.
+    /// The number of an ENUM or SET value, because labels can be empty or numeric. The checksum also covers the label.
     Ordinal,
-    /// MySQL's binary JSON. Parsing normalises its numbers, so the checksum covers only whether it is NULL.
+    /// MySQL's binary JSON. The checksum ignores how its numbers are spelled.
     Json,
 }
 
@@ -54,6 +55,8 @@ pub(super) struct RowFormat {
 pub(super) struct Checksum {
     rows: u64,
     sum: u64,
+    /// One sum for each column, to name those that differ.
+    columns: Vec<u64>,
 }
 
 impl RowFormat {
@@ -70,13 +73,16 @@ impl RowFormat {
         Ok(Self { table: table.to_owned(), columns: rows.iter().filter_map(column).collect() })
     }
 
+    /// Selects the columns, followed by the labels of the ENUM and SET columns.
     pub(super) fn select(&self) -> String {
         let expression = |Column { name, encoding, .. }: &Column| match encoding {
             Encoding::Float => format!("{name} * 1e0"),
             Encoding::Ordinal => format!("CAST({name} AS UNSIGNED)"),
             Encoding::Bytes | Encoding::Text | Encoding::Json => name.clone(),
         };
-        let expressions: Vec<_> = self.columns.iter().map(expression).collect();
+        let mut expressions: Vec<_> = self.columns.iter().map(expression).collect();
+        let labelled = self.columns.iter().filter(|column| column.encoding == Encoding::Ordinal);
+        expressions.extend(labelled.map(|column| column.name.clone()));
         format!("SELECT SQL_NO_CACHE {} FROM {}", expressions.join(","), self.table)
     }
 
@@ -97,6 +103,7 @@ impl RowFormat {
                 (None, _) => sql.extend_from_slice(b"NULL"),
                 (Some(number), Encoding::Ordinal) => sql.extend_from_slice(number),
                 (Some(value), Encoding::Bytes) => append_literal(b"_binary'", value, sql),
+                (Some(value), Encoding::Json) => json::append(value, sql),
                 (Some(value), _) => append_literal(b"'", value, sql),
             }
         }
@@ -104,20 +111,42 @@ impl RowFormat {
     }
 
     pub(super) fn add_to(&self, checksum: &mut Checksum, row: &Row) {
-        let mut crc = 0;
-        for (index, column) in self.columns.iter().enumerate() {
-            let value =
-                bytes(row, index).map(|value| if column.encoding == Encoding::Json { &[] } else { value });
-            let length = value.map_or(u64::MAX, |value| value.len() as u64);
-            crc = crc32c::crc32c_append(crc, &length.to_be_bytes());
-            crc = crc32c::crc32c_append(crc, value.unwrap_or_default());
+        self.add_values(checksum, |index| bytes(row, index));
+    }
+
+    fn add_values<'a>(&self, checksum: &mut Checksum, value: impl Fn(usize) -> Option<&'a [u8]>) {
+        checksum.columns.resize(self.columns.len(), 0);
+        let mut labels = self.columns.len()..;
+        let mut row_crc = 0;
+        for (index, (column, sum)) in self.columns.iter().zip(&mut checksum.columns).enumerate() {
+            let crc = match column.encoding {
+                Encoding::Json => extend_crc(0, value(index).map(json::normalize).as_deref()),
+                Encoding::Ordinal => extend_crc(extend_crc(0, value(index)), labels.next().and_then(&value)),
+                Encoding::Bytes | Encoding::Text | Encoding::Float => extend_crc(0, value(index)),
+            };
+            *sum = sum.wrapping_add(u64::from(crc));
+            row_crc = crc32c::crc32c_append(row_crc, &crc.to_be_bytes());
         }
         checksum.rows += 1;
-        checksum.sum = checksum.sum.wrapping_add(crc.into());
+        checksum.sum = checksum.sum.wrapping_add(u64::from(row_crc));
+    }
+
+    fn differing_columns(&self, one: &Checksum, other: &Checksum) -> Vec<&str> {
+        self.columns
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| one.columns.get(*index) != other.columns.get(*index))
+            .map(|(_, column)| column.name.as_str())
+            .collect()
     }
 }
 
-fn append_literal(opening: &[u8], value: &[u8], sql: &mut Vec<u8>) {
+fn extend_crc(crc: u32, value: Option<&[u8]>) -> u32 {
+    let length = value.map_or(u64::MAX, |value| value.len() as u64);
+    crc32c::crc32c_append(crc32c::crc32c_append(crc, &length.to_be_bytes()), value.unwrap_or_default())
+}
+
+pub(super) fn append_literal(opening: &[u8], value: &[u8], sql: &mut Vec<u8>) {
     sql.extend_from_slice(opening);
     for &byte in value {
         if matches!(byte, b'\'' | b'\\') {
@@ -148,10 +177,34 @@ impl TableCheck {
         if found == self.checksum {
             return Ok(());
         }
+        let columns = self.format.differing_columns(&found, &self.checksum).join(", ");
+        let place = if columns.is_empty() { columns } else { format!(" in column(s) {columns}") };
         let why = format!(
-            "the {} loaded row(s) differ from the donor's {}; use a physical copy method",
+            "the {} loaded row(s) differ from the donor's {}{place}; use a physical copy method",
             found.rows, self.checksum.rows
         );
         Err(CopyError::impossible(&connection.what, why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_label_or_document_names_its_column() {
+        let column = |name: &str, encoding| Column { name: name.to_owned(), encoding, generated: false };
+        let columns = vec![column("e", Encoding::Ordinal), column("j", Encoding::Json)];
+        let format = RowFormat { table: "t".to_owned(), columns };
+        assert_eq!(format.select(), "SELECT SQL_NO_CACHE CAST(e AS UNSIGNED),j,e FROM t");
+        let sum = |row: [&'static str; 3]| {
+            let mut checksum = Checksum::default();
+            format.add_values(&mut checksum, |index| Some(row[index].as_bytes()));
+            checksum
+        };
+        let donor = sum(["1", "[1.50]", "😀"]);
+        assert_eq!(donor, sum(["1", "[1.5]", "😀"]));
+        assert_eq!(format.differing_columns(&donor, &sum(["1", "[1.5]", "?"])), ["e"]);
+        assert_eq!(format.differing_columns(&donor, &sum(["1", "[1.6]", "😀"])), ["j"]);
     }
 }

@@ -68,7 +68,7 @@ async fn waits_for_xa_detects_damage_and_gives_way_to_ddl() -> Result<()> {
     ensure!(error.contains("truncated"), "{error}");
     stream[row] = b'o';
     let error = load_error(&cluster, &stream).await?;
-    ensure!(error.contains("`app`.`t`") && error.contains("differ"), "{error}");
+    ensure!(error.contains("`app`.`t`") && error.contains("in column(s) `v`"), "{error}");
 
     // The table is larger than the export's queue, which nobody reads meanwhile.
     sql.run("INSERT INTO app.t SELECT REPEAT('x', 1 << 20) FROM app.seq_1_to_20", HEALS).await?;
