@@ -81,6 +81,8 @@ async fn mha_scripts_move_the_address_fence_and_report() -> Result<()> {
             let _ = stream.write_all(b"SSH-2.0-mock\r\n").await;
         }
     });
+    // The address script reports a failure, so the shutdown script decides.
+    std::fs::write(directory.path().join(format!("fail-{}", nodes[old].address)), "")?;
     story.served_again(lose_host(&story, old)?, HEALS).await?;
     held_by(cluster.wait_for_leader(HEALS).await?.value).await?;
     let target = format!("host={0} ip={0} port={1} ", nodes[old].address, nodes[old].mysql_port);

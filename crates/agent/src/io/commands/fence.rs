@@ -50,7 +50,8 @@ impl Fencer {
     }
 }
 
-/// Runs the configured commands in order, until one fails.
+/// Runs the configured commands in order, until one fails. The address script often fails on a host that needs a
+/// power-off, so its result counts only if it is the only command.
 async fn fence(
     context: &Context,
     target: &MemberServer,
@@ -62,6 +63,7 @@ async fn fence(
     commands.extend(
         settings.fence_command.command().map(|line| ("failover.fence-command", ShellCommand::new(line))),
     );
+    let is_only_command = commands.len() == 1;
     for (key, mut command) in commands {
         command.environment.extend([
             ("XENON_EVENT", "fence".to_owned()),
@@ -77,6 +79,9 @@ async fn fence(
             Err(failure) => {
                 let reason = format!("{key}: {failure}");
                 context.events.push(EventKind::Hook, reason.clone());
+                if key == mha::ADDRESS_SCRIPT && !is_only_command {
+                    continue;
+                }
                 return Err(reason.replace(char::is_control, " ").chars().take(REASON_MAX).collect());
             }
         }

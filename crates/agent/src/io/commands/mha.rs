@@ -10,6 +10,8 @@ use xenon_config::{Config, Mha};
 use xenon_election::NodeId;
 use xenon_node::MemberServer;
 
+/// The configuration key of the script that moves the address.
+pub(super) const ADDRESS_SCRIPT: &str = "mha.master-ip-failover-script";
 /// The time allowed for a name lookup, and for the greeting of an SSH server.
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The exit code with which a script lets the failover proceed although it has not done everything.
@@ -76,10 +78,7 @@ pub(super) async fn fence_commands(mha: &Mha, target: &MemberServer) -> Vec<(&'s
     let host = Host::resolve(target).await;
     let has_ssh = host.answers_ssh(mha).await;
     if let Some(script) = address {
-        commands.push((
-            "mha.master-ip-failover-script",
-            stop(mha, script, has_ssh, host.arguments(mha, "orig_master_")),
-        ));
+        commands.push((ADDRESS_SCRIPT, stop(mha, script, has_ssh, host.arguments(mha, "orig_master_"))));
     }
     if let Some(script) = shutdown {
         let mut arguments = host.arguments(mha, "");
