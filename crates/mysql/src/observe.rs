@@ -355,6 +355,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn read_only_is_a_number_or_a_word() {
+        for value in ["1", "ON", "on", "NO_LOCK", "NO_LOCK_NO_ADMIN"] {
+            assert!(is_on(value), "{value}");
+        }
+        for value in ["0", "OFF", "NO", ""] {
+            assert!(!is_on(value), "{value}");
+        }
+    }
+
+    #[test]
     fn filters_of_the_servers_own_schemas() {
         for (name, own) in [
             ("mysql", true),

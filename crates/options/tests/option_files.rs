@@ -1,7 +1,7 @@
 //! Every option file that the repository shows or installs is the recommended one.
 
 use xenon_options::Flavor::{MariaDb, MySql, MySql57};
-use xenon_options::{SETTINGS, deviations};
+use xenon_options::{SETTINGS, deviations, error_for};
 
 const MYSQL: &str = include_str!("../../../docs/samples/mysql.cnf");
 
@@ -38,4 +38,11 @@ fn every_recommendation_passes_its_own_check() {
         assert!(setting.accepts(setting.value) && !setting.risk.is_empty(), "{setting:?}");
         assert!(setting.in_file.iter().all(|flavor| setting.flavors.contains(flavor)), "{setting:?}");
     }
+}
+
+#[test]
+fn a_binary_log_inside_innodb_is_an_error() {
+    let error = |value: &str| error_for("binlog_storage_engine", value);
+    assert!(error("innodb").is_some_and(|setting| setting.flavors.contains(&MariaDb)));
+    assert!(error("").is_none() && error("NULL").is_none());
 }

@@ -33,6 +33,8 @@ const KILLED: Duration = Duration::from_secs(10);
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
 /// A request that forms a cluster, or changes its members, is answered within this.
 const CHANGE: Duration = Duration::from_secs(30);
+/// Generous, because a late answer fails a test. `statuses` has a short deadline, for agents that may hang.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What to make.
 #[derive(Debug, Clone)]
@@ -441,7 +443,7 @@ impl LocalCluster {
     /// # Errors
     /// Its agent does not answer.
     pub async fn status(&self, index: usize) -> Result<NodeStatus> {
-        self.caller.status(&self.node(index)?.endpoint, Duration::from_secs(1)).await
+        self.caller.status(&self.node(index)?.endpoint, STATUS_TIMEOUT).await
     }
 
     /// Makes one cluster of all nodes; returns when the first agent has taken it on.
