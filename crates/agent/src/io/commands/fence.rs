@@ -73,13 +73,15 @@ async fn fence(
             ("XENON_OLD_HOST", host_of(&target.node)),
             ("XENON_OLD_MYSQL_PORT", target.mysql_port.to_string()),
         ]);
-        match run_within_lease(command, Duration::from_millis(settings.fence_timeout_ms), lease.clone()).await
-        {
+        let is_optional = key == mha::ADDRESS_SCRIPT && !is_only_command;
+        // The timeout covers the whole attempt, so a script that hangs must leave time for the power-off.
+        let timeout_ms = settings.fence_timeout_ms / if is_optional { 3 } else { 1 };
+        match run_within_lease(command, Duration::from_millis(timeout_ms), lease.clone()).await {
             Ok(output) => context.events.push(EventKind::Hook, format!("{key} done {output}").trim_end()),
             Err(failure) => {
                 let reason = format!("{key}: {failure}");
                 context.events.push(EventKind::Hook, reason.clone());
-                if key == mha::ADDRESS_SCRIPT && !is_only_command {
+                if is_optional {
                     continue;
                 }
                 return Err(reason.replace(char::is_control, " ").chars().take(REASON_MAX).collect());
