@@ -1,4 +1,4 @@
-//! The candidate's side: pre-vote (V1), the campaign (V2), and giving way to a node that has more (V7).
+//! The candidate's side of an election: pre-vote (V1), campaign (V2), and deferring to a more recent node (V7).
 
 use crate::core::{Election, Out, Role};
 use crate::effect::{Delay, Effect, Note};
@@ -14,49 +14,47 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Candidate {
     pub(crate) stage: Stage,
-    /// T1, T2, V7: it campaigns because another node asked it to.
+    /// T1, T2, V7: another node requested this campaign.
     pub(crate) told: bool,
 }
 
-/// How far the candidate has come.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
-    /// Pre-vote: who said yes.
+    /// Collecting pre-votes. `doubtful` ones come from voters that may have lost transactions (S3).
     Asking { granted: BTreeSet<NodeId>, doubtful: BTreeSet<NodeId> },
     /// Term and own vote saved; the local server is being frozen.
     Freezing { ticket: Ticket },
-    /// Votes are being asked for.
+    /// Collecting votes.
     Voting {
         position: Position,
         granted: BTreeSet<NodeId>,
         doubtful: BTreeSet<NodeId>,
-        /// T1: the receiver still runs, and replicates from that node, whose vote says that nothing more comes from
-        /// there; without it no majority is enough before the receiver has stopped.
+        /// T1: the old primary, if the receiver is still connected to it. Its vote proves that nothing more will
+        /// arrive, so a majority counts only with that vote.
         unfrozen: Option<OldPrimary>,
-        /// W2.
+        /// W2: the state of fetching missing transactions from a voter that refused.
         rescue: Box<Rescue>,
     },
 }
 
-/// T1: who hands over to this candidate.
+/// T1: the node that hands over to this candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct OldPrimary {
     id: NodeId,
-    /// [`FinalSet::served`].
+    /// The candidate may open before it writes its marker ([`FinalSet::served`]).
     pub(crate) served: bool,
 }
 
-/// What the votes in hand amount to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Count {
+enum Tally {
     Elected,
-    /// A majority, but too many of it may have lost what they acknowledged (S3): these voters are missing.
+    /// A majority has voted, but too much of it is in doubt (S3). These voters must vote too.
     WaitsFor(Vec<NodeId>),
     TooFew,
 }
 
 impl Election {
-    /// Nobody was heard for the election timeout.
+    /// Starts a pre-vote, because no leader was heard for the election timeout.
     pub(crate) fn on_election_timer(&mut self, out: &mut Out) {
         if !self.enabled || matches!(self.role, Role::Leader(_)) || self.record.config.is_none() {
             return;
@@ -65,11 +63,11 @@ impl Election {
             || matches!(&self.role, Role::Candidate(Candidate { stage: Stage::Freezing { .. }, .. }))
             || self.is_rescuing()
         {
-            // A server that cannot be frozen cannot win either: another term would only take the next leader down. The
-            // freeze ends with an answer, good or bad, and so does a rescue.
+            // A node cannot win before its server is frozen, so another term would only depose the next leader. A
+            // freeze and a rescue always end with a result.
             return out.arm(Timer::Election, Delay::Election { rank: 1 });
         }
-        // Whatever was under way has taken too long.
+        // Any campaign in progress has timed out.
         self.role = Role::Follower;
         if let Some(why) = self.unfit() {
             if self.is_voter() && !self.is_paused() && !self.is_witness() {
@@ -121,7 +119,7 @@ impl Election {
             Some(refusal) => {
                 out.note(Note::VoteRefused { from: from.clone(), term: asked, why: refusal.to_string() });
                 if refusal == Refusal::NotVoter {
-                    self.teach_config(&from, out);
+                    self.send_config(&from, out);
                 }
             }
             None => {
@@ -137,7 +135,7 @@ impl Election {
         Stage::Asking { granted, doubtful }
     }
 
-    /// S3 holds for the own vote, too.
+    /// Adds this node's own vote, to which S3 also applies.
     fn own_vote(&self, granted: &mut BTreeSet<NodeId>, doubtful: &mut BTreeSet<NodeId>) {
         let doubts = self.record.possible_loss.is_some() && self.rules.keep(Rule::WeighPossibleLoss);
         if doubts {
@@ -152,29 +150,30 @@ impl Election {
             return;
         };
         match self.count(granted, doubtful) {
-            Count::Elected => self.campaign("a majority granted pre-votes".to_owned(), false, out),
-            Count::WaitsFor(missing) => self.tell_missing(&missing, out),
-            Count::TooFew => {}
+            Tally::Elected => self.campaign("a majority granted pre-votes".to_owned(), false, out),
+            Tally::WaitsFor(missing) => self.warn_missing_voters(&missing, out),
+            Tally::TooFew => {}
         }
     }
 
-    /// V6, S3: what was acknowledged is held by one of every majority that has lost nothing, and by one of all voters.
-    fn count(&self, granted: &BTreeSet<NodeId>, doubtful: &BTreeSet<NodeId>) -> Count {
-        let Some(config) = self.config() else { return Count::TooFew };
+    /// V6, S3: requires a majority that has lost nothing, or all voters. Either includes a holder of every acknowledged
+    /// transaction.
+    fn count(&self, granted: &BTreeSet<NodeId>, doubtful: &BTreeSet<NodeId>) -> Tally {
+        let Some(config) = self.config() else { return Tally::TooFew };
         let all = granted.len() + doubtful.len();
-        // C6: a voter that has yet to hear of the forced config votes as ever.
+        // C6: a voter that does not know the forced config yet does not mark its vote as doubtful.
         let needs_all = self.record.possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.forced);
         if granted.len() >= config.majority() && !needs_all || all >= config.voters().count() {
-            return Count::Elected;
+            return Tally::Elected;
         }
         if all < config.majority() {
-            return Count::TooFew;
+            return Tally::TooFew;
         }
         let missing = config.voters().filter(|id| !granted.contains(id) && !doubtful.contains(id));
-        Count::WaitsFor(missing.cloned().collect())
+        Tally::WaitsFor(missing.cloned().collect())
     }
 
-    fn tell_missing(&self, missing: &[NodeId], out: &mut Out) {
+    fn warn_missing_voters(&self, missing: &[NodeId], out: &mut Out) {
         let names: Vec<_> = missing.iter().map(NodeId::as_str).collect();
         out.warning(format!(
             "no leader is elected: too many of the voters that answer may have lost what they acknowledged; {} must \
@@ -183,10 +182,10 @@ impl Election {
         ));
     }
 
-    /// V2: save term+1 and the own vote → stop the receiver → read the position → ask. `told`: the leader that gives
-    /// way has asked for it, or a candidate that found this node ahead.
+    /// V2: saves the next term and this node's vote, stops the receiver, reads the position, then requests votes.
+    /// `told` means that a departing leader or a less recent candidate requested the campaign.
     pub(crate) fn campaign(&mut self, why: String, told: bool, out: &mut Out) {
-        let unfit = if told { self.unfit_whatever_its_priority() } else { self.unfit() };
+        let unfit = if told { self.unfit_ignoring_priority() } else { self.unfit() };
         if let Some(why) = unfit {
             return out.note(Note::MayNotCampaign { why });
         }
@@ -205,25 +204,25 @@ impl Election {
             return self.campaign_at(Ok(self.position_hint().unwrap_or_default()), None, out);
         }
         out.0.push(Effect::Freeze { ticket, spare: None });
-        // A receiver may take a second to leave a lost host, here and there.
+        // Voters freeze in parallel, because a receiver may take a second to disconnect from a lost host.
         self.ask_votes(&self.other_voters(), Position::default(), true, out);
     }
 
-    /// T1: the old primary `from` has closed writes and drained them, and its final `set` is applied here. Stopping
-    /// the receiver first would take longer than all the rest of the handover.
+    /// T1: campaigns after applying the final set of the drained old primary `from`. The receiver keeps running if that
+    /// is safe, because stopping it takes longer than the rest of the handover.
     pub(crate) fn campaign_for_handover(&mut self, from: NodeId, last: FinalSet, out: &mut Out) {
         let FinalSet { set, served, .. } = last;
         let why = "handover: all transactions of the old primary are applied".to_owned();
-        let hangs_on_it = |core: &Election| {
+        let final_set_if_connected = |core: &Election| {
             let (leader, server) = (core.leader.as_ref()?, core.local.server.as_ref()?);
             let source = server.receives_from.filter(|uuid| leader.info.server_uuid == Some(*uuid));
             let is_all =
                 leader.id == from && set.contains_set(&server.received.subtract(&core.local.harmless));
-            // MariaDB: a FLUSH there may arrive here yet, after the others have forgotten it as none of the leader's.
+            // MariaDB: a FLUSH on the old primary could still arrive here after the other nodes have removed it.
             source.filter(|_| is_all && !server.waits_for_one).map(|_| set.union(&server.received))
         };
-        let set = match hangs_on_it(self) {
-            Some(set) if self.unfit_whatever_its_priority().is_none() => set,
+        let set = match final_set_if_connected(self) {
+            Some(set) if self.unfit_ignoring_priority().is_none() => set,
             _ => return self.campaign(why, true, out),
         };
         let Some(cluster) = self.config().map(|config| config.cluster) else { return };
@@ -241,8 +240,8 @@ impl Election {
         self.campaign_at(Ok(position), Some(OldPrimary { id: from, served }), out);
     }
 
-    /// T1: the old primary's vote has not come. Then as any candidate does.
-    pub(crate) fn freeze_after_all(&mut self, out: &mut Out) {
+    /// T1: falls back to an ordinary campaign when the old primary's vote does not arrive.
+    pub(crate) fn fall_back_to_freeze(&mut self, out: &mut Out) {
         let Role::Candidate(Candidate { stage: Stage::Voting { unfrozen: Some(_), .. }, told }) = &self.role
         else {
             return;
@@ -253,7 +252,7 @@ impl Election {
         out.0.push(Effect::Freeze { ticket, spare: None });
     }
 
-    /// The own position is known and can grow no more.
+    /// Requests votes, now that this node's position is known and can no longer grow.
     pub(crate) fn campaign_at(
         &mut self,
         position: Result<Position, String>,
@@ -280,10 +279,10 @@ impl Election {
         let elects_alone = |old: &&OldPrimary| {
             let with_it = granted.iter().chain([&old.id]).cloned().collect();
             let is_needed = old.served && self.rules.keep(Rule::SourceVotesFirst);
-            is_needed && self.count(&with_it, &doubtful) == Count::Elected
+            is_needed && self.count(&with_it, &doubtful) == Tally::Elected
         };
         let voters = match unfrozen.as_ref().filter(elects_alone) {
-            // T1: no majority is enough without it, and another voter would freeze and save while clients wait.
+            // T1: this vote is required anyway. Other voters would freeze and save while clients wait.
             Some(old) => vec![old.id.clone()],
             None => self.other_voters(),
         };
@@ -294,7 +293,7 @@ impl Election {
         self.count_votes(out);
     }
 
-    /// Gives whether another node has told this one to campaign.
+    /// Sends the vote requests, and returns whether another node requested this campaign.
     fn ask_votes(&self, voters: &[NodeId], position: Position, only_freeze: bool, out: &mut Out) -> bool {
         let config = self.config().map(|config| config.id).unwrap_or_default();
         let term = self.record.term;
@@ -347,13 +346,13 @@ impl Election {
                 if let Refusal::Behind { mine: theirs, can_campaign: true, .. } = &refusal
                     && position.recency(theirs) == Recency::Behind
                 {
-                    // V7: the node that has more campaigns next, at once. Strictly more, so this cannot go in circles.
+                    // V7: the voter campaigns next, at once. It is strictly more recent, so this cannot cycle.
                     out.send(&from, Message::TimeoutNow { term, after: None });
                     self.role = Role::Follower;
                     out.arm(Timer::Election, Delay::Election { rank: 1 });
                 }
                 if refusal == Refusal::NotVoter {
-                    self.teach_config(&from, out);
+                    self.send_config(&from, out);
                 }
                 self.consider_rescue(out);
             }
@@ -369,7 +368,7 @@ impl Election {
             return;
         };
         match self.count(granted, doubtful) {
-            Count::Elected => {
+            Tally::Elected => {
                 let has_voted = |id: &NodeId| granted.contains(id) || doubtful.contains(id);
                 if unfrozen.as_ref().is_some_and(|old| !has_voted(&old.id))
                     && self.rules.keep(Rule::SourceVotesFirst)
@@ -378,8 +377,8 @@ impl Election {
                 }
                 self.become_leader(position.clone(), unfrozen.clone(), out);
             }
-            Count::WaitsFor(missing) => self.tell_missing(&missing, out),
-            Count::TooFew => {}
+            Tally::WaitsFor(missing) => self.warn_missing_voters(&missing, out),
+            Tally::TooFew => {}
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The state machine's body: state, dispatch, and what every step ends with.
+//! The election state machine: its state, event dispatch, and the save that ends a step.
 
 use crate::candidate::Candidate;
 use crate::effect::{Delay, Directive, Effect, KnownLeader, Note, Refused};
@@ -10,15 +10,15 @@ use crate::message::{FinalSet, Message, Refusal};
 use crate::position::{Led, Position};
 use crate::possible_loss::Recovery;
 use crate::record::Record;
-use crate::rescue::Rescues;
-use crate::reserves::Rest;
+use crate::rescue::RescueBackoff;
+use crate::reserves::AckCutoff;
 use crate::rules::{Rule, Rules};
-use crate::voter::{Asker, Freezing};
+use crate::voter::{Freezing, VoteRequest};
 use crate::yielding::YieldAttempts;
 use std::collections::BTreeMap;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// One node's part in the election. A value: clone it, compare it, hash it.
+/// One node's election state. It can be cloned, compared and hashed, so a model checker can explore it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Election {
     pub(crate) id: NodeId,
@@ -26,11 +26,11 @@ pub struct Election {
     pub(crate) record: Record,
     /// The record changed in this step.
     pub(crate) dirty: bool,
-    /// T1: what is on disk, where that is a term ahead of `record`.
+    /// T1: the record on disk, if it is one term ahead of `record`.
     pub(crate) saved_ahead: Option<Box<Record>>,
     /// Term and vote as they are on disk.
     pub(crate) promised: (Term, Option<NodeId>),
-    /// The record on disk is older than ours, and why.
+    /// The error of the last save, while the record on disk is out of date.
     pub(crate) unsaved: Option<String>,
     pub(crate) enabled: bool,
     pub(crate) role: Role,
@@ -38,54 +38,54 @@ pub struct Election {
     pub(crate) leader: Option<KnownLeader>,
     /// F2, MariaDB: the term and the transactions of the last leader that this node followed.
     pub(crate) last_leader_had: Option<(Term, GtidSet)>,
-    /// A leader was heard within T (V1).
+    /// A leader was heard within the election timeout T (V1).
     pub(crate) leader_fresh: bool,
-    /// Pre-votes that get a yes as soon as the leader is no longer fresh.
-    pub(crate) patient: BTreeMap<NodeId, Term>,
-    /// V1: this agent has just started, and may have answered a leader within T before.
+    /// Pre-votes to grant as soon as the leader is no longer fresh.
+    pub(crate) deferred_pre_votes: BTreeMap<NodeId, Term>,
+    /// V1: the agent has just started, and may have answered a leader less than T ago.
     pub(crate) just_started: bool,
-    /// The term in which the server was frozen last: what was read then is newer than any observation.
+    /// The term of the last freeze. The position read by a freeze is newer than any observation.
     pub(crate) frozen_in: Term,
     pub(crate) local: LocalView,
-    /// How many observations have shown the server.
+    /// The number of observations in which the server answered.
     pub(crate) observations: u64,
-    /// S3: what was seen last of received(n), and of which server.
+    /// S3: the last observed `server_uuid` and received GTID set.
     pub(crate) last_received: Option<(Uuid, GtidSet)>,
     pub(crate) recovery: Option<Recovery>,
-    /// This boot of the host.
+    /// The host's boot ID.
     pub(crate) boot: Option<String>,
     /// T4: an operator ended the pause on this node while no leader was there to end it for all.
     pub(crate) resumed_here: bool,
     /// F2, C6: an operator has accepted this node's data as it is. That lasts until the node leads, hears a leader or
     /// suffers another loss.
     pub(crate) chosen_by_operator: bool,
-    /// Received here, and missing at the leader when it was observed last (F2).
+    /// F2: received transactions that the leader lacked in its last observation.
     pub(crate) suspect: Option<Suspect>,
     pub(crate) freezing: Option<Freezing>,
     pub(crate) catching_up: Option<CatchingUp>,
-    /// T1: the attempt at a handover to this node that was refused last in this term, and why.
+    /// T1: the last handover attempt that this node refused in this term, and the reason.
     pub(crate) refused: Option<(u64, String)>,
-    /// T1: writes here are closed and drained for a handover to that node, at exactly this set, and nothing has opened
-    /// them since: what a freeze for its vote would find.
+    /// T1: the handover target and the final GTID set, while writes stay closed and drained. The set replaces a freeze
+    /// when this node votes for that target.
     pub(crate) quiesced: Option<(NodeId, GtidSet)>,
-    /// The term that this node led last, if its server has lost nothing since and nobody may have written on (T1).
+    /// The last term that this node led, unless its server has lost data or a successor may have written behind its
+    /// marker (T1).
     pub(crate) led: Option<Led>,
     pub(crate) last_ticket: u64,
-    /// F2: since when this node, INVALID, acknowledges nothing.
-    pub(crate) rest: Option<Rest>,
-    /// W2: rescues that failed one after the other, and refusals to let pass before the next.
-    pub(crate) rescues: Rescues,
+    /// F2: the point at which this INVALID node stopped acknowledging.
+    pub(crate) ack_cutoff: Option<AckCutoff>,
+    /// W2: the backoff after failed rescues.
+    pub(crate) rescue_backoff: RescueBackoff,
     pub(crate) yield_attempts: YieldAttempts,
     /// Why the local mysqld may not write, until a leader is followed or leadership won.
     pub(crate) fenced: Option<String>,
-    /// Fenced, and not observed since: the GTID set may have grown until the fence was up (F2).
+    /// F2: the server must be observed before it follows, because its GTID set may have grown before the fence.
     pub(crate) observe_first: bool,
     pub(crate) directive: Directive,
     /// Place in the order of succession, as the last leader saw it (V8).
     pub(crate) rank: u8,
 }
 
-/// What a node is doing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Role {
     Follower,
@@ -106,11 +106,11 @@ pub(crate) struct CatchingUp {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Suspect {
     pub(crate) set: GtidSet,
-    /// The leader's observation in which they were missing first.
+    /// The leader's first observation that lacked them.
     pub(crate) leader_observation: u64,
 }
 
-/// What a node is started with.
+/// The inputs of [`Election::start`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Start {
     /// This node.
@@ -119,17 +119,17 @@ pub struct Start {
     pub record: Record,
     /// The first observation of the local mysqld.
     pub local: LocalView,
-    /// T3: the local mysqld is open for writes as the primary of `record.term`: it has that term's marker, and
-    /// it replicates from nobody. Without the last, a candidate that lost its term, got the winner's marker
-    /// and was then opened by hand would seem to be the winner.
+    /// T3: the local mysqld is the writable primary of `record.term`: it has that term's marker and no source. Without
+    /// the source check, a defeated candidate that received the winner's marker and was then made writable by hand
+    /// would pass for the winner.
     pub primary_of_term: bool,
-    /// S3: names this boot of the host; `None` = not known.
+    /// S3: the host's boot ID, if known.
     pub boot: Option<String>,
-    /// Every rule, outside of checks.
+    /// The rules to enforce: all of them, except in mutation checks.
     pub rules: Rules,
 }
 
-/// Effects of the step under way, without those that every step ends with.
+/// The effects of the current step, before `finish` adds the directive and the save.
 #[derive(Default)]
 pub(crate) struct Out(pub(crate) Vec<Effect>);
 
@@ -168,7 +168,7 @@ impl Out {
 }
 
 impl Election {
-    /// A node that starts, and the first effects.
+    /// Creates the state machine and returns its first effects.
     pub fn start(start: Start) -> (Election, Vec<Effect>) {
         let mut core = Election {
             id: start.id,
@@ -183,7 +183,7 @@ impl Election {
             leader: None,
             last_leader_had: None,
             leader_fresh: false,
-            patient: BTreeMap::new(),
+            deferred_pre_votes: BTreeMap::new(),
             just_started: false,
             frozen_in: 0,
             local: start.local,
@@ -200,8 +200,8 @@ impl Election {
             quiesced: None,
             led: None,
             last_ticket: 0,
-            rest: None,
-            rescues: Rescues::default(),
+            ack_cutoff: None,
+            rescue_backoff: RescueBackoff::default(),
             yield_attempts: YieldAttempts::default(),
             fenced: None,
             observe_first: false,
@@ -211,12 +211,12 @@ impl Election {
         let mut out = Out::default();
         core.compare_boot(start.boot, &mut out);
         let first_view = core.local.clone();
-        core.suspect_loss_of(&first_view, &mut out);
+        core.detect_loss(&first_view, &mut out);
         if core.record.config.is_some() {
             let own_term = core.record.term > 0 && core.record.vote.as_ref() == Some(&core.id);
             if start.primary_of_term && own_term && core.is_voter() {
-                // T3: the marker proves that this node was elected in this very term, and I1 that nobody
-                // else was; nothing was forgotten that a leader must know.
+                // T3: the marker proves that this node won this term, and by I1 no other node did. A leader needs none
+                // of the state that the restart lost.
                 core.resume_leading(&mut out);
             } else {
                 core.fence("the agent has started, and no leader is known yet");
@@ -233,7 +233,7 @@ impl Election {
         (core, effects)
     }
 
-    /// Takes in what happened, and returns what is to be done.
+    /// Processes one event and returns the effects to carry out.
     pub fn step(&mut self, event: Event) -> Vec<Effect> {
         let mut out = Out::default();
         if self.unsaved.is_some() {
@@ -281,7 +281,7 @@ impl Election {
         if !self.enabled || from == self.id {
             return;
         }
-        if message.is_beyond_counting() {
+        if message.is_out_of_range() {
             return out.warning(format!(
                 "{} from {from} ignored: its term or version is out of bounds",
                 message.name()
@@ -302,18 +302,19 @@ impl Election {
                     && config.term == 0
                     && self.config().is_some_and(|mine| mine.id.term > 0 && mine.members.contains_key(&from))
                 {
-                    // C4: it has heard late of a cluster that was given up, and has promised nothing there.
-                    return self.teach_config(&from, out);
+                    // C4: the sender accepted a late offer of a disbanded cluster, and has promised nothing there.
+                    return self.send_config(&from, out);
                 }
                 return out.warning(format!(
                     "{} ignored: {from} belongs to another cluster ({cluster}, this node to {mine})",
                     message.name()
                 ));
             }
-            // C4: a node without a config listens to nothing but how to become a member.
+            // C4: a node without a config handles only messages that can make it a member.
             None => match &message {
                 Message::Offer { .. } | Message::Heartbeat { .. } => {}
-                // It may be a member that missed its cluster's formation, and be needed for a majority: it is taught.
+                // This node may have missed the formation and be needed for a majority. The refusal makes the candidate
+                // send its config.
                 Message::PreVote { term, .. } => {
                     let refusal = Some(Refusal::NotVoter);
                     return out.send(&from, Message::PreVoteReply { term: 0, asked: *term, refusal });
@@ -326,8 +327,8 @@ impl Election {
             && *term > self.record.term
             && let Some(leader) = self.heard_leader().filter(|leader| **leader != from)
         {
-            // V3, as V1 does for pre-votes, and before the newer term is taken up: the leader's lease rests on this
-            // node's answers, and two would hold the address until it ends (I5).
+            // V3: refuse before adopting the term. The leader's lease relies on this node's replies, so two nodes could
+            // otherwise hold the service address until it expires (I5).
             let refusal = Some(Refusal::LeaderAlive { leader: leader.clone() });
             if !only_freeze {
                 out.send(&from, Message::VoteReply { term: self.record.term, refusal });
@@ -348,7 +349,7 @@ impl Election {
                 self.on_freeze_request(&from, term, config, server_uuid, out);
             }
             Message::Vote { term, config, position, server_uuid, .. } => {
-                self.on_vote(Asker { id: from, config, position, server_uuid }, term, out);
+                self.on_vote(VoteRequest { id: from, config, position, server_uuid }, term, out);
             }
             Message::VoteReply { term, refusal } => self.on_vote_reply(from, term, refusal, out),
             Message::Heartbeat { term, round, config, members, info, rank } => {
@@ -401,7 +402,7 @@ impl Election {
         self.just_started = false;
         self.freezing = None;
         self.catching_up = None;
-        self.patient.clear();
+        self.deferred_pre_votes.clear();
         self.leader_fresh = false;
         out.disarm(Timer::Election);
         out.disarm(Timer::LeaderFresh);
@@ -421,10 +422,10 @@ impl Election {
         out.answer("this node takes part in elections");
     }
 
-    /// A newer term is known: whatever this node was in the old one, it is a follower now (Raft).
+    /// Moves to a newer term as a follower.
     pub(crate) fn adopt_term(&mut self, term: Term, why: &str, out: &mut Out) {
         self.step_down(why, out);
-        // Only after stepping down: what is logged of that belongs to the old term.
+        // Stepping down comes first, so that it is logged under the old term.
         self.record.term = term;
         self.record.vote = None;
         self.record.targets.clear();
@@ -435,14 +436,14 @@ impl Election {
         self.freezing = None;
         self.catching_up = None;
         self.refused = None;
-        self.patient.clear();
+        self.deferred_pre_votes.clear();
         if !self.just_started {
-            // Else it still marks when an answer from before the restart binds this node no more.
+            // After a restart the timer must run on: it ends the promise made by replies before the restart.
             out.disarm(Timer::LeaderFresh);
         }
     }
 
-    /// Back to follower. A leader is fenced by it (D1): the directive follows from `fenced`.
+    /// Becomes a follower. A leader's server is fenced (D1).
     pub(crate) fn step_down(&mut self, why: &str, out: &mut Out) {
         if let Role::Leader(_) = &self.role {
             self.fence(why);
@@ -455,14 +456,13 @@ impl Election {
         out.arm(Timer::Election, Delay::Election { rank: 1 });
     }
 
-    /// D1; and F2: a server that may have been written to is observed behind the fence before it follows.
+    /// Fences the server (D1). It may have taken writes, so it is observed again before it follows (F2).
     pub(crate) fn fence(&mut self, why: &str) {
         self.fenced = Some(why.to_owned());
         self.observe_first = true;
     }
 
-    /// What every step ends with: the directive that the new state amounts to, and the record on disk
-    /// before anything that depends on it (S1).
+    /// Ends a step: emits the directive if it changed, and saves the record before dependent effects (S1).
     fn finish(&mut self, out: Out) -> Vec<Effect> {
         let mut effects = Vec::with_capacity(out.0.len() + 2);
         let wanted = self.wanted_directive();
@@ -478,7 +478,7 @@ impl Election {
                 self.fenced = None;
             }
             if matches!(wanted, Directive::Follow { acknowledge: true, .. } | Directive::Lead { .. }) {
-                self.rest = None;
+                self.ack_cutoff = None;
             }
             self.directive = wanted.clone();
             effects.push(Effect::Direct(wanted));
@@ -496,8 +496,7 @@ impl Election {
         if std::mem::replace(&mut self.saved_ahead, ahead).as_deref() == Some(&record) {
             return effects;
         }
-        // A fence waits for nothing: it is right whatever is on disk. Nor need a leader wait whose term and vote are
-        // there.
+        // Fencing is safe whatever is on disk, and so is leading once the term and vote are saved.
         let (now, then): (Vec<_>, Vec<_>) = effects.into_iter().partition(|effect| match effect {
             Effect::Direct(Directive::Fence { .. } | Directive::Hold) => true,
             Effect::Direct(Directive::Lead { .. }) => is_promised,

@@ -1,4 +1,4 @@
-//! What the server beside this agent has to be, as the state of the election has it.
+//! Derives the required role of the local mysqld from the election state.
 
 use crate::core::{Election, Role};
 use crate::effect::{Directive, KnownLeader};
@@ -47,15 +47,14 @@ impl Election {
             acknowledge: self.may_acknowledge(config, &self.id) && !self.is_reserve(known)
                 || !self.rules.keep(Rule::OnlyVotersAcknowledge),
         };
-        // A copy of other data (W4) has not followed anybody yet, and its `server_uuid` is not known before it is
-        // observed.
+        // A rebuilt node (W4) has followed no leader yet. Its `server_uuid` is unknown until it is observed.
         let followed_before = self.record.server_uuid.is_some()
             && matches!(&self.directive, Directive::Follow { term, leader, .. }
             if *term == self.record.term && *leader == known.id);
         if followed_before || !self.rules.keep(Rule::ErrantDoNotFollow) {
             return follow;
         }
-        // F2: not before errant(n) is known to be empty, unless nobody else can acknowledge.
+        // F2: follow only without errant transactions, unless the leader needs this node's acknowledgements.
         if !self.record.errant.is_empty() && known.info.reserves < Reserves::Invalid {
             return Directive::Invalid { errant: self.record.errant.clone() };
         }
@@ -69,8 +68,8 @@ impl Election {
         follow
     }
 
-    /// F2: what this node acknowledges might exist nowhere else, and it may not campaign: so it leaves that to the
-    /// others while they can.
+    /// F2: returns whether this INVALID node should leave acknowledging to the others. It cannot campaign, so it should
+    /// not become the only replica that holds a commit.
     fn is_reserve(&self, leader: &KnownLeader) -> bool {
         let rests = leader.info.reserves == Reserves::Rest && self.rules.keep(Rule::ErrantDoNotFollow);
         rests && !self.record.errant.is_empty()

@@ -1,4 +1,4 @@
-//! What the core asks for. Whoever runs the core carries effects out in order.
+//! The outputs of the election core. The caller carries effects out in order.
 
 use crate::event::Timer;
 use crate::ids::{NodeId, Term, Ticket};
@@ -6,13 +6,14 @@ use crate::message::{LeaderInfo, Message};
 use crate::record::Record;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// One thing that the core wants done.
+/// An action that the core requests.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// S1: put `record` on disk; only when it is there do `then`. If it cannot be saved, drop `then` and
-    /// report [`crate::Event::SaveFailed`]. That an answer waits for the disk is data here, not a habit of
-    /// the agent. No other event is stepped before the save has ended: a repeated vote request, say, would be
-    /// answered at once out of memory that the disk does not have yet.
+    /// S1: save `record` durably, and only then carry out `then`. If the save fails, drop `then` and report
+    /// [`crate::Event::SaveFailed`].
+    ///
+    /// The caller must not process another event during the save. A repeated vote request, for example, would be
+    /// answered from state that is not on disk yet.
     Save {
         /// The whole durable state.
         record: Record,
@@ -21,7 +22,7 @@ pub enum Effect {
     },
     /// Report [`crate::Event::Saved`] to the core: follows an [`Effect::Save`] that repeats a failed one.
     ReportSaved,
-    /// Send to a member, one-way, may be lost.
+    /// Send a one-way message, which may be lost.
     Send {
         /// The receiver.
         to: NodeId,
@@ -33,35 +34,34 @@ pub enum Effect {
     Freeze {
         /// Comes back with the answer.
         ticket: Ticket,
-        /// V3: a receiver that replicates from this very server goes on: it is the candidate's, and what comes from
-        /// there is acknowledged to nobody else. Any other receiver is stopped.
+        /// V3: the candidate's server. A receiver connected to it keeps running, because it acknowledges only to the
+        /// candidate. Any other receiver is stopped.
         spare: Option<Uuid>,
     },
-    /// T1: stop writes on the primary within a bound, or undo and say why; answer
-    /// [`crate::Event::Quiesced`].
+    /// T1: stop writes on the primary, or undo that after a timeout; answer [`crate::Event::Quiesced`].
     Quiesce {
         /// Comes back with the answer.
         ticket: Ticket,
     },
-    /// T1: wait, bounded, until exactly this has been applied; answer [`crate::Event::CaughtUp`].
+    /// T1: wait, with a timeout, until exactly `set` is applied; answer [`crate::Event::CaughtUp`].
     CatchUp {
         /// Comes back with the answer.
         ticket: Ticket,
-        /// What must be applied.
+        /// The old primary's final GTID set.
         set: GtidSet,
     },
-    /// W2: fetch from a member whose mysqld is dead what its binlog has and this server lacks, and apply it, bounded
-    /// in time and size; answer [`crate::Event::Rescued`]. A freeze ends it, and so does any directive but
-    /// [`Directive::Hold`] and [`Directive::Fence`].
+    /// W2: fetch missing transactions from a member's log files and apply them, within time and size limits; answer
+    /// [`crate::Event::Rescued`]. A freeze cancels the rescue, as does any directive except [`Directive::Hold`] and
+    /// [`Directive::Fence`].
     Rescue {
         /// Comes back with the answer.
         ticket: Ticket,
-        /// The member whose mysqld is dead.
+        /// The member that has the transactions.
         from: NodeId,
-        /// What is known to be missing here, without the markers.
+        /// The transactions known to be missing, without markers.
         lacks: GtidSet,
     },
-    /// What the local mysqld is to be from now on; holds until the next one.
+    /// Set the role of the local mysqld, until the next directive.
     Direct(Directive),
     /// (Re)start a timer.
     Arm {
@@ -74,16 +74,16 @@ pub enum Effect {
     Disarm(Timer),
     /// Answer an operator's request.
     Answer(Result<String, Refused>),
-    /// Something to log.
+    /// Log an event.
     Note(Note),
 }
 
-/// An operator's request that is refused: what, and what to try.
+/// The refusal of an operator's request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Refused {
-    /// What is refused and why.
+    /// The reason for the refusal.
     pub what: String,
-    /// What to try.
+    /// The suggested next step.
     pub hint: String,
 }
 
@@ -97,28 +97,28 @@ pub enum Delay {
     },
     /// The election timeout T.
     ElectionBase,
-    /// At once: a node that may take its own leadership up again, or forms a group of one.
+    /// No delay, as for a node that may resume its leadership or is the only voter.
     Now,
     /// The heartbeat interval.
     Heartbeat,
-    /// The lease, counted from the *first* sending of this heartbeat round of this term: between two rounds the last
-    /// one is sent again when something has changed.
+    /// The lease, counted from the *first* time that this term's heartbeat round was sent. A round is resent when
+    /// something changes.
     LeaseFrom {
         /// The round.
         round: u64,
     },
-    /// T1: some commits' time, for the clients that have waited for a handover.
+    /// T1: a short delay that lets clients commit first after a handover.
     ClientsFirst,
-    /// The bound of a planned handover.
+    /// The timeout of a planned handover.
     HandOver,
 }
 
-/// What the local mysqld is to be.
+/// The required role of the local mysqld.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Directive {
-    /// No member of any cluster: leave it alone.
+    /// The node belongs to no cluster: leave mysqld alone.
     Unmanaged,
-    /// Change nothing (leadership is being taken up again, or nothing is known yet).
+    /// Change nothing: leadership is being resumed, or no leader is known yet.
     Hold,
     /// L2: be the primary of `term`, commits waiting for `acknowledgements` replicas (L4).
     Lead {
@@ -126,12 +126,12 @@ pub enum Directive {
         term: Term,
         /// How many acknowledgements a commit waits for (W).
         acknowledgements: u32,
-        /// C5: a commit goes on without them while no replica is connected: nobody is elected without this node.
+        /// C5: commits do not wait while no replica is connected, because every election needs this node.
         only_while_connected: bool,
         /// T1: writes are closed for a handover.
         closed: bool,
-        /// T1: everything is applied, and who the local server still replicates from has closed for good and voted for
-        /// this node: nothing more can come, so replication is stopped after opening.
+        /// T1: everything is applied, and the source has closed and voted for this node. Nothing more can arrive, so
+        /// replication is stopped after opening.
         handed_over: bool,
     },
     /// D4: the lease is lost, the term is not: serve no client, and keep mysqld with its waiting commits as it is.
@@ -159,16 +159,16 @@ pub enum Directive {
     },
     /// F2: errant; stay read-only, do not follow.
     Invalid {
-        /// What the leader lacks.
+        /// The transactions that the leader lacks.
         errant: GtidSet,
     },
-    /// Let go by the cluster: read-only, no replication, no acknowledgements (L4).
+    /// Removed from the cluster: read-only, no replication, no acknowledgements (L4).
     Removed,
-    /// Taking no part: leave mysqld alone.
+    /// Disabled by an operator: leave mysqld alone.
     Stopped,
 }
 
-/// What is reported to the log, the events and the counters.
+/// An entry for the log, the event history and the counters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Note {
     /// The other voters were asked for pre-votes.
@@ -225,7 +225,7 @@ pub enum Note {
     Leading {
         /// The leader's term.
         term: Term,
-        /// Its leadership was taken up again after a restart, not won (T3).
+        /// Leadership was resumed without an election (T3).
         resumed: bool,
     },
     /// D4: this node has lost its lease and serves nobody until it hears a majority, or of a newer term.
@@ -235,7 +235,7 @@ pub enum Note {
         /// Why it has lost its lease.
         why: String,
     },
-    /// This node leads no more.
+    /// This node has stepped down.
     SteppedDown {
         /// The term in which it led.
         term: Term,
@@ -256,16 +256,16 @@ pub enum Note {
         /// The term in which it led.
         term: Term,
     },
-    /// W2: what a dead server has is being fetched, for without that node's vote there is no majority.
+    /// W2: this node is fetching missing transactions from a member whose vote it needs.
     Rescuing {
-        /// The member whose mysqld is dead.
+        /// The member that has the transactions.
         from: NodeId,
         /// How many transactions are fetched.
         transactions: u64,
     },
-    /// W2: how that ended; an error is its reason.
+    /// W2: the rescue has ended.
     Rescued {
-        /// The member whose mysqld is dead.
+        /// The member that had the transactions.
         from: NodeId,
         /// The reason when it failed.
         result: Result<(), String>,
@@ -277,29 +277,29 @@ pub enum Note {
     },
     /// Errant transactions were found here, or are gone.
     Errant {
-        /// What the leader lacks; empty when there is nothing left of it.
+        /// The transactions that the leader lacks; empty when they are gone.
         errant: GtidSet,
     },
     /// The config changed.
     Config {
-        /// What has changed, in words.
+        /// A description of the change.
         what: String,
     },
-    /// A planned handover goes on.
+    /// The progress of a handover.
     HandOver {
-        /// What happened, in words.
+        /// A description of the step.
         what: String,
-        /// The handover was given up, and this node leads on.
+        /// The handover was aborted, and this node remains the leader.
         given_up: bool,
     },
     /// Something is wrong that an operator should know.
     Warning {
-        /// What is wrong, in words.
+        /// A description of the problem.
         what: String,
     },
-    /// What a warning was about is over.
+    /// An earlier warning is resolved.
     Over {
-        /// What was wrong, in words.
+        /// A description of the resolved problem.
         what: String,
     },
 }
@@ -309,6 +309,6 @@ pub enum Note {
 pub struct KnownLeader {
     /// The node that leads.
     pub id: NodeId,
-    /// Where its mysqld is, and what it has.
+    /// The address and state of its mysqld.
     pub info: LeaderInfo,
 }

@@ -1,5 +1,4 @@
-//! F2: where every node that is left is INVALID, nobody campaigns. An operator who knows that the others are gone for
-//! good lets one lead.
+//! F2: lets an operator promote a node with errant transactions when all eligible nodes are permanently lost.
 
 use crate::core::{Election, Out};
 use crate::effect::Delay;
@@ -7,8 +6,8 @@ use crate::event::Timer;
 use xenon_gtid::GtidSet;
 
 impl Election {
-    /// The node asks for votes as any candidate does (V1, V3), so that it is not elected while a leader is heard, or
-    /// without what another voter has in common with the group.
+    /// Starts an ordinary election (V1, V3). The node therefore cannot win while a leader is heard, or if it lacks a
+    /// voter's non-errant transactions.
     pub(crate) fn lead_with_errant(&mut self, out: &mut Out) {
         if let Some(leader) = self.leader() {
             let what = format!("{leader} leads");
@@ -26,7 +25,7 @@ impl Election {
             return out.refuse(what, "run the command that xenoncli status prints");
         }
         self.chosen_by_operator = true;
-        if let Some(why) = self.unfit_whatever_its_priority() {
+        if let Some(why) = self.unfit_ignoring_priority() {
             self.chosen_by_operator = false;
             return out
                 .refuse(format!("this node may not lead: {why}"), "repair that, and repeat the command");
@@ -38,8 +37,8 @@ impl Election {
         ));
     }
 
-    /// What a leader has is what the others are compared with.
-    pub(crate) fn own_what_was_errant(&mut self) {
+    /// Clears the errant set of a new leader, whose history is now the cluster's.
+    pub(crate) fn adopt_errant_transactions(&mut self) {
         self.chosen_by_operator = false;
         if !self.record.errant.is_empty() {
             self.record.errant = GtidSet::new();

@@ -1,4 +1,4 @@
-//! What the core takes in.
+//! The inputs of the election core: events, operator requests and observations of the local mysqld.
 
 use crate::group::{Rejoin, Standing};
 use crate::ids::{NodeId, Term, Ticket};
@@ -14,7 +14,7 @@ use xenon_gtid::{GtidSet, Uuid};
 pub enum Event {
     /// A timer that was armed has run out.
     Timer(Timer),
-    /// A message of a member (the channel has proved who sent it).
+    /// A message from a member, authenticated by the channel.
     Message {
         /// The member that sent it.
         from: NodeId,
@@ -23,9 +23,9 @@ pub enum Event {
         /// The message.
         message: Message,
     },
-    /// The record could not be saved: nothing that depended on it has left (S1).
+    /// The record could not be saved, and the effects that depended on it were dropped (S1).
     SaveFailed {
-        /// What went wrong.
+        /// The error.
         reason: String,
     },
     /// The record is on disk again after [`Event::SaveFailed`].
@@ -37,11 +37,11 @@ pub enum Event {
         /// The position, read after the server could accept nothing more; or why not.
         result: Result<GtidSet, String>,
     },
-    /// The local mysqld was observed. The observation began after the last [`crate::Directive::Fence`] (F2: the GTID
-    /// set may have grown until the fence was up) or [`crate::Directive::Lead`] (C1: its W is in force) had been
-    /// carried out; an older one is not passed on.
+    /// An observation of the local mysqld. The caller drops observations that began before the last
+    /// [`crate::Directive::Fence`] (F2: the GTID set could still grow) or [`crate::Directive::Lead`] (C1: its
+    /// acknowledgement count must be in force) was carried out.
     Observed(Box<LocalView>),
-    /// L2 is through: marker acknowledged, server open.
+    /// L2: the promotion is complete. The marker is acknowledged and the server accepts writes.
     Promoted {
         /// The term of the leader.
         term: Term,
@@ -52,7 +52,7 @@ pub enum Event {
     CannotServe {
         /// The term of the leader; an event of an older term is ignored.
         term: Term,
-        /// What was observed.
+        /// The observed fault.
         reason: String,
     },
     /// T1: the answer to [`crate::Effect::Quiesce`].
@@ -69,51 +69,50 @@ pub enum Event {
         /// The reason when it failed.
         result: Result<(), String>,
     },
-    /// W2: the answer to [`crate::Effect::Rescue`]: all of it is executed here; or why not. Part of it may be executed
-    /// in either case, in the order in which it was written and never part of a transaction.
+    /// W2: the answer to [`crate::Effect::Rescue`]. A failed rescue may have executed some whole transactions, always
+    /// in their original order.
     Rescued {
         /// The request answered.
         ticket: Ticket,
         /// The reason when it failed.
         result: Result<(), String>,
     },
-    /// W1, W4: the data folder of the local mysqld, which is dead, is about to hold other data, by this agent's own
-    /// doing. Nothing is changed there before the record that follows from this is on disk.
+    /// W1, W4: the agent is about to replace the data of the stopped mysqld. It does not touch the data directory until
+    /// the resulting record is on disk.
     DataReplaced {
-        /// What the data folder is about to hold.
+        /// The kind of replacement.
         by: Replaced,
-        /// Why the data is replaced, in words: becomes the reason of the possible loss (S3).
+        /// The reason, which is recorded with the possible loss (S3).
         reason: String,
     },
-    /// W4: a server runs on the copy that has taken the data's place, and the data before it will not come back.
+    /// W4: mysqld runs on the new copy, and the old data will not be restored.
     CopyProved,
     /// An operator's request.
     Request(Request),
 }
 
-/// What takes the place of a data folder.
+/// The new contents of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Replaced {
-    /// W1: the same data without a tail that nobody acknowledged. What was missing before is missing still.
+    /// W1: the same data without its unacknowledged tail. Earlier losses remain.
     Rewound {
-        /// The server goes on under this `server_uuid`.
+        /// The server's new `server_uuid`.
         server_uuid: Uuid,
     },
-    /// W4: a whole and consistent copy of another member's data, or a backup of it: as it was at some moment, without
-    /// holes.
+    /// W4: a complete, consistent copy or backup of another member's data, without GTID gaps.
     Copied,
 }
 
-/// What an operator may ask of the core. Answers come as [`crate::Effect::Answer`].
+/// An operator's request, answered by [`crate::Effect::Answer`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Request {
     /// C4: form a cluster of these voters (this node among them) and idle nodes.
     Form {
-        /// The new cluster's UUID; the agent draws it.
+        /// The new cluster's UUID, generated by the agent.
         cluster: Uuid,
         /// Its voters.
         voters: Vec<NodeId>,
-        /// Nodes that join it when it leads: they bring data that the voters lack (F2).
+        /// Nodes that join as learners, because they have data that the voters lack (F2).
         joining: Vec<NodeId>,
         /// Its idle nodes.
         idle: Vec<NodeId>,
@@ -125,14 +124,14 @@ pub enum Request {
         /// The cluster to forget.
         cluster: Uuid,
     },
-    /// C1: take nodes in.
+    /// C1: add members.
     Add {
         /// The new members.
         nodes: Vec<NodeId>,
-        /// They are idle nodes for ever.
+        /// Add them as idle nodes, which never vote.
         idle: bool,
     },
-    /// C1: let nodes go.
+    /// C1: remove members.
     Remove {
         /// The members to remove.
         nodes: Vec<NodeId>,
@@ -144,9 +143,9 @@ pub enum Request {
     },
     /// T4: nobody campaigns, and nobody steps down for a lost lease, until [`Request::Resume`].
     Pause,
-    /// T4: elections again. On a node that hears no leader: this node may campaign although its config says pause.
+    /// T4: end the pause. A node that hears no leader may then campaign although its config is still paused.
     Resume,
-    /// W4: what becomes of a node that cannot come back as it is.
+    /// W4: set the policy for nodes that cannot rejoin with their own data.
     Rejoin(Rejoin),
     /// V8: a preference that overrides the node's own config file; `None` = what that file says.
     Prefer {
@@ -155,41 +154,41 @@ pub enum Request {
         /// 0 = never leads.
         priority: Option<u32>,
     },
-    /// F2: lead with what only this node has, for every other that could is gone.
+    /// F2: lead despite errant transactions, because all eligible nodes are lost.
     LeadWithErrant,
-    /// C6: a majority is gone for good, and those that are left go on without it, this node first.
+    /// C6: continue without a permanently lost majority, with this node as the candidate.
     ForceMajority {
-        /// The members that are given up.
+        /// The members declared lost.
         lost: Vec<NodeId>,
         /// Later than any term that they can have reached.
         term: Term,
         /// The server is unfit only because of conflicts in its data, which it repairs as the leader.
         repair: bool,
     },
-    /// Take no part any more (state STOPPED).
+    /// Stop taking part in elections (state STOPPED).
     Disable,
     /// Take part again.
     Enable,
 }
 
-/// What was observed of the local mysqld, as far as it matters to who leads.
+/// The part of an observation of the local mysqld that matters for elections.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct LocalView {
     /// `None` while mysqld does not answer.
     pub server: Option<ServerView>,
     /// Why this node may not campaign; `None` when it may.
     pub unfit: Option<String>,
-    /// Where the others reach this mysqld: host.
+    /// The host that replicas connect to.
     pub source_host: String,
-    /// Where the others reach this mysqld: port.
+    /// The port that replicas connect to.
     pub source_port: u16,
-    /// What this node's own configuration asks for.
+    /// The membership settings in this node's config file.
     pub wish: Option<Box<Wish>>,
-    /// mysqld runs and does not answer (it hangs): connected, but nothing is to be expected of it.
+    /// mysqld runs but hangs.
     pub stuck: bool,
     /// How often mysqld died or hung lately; such a node is not preferred.
     pub failures: u32,
-    /// F2: transactions here that were found to change no rows, whoever has them besides. Known of a dead mysqld, too.
+    /// F2: transactions known to change no rows, whether or not others have them. Also set while mysqld is down.
     pub harmless: GtidSet,
 }
 
@@ -200,11 +199,11 @@ pub struct ServerView {
     pub receiver_errno: u32,
     /// `server_uuid`.
     pub server_uuid: Uuid,
-    /// The mark of its data folder, where `server_uuid` does not tell folders apart; all zeros when none can be written.
+    /// The data directory's ID, where `server_uuid` does not identify it; all zeros if the ID cannot be written.
     pub folder: Option<Uuid>,
-    /// received(n) of the protocol.
+    /// received(n): the union of the executed and the retrieved GTID set.
     pub received: GtidSet,
-    /// The part of it that its binary logs do not have: it was purged, or came with a copy.
+    /// The transactions missing from the binary logs, because they were purged or came with a copy.
     pub purged: GtidSet,
     /// Transactions received and not yet applied.
     pub unapplied: u64,
@@ -222,21 +221,21 @@ pub struct ServerView {
     pub waiting_commits: u32,
     /// L4: the number of members that its commits wait for; `None` where that cannot be set.
     pub waits_for: Option<u32>,
-    /// L4: a commit can wait for one acknowledgement only, so that no more than one may be needed.
+    /// L4: the server cannot wait for more than one acknowledgement (MariaDB).
     pub waits_for_one: bool,
-    /// Its commits wait for acknowledgements now: switched on, and not fallen back to going on without (C5).
+    /// Semi-sync is enabled and has not fallen back to asynchronous replication (C5).
     pub semi_sync_on: bool,
     /// Identifies this start of the server; `None` = not known.
     pub start: Option<String>,
-    /// S3: it throws relay logs away when it starts (`relay_log_recovery`).
+    /// S3: the server discards its relay logs at startup (`relay_log_recovery`).
     pub drops_relay_logs: bool,
     /// The `server_uuid` that its receiver is connected to; `None` when it is not.
     pub receives_from: Option<Uuid>,
-    /// S3: before this start it synced binlog, relay log and redo log with every transaction: a loss of power has
-    /// taken nothing.
+    /// S3: the previous run synced binlog, relay log and redo log for every transaction, so a power failure lost
+    /// nothing.
     pub synced: bool,
-    /// S3: why its tables may lack what its GTID set has: it did not sync every commit, and has not ended in order
-    /// before this start. No replication brings that back.
+    /// S3: the reason why tables may lack rows that the GTID set includes, such as an unclean shutdown without synced
+    /// commits. Replication cannot repair that.
     pub lost_rows: Option<String>,
     /// Its family and series; `None` = not known.
     pub series: Option<Series>,
@@ -259,7 +258,7 @@ pub enum Timer {
     SaveRetry,
     /// Offer the new config again (C4).
     Offer,
-    /// W2: other votes were waited for long enough.
+    /// W2: the wait for other votes before a rescue has ended.
     Rescue,
 }
 
@@ -270,11 +269,11 @@ pub enum State {
     Leader,
     /// Asks for votes.
     Candidate,
-    /// Follows, or waits for whom to follow.
+    /// Follows a leader, or waits for one.
     Follower,
-    /// Is being built, repaired or let go.
+    /// Has no vote while it is being built, repaired or removed.
     Learner,
-    /// Follows for ever.
+    /// Replicates, but never votes or leads.
     Idle,
     /// Errant: votes, never campaigns.
     Invalid,
@@ -283,7 +282,7 @@ pub enum State {
 }
 
 impl State {
-    /// The word that tables show.
+    /// Returns the name shown in status tables.
     pub fn word(self) -> &'static str {
         match self {
             State::Leader => "LEADER",
@@ -315,7 +314,7 @@ impl fmt::Display for State {
 }
 
 impl LocalView {
-    /// The position that this view amounts to.
+    /// Returns the server's position, or `None` if mysqld does not answer.
     pub fn position(&self, cluster: &Uuid, errant: &GtidSet) -> Option<Position> {
         let position = |server: &ServerView| Position::of(&server.received, cluster, errant);
         self.server.as_ref().map(|server| position(server).with_harmless(&self.harmless))

@@ -1,5 +1,4 @@
-//! Why each node leads, may lead, or may not: for operators. Nothing is decided here; every sentence says what a rule
-//! would decide now.
+//! Builds the output of `xenoncli explain`: why each node leads, may lead or may not. It makes no decisions.
 
 use crate::candidate::Stage;
 use crate::core::{Election, Role};
@@ -10,14 +9,14 @@ use crate::position::Position;
 use xenon_gtid::GtidSet;
 
 /// Heartbeats that may be unanswered before that is reported.
-const ROUNDS_ON_THE_WAY: u64 = 2;
+const ROUNDS_IN_FLIGHT_MAX: u64 = 2;
 
-/// What one node knows of all of them.
+/// One node's explanation of the cluster's state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Explained {
     /// One entry for each member.
     pub nodes: Vec<ExplainedNode>,
-    /// What holds for the whole cluster, a sentence each.
+    /// Statements about the whole cluster, one sentence each.
     pub cluster: Vec<String>,
     /// Who would be elected if the primary died now, and why.
     pub next: Option<String>,
@@ -37,7 +36,7 @@ pub struct ExplainedNode {
 }
 
 impl Election {
-    /// As this node knows it: the leader of everybody, another node of itself and of its leader.
+    /// Explains the election state. The leader knows every member; other nodes know only themselves and the leader.
     pub fn explain(&self) -> Explained {
         let Some(config) = self.config() else {
             return Explained {
@@ -53,7 +52,7 @@ impl Election {
         Explained { nodes, cluster: self.explain_cluster(config), next }
     }
 
-    /// A member that this leader hears, whose server answers and replicates from the one here.
+    /// Returns whether a member is reachable, and its server answers and replicates from this leader's.
     pub fn is_followed_by(&self, id: &NodeId) -> bool {
         let (Role::Leader(leader), Some(server)) = (&self.role, &self.local.server) else { return false };
         let follows = |peer: &Peer| {
@@ -138,7 +137,7 @@ impl Election {
             (_, false) => format!("it was elected in term {term}, and its server is being promoted"),
         });
         let behind = leader.round.saturating_sub(leader.majority_round);
-        why.push(match behind <= ROUNDS_ON_THE_WAY {
+        why.push(match behind <= ROUNDS_IN_FLIGHT_MAX {
             true => "a majority answers its heartbeats, so its lease is valid".to_owned(),
             false => {
                 format!("no majority has answered its last {behind} heartbeats: its lease runs out")
@@ -161,7 +160,7 @@ impl Election {
         true
     }
 
-    /// As its leader knows it.
+    /// Explains a follower from the leader's view, and returns whether it may lead.
     fn explain_follower(
         &self,
         config: &GroupConfig,
@@ -231,7 +230,7 @@ impl Election {
         place.is_some()
     }
 
-    /// Its own view of itself, where it does not lead.
+    /// Explains this non-leading node, and returns whether it may lead.
     fn explain_self(&self, config: &GroupConfig, why: &mut Vec<String>) -> bool {
         if let Some(standing) = self.no_voter(config, &self.id) {
             why.push(standing);

@@ -1,4 +1,4 @@
-//! Who may campaign, and what each node reports to the leader.
+//! Decides whether this node may campaign, and builds its heartbeat report.
 
 use crate::core::Election;
 use crate::message::Report;
@@ -7,15 +7,15 @@ use crate::rules::Rule;
 impl Election {
     /// Why this node may not campaign; `None` when it may.
     pub fn unfit(&self) -> Option<String> {
-        self.unfit_whatever_its_priority().or_else(|| {
+        self.unfit_ignoring_priority().or_else(|| {
             let never = self.config().is_some_and(|config| config.priority(&self.id) == 0);
             (never && !self.chosen_by_operator).then(|| "its priority is 0: it never leads".to_owned())
         })
     }
 
-    /// V8: priority never beats recency. A node of priority 0 that alone has what others lack campaigns when it is
-    /// asked to, and gives leadership away as soon as another has caught up; else nobody could ever lead.
-    pub(crate) fn unfit_whatever_its_priority(&self) -> Option<String> {
+    /// V8: priority never overrides recency. If only a node of priority 0 has the latest transactions, no other node
+    /// can win. So it campaigns on request, and hands over as soon as another node has caught up.
+    pub(crate) fn unfit_ignoring_priority(&self) -> Option<String> {
         if !self.enabled {
             return Some("it is disabled (end it: xenoncli raft enable)".to_owned());
         }
@@ -51,7 +51,7 @@ impl Election {
         self.unfit_server()
     }
 
-    /// Why the local server could not be a primary, whatever becomes of the group.
+    /// Returns why the local server cannot be a primary, regardless of the cluster's state.
     pub fn unfit_server(&self) -> Option<String> {
         if self.local.server.is_none() && self.local.unfit.is_none() {
             return Some("its mysqld does not answer".to_owned());

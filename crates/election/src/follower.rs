@@ -26,8 +26,8 @@ impl Election {
         if self.record.config.is_none() {
             // C4: a node that never had a config takes the one in which it is a member.
             match &members {
-                // D4: of one that only asks, neither the term nor the config is taken up; with the one and not the
-                // other this node could join nothing any more.
+                // D4: adopt neither term nor config from a suspended leader. With a term but no config, this node could
+                // no longer join any cluster.
                 Some(members)
                     if members.members.contains_key(&self.id)
                         && term >= self.record.term
@@ -50,20 +50,20 @@ impl Election {
             return out.send(&from, Message::HeartbeatReply { term, round, config, report });
         }
         if let Role::Leader(_) = self.role {
-            // Never seen with honest records. Whoever hears of it gives way, and a new term decides.
+            // This cannot happen with intact records. Step down and let a new term decide.
             out.warning(format!("two leaders in one term: {from} leads in term {term}, too"));
             self.step_down("another node leads in the same term", out);
             return;
         }
         if info.suspended {
-            // D4: it only asks whether its term still stands. Taken for a sign of life, a leader that is heard and
-            // hears nobody would keep everybody from electing another.
+            // D4: a suspended leader only probes whether its term is current. If that delayed elections, a leader that
+            // can send but not receive would block them indefinitely.
             let mine = self.config().map(|config| config.id).unwrap_or_default();
             let report = self.report();
             return out.send(&from, Message::HeartbeatReply { term, round, config: mine, report });
         }
         if let Role::Candidate(_) = self.role {
-            // Also a pre-vote: a leader is alive after all.
+            // A live leader also cancels a pre-vote.
             self.role = Role::Follower;
         }
         if let Some(members) = members {
@@ -74,12 +74,12 @@ impl Election {
             out.note(Note::Following { leader: from.clone(), term });
         }
         if new_leader && self.frozen_in != term {
-            // F2: what was received from the leader before, after the last observation, may be what this one lacks.
+            // F2: the new leader may lack transactions that arrived here since the last observation.
             self.observe_first = true;
         }
         self.just_started = false;
         self.chosen_by_operator = false;
-        // T4: an open leader ends a pause for all, or none is ended.
+        // T4: with an open leader, only the config decides whether the cluster is paused.
         self.resumed_here &= !info.open;
         if info.open {
             self.yield_attempts = YieldAttempts::default();
@@ -89,7 +89,7 @@ impl Election {
         }
         self.leader = Some(KnownLeader { id: from.clone(), info });
         self.leader_fresh = true;
-        self.patient.clear();
+        self.deferred_pre_votes.clear();
         self.rank = rank;
         self.compare_with_leader(out);
         self.recover_from_possible_loss(out);
@@ -102,7 +102,7 @@ impl Election {
         out.send(&from, Message::HeartbeatReply { term, round, config: mine, report });
     }
 
-    /// C2: newer configs only.
+    /// C2: adopts a config if it is newer than the current one.
     pub(crate) fn take_config(&mut self, members: GroupConfig, out: &mut Out) {
         let newer = self.config().is_none_or(|mine| members.id > mine.id);
         if !newer && self.rules.keep(Rule::NewerConfigsOnly) {
@@ -113,7 +113,7 @@ impl Election {
             self.adopt_term(members.id.term, &format!("config {} exists", members.id), out);
         }
         let asked = match &self.role {
-            // A leader's config is the newest of its term: it makes them.
+            // Only the leader creates configs in its term, so it already has the newest.
             Role::Leader(_) => {
                 return out.warning(format!(
                     "config {} ignored: it is of this leader's term, and not made by it",
@@ -144,9 +144,9 @@ impl Election {
             self.expect_repaired_data(out);
         }
         if is_forced {
-            self.needs_all_that_are_left();
+            self.require_unanimous_vote();
         }
-        // What it lacked is here: it asks again, and nobody waits for another election timeout.
+        // Retry with the new config, without waiting for another election timeout.
         match asked {
             Some(true) => self.campaign("its config was older than a voter's".to_owned(), true, out),
             Some(false) => out.arm(Timer::Election, Delay::Now),
@@ -154,7 +154,7 @@ impl Election {
         }
     }
 
-    /// F2: what is here and not at the leader, the leader's own transactions and harmless ones left out.
+    /// F2: detects errant transactions. The leader's own transactions and harmless ones are excluded.
     pub(crate) fn compare_with_leader(&mut self, out: &mut Out) {
         let (Some(config), Some(leader), Some(server)) =
             (self.config(), &self.leader, self.local.server.as_ref())
@@ -176,7 +176,7 @@ impl Election {
                 extra.only_uuid(target).subtract(&leader.info.of_targets).subtract(&self.record.errant);
             extra = extra.subtract(&later);
         }
-        // The leader writes empty ones in their place as soon as it is open.
+        // The leader commits empty transactions with these GTIDs as soon as it is open.
         extra = extra.subtract(&self.local.harmless);
         self.last_leader_had = leader_had;
         if extra.is_empty() {
@@ -186,14 +186,12 @@ impl Election {
         let known_already = self.record.errant.contains_set(&extra);
         match &mut self.suspect {
             _ if known_already => self.set_errant(extra, out),
-            // A leader that is not open yet had stopped its receiver before it was elected: nothing is on its way to
-            // it.
+            // A leader that is not open yet stopped its receiver before the election, so nothing is in transit.
             _ if !leader.info.open => {
                 self.suspect = None;
                 self.set_errant(extra, out);
             }
-            // What the leader lacked in one observation and still lacks two observations later is not on its way to
-            // it.
+            // Transactions that the leader still lacks two observations later are not in transit.
             Some(suspect) if leader.info.observation >= suspect.leader_observation + 2 => {
                 let confirmed = suspect.set.intersect(&extra);
                 self.suspect = None;
@@ -201,7 +199,7 @@ impl Election {
                     self.set_errant(confirmed, out);
                 }
             }
-            // T3: else the leader's agent was restarted, and counts its observations from the start.
+            // T3: a lower number would mean that the leader's agent restarted and reset its counter.
             Some(suspect) if leader.info.observation >= suspect.leader_observation => {
                 suspect.set = suspect.set.intersect(&extra);
             }
@@ -236,15 +234,15 @@ impl Election {
     }
 
     pub(crate) fn on_observed(&mut self, view: LocalView, out: &mut Out) {
-        self.suspect_loss_of(&view, out);
+        self.detect_loss(&view, out);
         if let Some(server) = &view.server {
             // An observation that did not show the server says nothing about what it has (F2, S3).
             self.observations += 1;
-            self.note_rest(server);
+            self.update_ack_cutoff(server);
         }
         self.local = view;
         if self.record.errant.intersects(&self.local.harmless) {
-            // Also while no leader is there to compare with: else nobody could campaign.
+            // This must also work without a leader, or no node might be eligible.
             self.set_errant(self.record.errant.subtract(&self.local.harmless), out);
         }
         if let Role::Leader(_) = self.role {

@@ -1,7 +1,7 @@
-//! C6: the members that answer cannot elect a leader, and an operator chooses one. Missing members are removed.
+//! C6: forced elections. The reachable members cannot elect a leader, so an operator chooses one.
 //!
-//! Nobody can be asked what the others have agreed on since, so the new config comes after any that they may have. And
-//! no majority of those that are left is sure to hold what was acknowledged before: the first leader needs all of them.
+//! Lost members are removed. Their latest config is unknown, so the new one is ordered after any that they may have. No
+//! majority of the survivors is sure to hold every acknowledged transaction, so the first leader needs all votes.
 
 use crate::core::{Election, Out};
 use crate::effect::Note;
@@ -13,13 +13,12 @@ use crate::reconfigure::name_list;
 use crate::record::PossibleLoss;
 use crate::rules::Rule;
 
-/// Rounds of heartbeats, ten seconds, between two messages to each of the lost: one that comes back soon asks by
-/// itself.
+/// Heartbeat rounds (ten seconds) between notices to lost members. A member that returns also asks by itself.
 const ROUNDS_BETWEEN_NOTICES: u64 = 50;
 
 impl Election {
-    /// `term` is later than any that the lost can have reached. Whether they are gone, and whether one of the others
-    /// has more than this node, is for the caller to find out.
+    /// Removes the `lost` members and campaigns. `term` must exceed any term that they can have reached. The caller
+    /// checks that they are gone and that no survivor is ahead of this node.
     pub(crate) fn force_majority(&mut self, lost: &[NodeId], term: Term, repair: bool, out: &mut Out) {
         let Some(mut next) = self.record.config.clone() else {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");
@@ -85,7 +84,7 @@ impl Election {
         // report them as a new loss.
         let is_alone = self.has_the_only_data();
         self.record.possible_loss.take_if(|loss| is_alone || !loss.rows);
-        self.needs_all_that_are_left();
+        self.require_unanimous_vote();
         self.chosen_by_operator = true;
         self.campaign(why, true, out);
         out.answer(format!("{count} member(s) go on{without}"));
@@ -108,25 +107,25 @@ impl Election {
         }
     }
 
-    /// Until this node has caught up with a leader of the forced config.
-    pub(crate) fn needs_all_that_are_left(&mut self) {
+    /// Puts this node in doubt until it has caught up with a leader of the forced config.
+    pub(crate) fn require_unanimous_vote(&mut self) {
         if self.has_the_only_data() || !self.is_voter() || self.is_witness() {
             return;
         }
         if self.rules.keep(Rule::AskAllWhenForced) {
             let reason = "an operator has forced an election".to_owned();
-            let before = self.record.possible_loss.take().unwrap_or(PossibleLoss::of_the_end(reason));
+            let before = self.record.possible_loss.take().unwrap_or(PossibleLoss::of_tail(reason));
             self.record.possible_loss = Some(PossibleLoss { by_reboot: false, forced: true, ..before });
             self.recovery = None;
             self.dirty = true;
         }
     }
 
-    /// Whoever was given up and comes back all the same must not go by its old config, nor find others that do.
-    pub(crate) fn tell_given_up(&self, leader: &Leader, out: &mut Out) {
+    /// Sends the config to lost members, so that those that return do not act on their old one.
+    pub(crate) fn notify_lost_members(&self, leader: &Leader, out: &mut Out) {
         let Some(config) = self.config().filter(|_| leader.suspended.is_none()) else { return };
         if leader.round % ROUNDS_BETWEEN_NOTICES == 1 {
-            config.given_up().for_each(|id| self.teach_config(id, out));
+            config.given_up().for_each(|id| self.send_config(id, out));
         }
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use xenon_gtid::Uuid;
 
 impl Election {
-    /// A node that is named twice gets the standing that is named last.
+    /// Forms a cluster. A node that is listed twice gets the last standing listed.
     pub(crate) fn form(
         &mut self,
         cluster: Uuid,
@@ -47,7 +47,7 @@ impl Election {
             return out.refuse("a cluster needs a node that may lead", "leave out super-idle on one node");
         }
         if after > self.record.term {
-            // Else it would be deposed by those that join it.
+            // Otherwise a joining node with a newer term would depose the leader.
             (self.record.term, self.record.vote) = (after, None);
         }
         out.note(Note::Config { what: format!("cluster {cluster} formed with {count} members") });
@@ -56,8 +56,7 @@ impl Election {
         out.answer(format!("cluster formed with {count} members; a majority of them elects a leader"));
     }
 
-    /// A node that its cluster has let go may join another. Its term and vote meant something in the old cluster
-    /// only; there it counts no more.
+    /// Resets a removed node, so that it can join another cluster. Its term and vote no longer count anywhere.
     pub(crate) fn leave_if_removed(&mut self) {
         if self.config().is_some_and(|config| !config.members.contains_key(&self.id)) {
             self.leave(Record::default());
@@ -74,7 +73,7 @@ impl Election {
         self.suspect = None;
         self.freezing = None;
         self.catching_up = None;
-        self.patient.clear();
+        self.deferred_pre_votes.clear();
     }
 
     /// As far as this node knows, its cluster has never had a leader: none has stamped its term on the config (C2),
@@ -90,8 +89,8 @@ impl Election {
         config.id.term == 0 && nobody_leads && no_marker
     }
 
-    /// C4: when every member has said yes to this, nobody has led the cluster, and nobody ever will: whoever is left
-    /// over finds no majority, and its offers are older than the term that is kept here.
+    /// C4: leaves a cluster that never had a leader. Once every member has confirmed that, none can be elected: a
+    /// remaining member finds no majority, and its offers are older than the term kept here.
     pub(crate) fn disband(&mut self, cluster: Uuid, out: &mut Out) {
         if self.config().is_none_or(|config| config.cluster != cluster) {
             return out.answer("this node does not belong to it");
@@ -118,7 +117,7 @@ impl Election {
         }
         self.record.config = Some(config);
         self.dirty = true;
-        // Answers that were asked for in another cluster count no more.
+        // Votes requested in another cluster no longer count.
         self.role = Role::Follower;
         self.fence("became a member, and no leader is known yet");
         let delay = if alone { Delay::Now } else { Delay::Election { rank: self.first_rank() } };
@@ -131,7 +130,7 @@ impl Election {
         u8::from(first != Some(&self.id))
     }
 
-    /// The offers go on after a restart, or any other pause.
+    /// Resumes the offers after a restart or another interruption.
     pub(crate) fn offer_again(&self, out: &mut Out) {
         if self.record.config.is_some() && self.record.term == 0 {
             out.arm(Timer::Offer, Delay::Heartbeat);
@@ -150,10 +149,10 @@ impl Election {
         out.arm(Timer::Offer, Delay::Heartbeat);
     }
 
-    /// C4; and C2: a config that this node has missed.
+    /// Handles an invitation to a cluster (C4), or a config that this node has missed (C2).
     pub(crate) fn on_offer(&mut self, from: NodeId, offered: GroupConfig, out: &mut Out) {
         let Some(mine) = self.config() else {
-            // One that has had a term here has left a cluster that never had a leader: it does not go back to that.
+            // A term without a config means that this node left a disbanded cluster, which it must not rejoin.
             let is_led = offered.id.term > 0 || self.record.term == 0;
             if offered.members.contains_key(&self.id) && is_led {
                 out.note(Note::Config {
@@ -166,8 +165,7 @@ impl Election {
         if mine.cluster == offered.cluster {
             return self.take_config(offered, out);
         }
-        // A node that has had no term has promised nothing to anyone, so it may change over; one that has had
-        // a term never does.
+        // Only a node without a term may switch clusters, because it has promised nothing.
         let unbound = self.record.term == 0 && mine.id.term == 0;
         let prevails = offered.id.term > 0 || offered.cluster < mine.cluster;
         if unbound && prevails && offered.members.contains_key(&self.id) {

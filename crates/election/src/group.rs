@@ -6,29 +6,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use xenon_gtid::Uuid;
 
-/// What a member may do.
+/// A member's voting status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Standing {
     /// Votes, may be elected, acknowledges.
     Voter,
-    /// Being built, repaired or let go: none of these. `Joining` learners are raised once caught up.
+    /// A learner that is being built or repaired. It becomes a voter when it has caught up.
     Joining,
-    /// A learner on its way out (rule C1 lets go of one voter at a time, this is the first half).
+    /// A learner that is being removed. Losing the vote is the first of two steps (C1).
     Leaving,
-    /// Follows for ever, none of these.
+    /// Replicates, but never votes, leads or acknowledges.
     Idle,
 }
 
 /// One member of the group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// What the member may do.
+    /// The voting status.
     pub standing: Standing,
     /// Preference among equally recent nodes (V8); 0 = never leads.
     #[serde(default = "one")]
     pub priority: u32,
-    /// An operator has set the priority: what the node's own config file says counts no more.
+    /// An operator has set the priority, which overrides the node's config file.
     #[serde(default, skip_serializing_if = "is_false")]
     pub pinned: bool,
     /// C5: an agent without mysqld. It votes, has no data, and never campaigns.
@@ -75,12 +75,11 @@ impl fmt::Display for ConfigId {
     }
 }
 
-/// What agents do by themselves with a node that cannot come back as it is: its data is gone, or it has transactions
-/// that the leader lacks.
+/// The policy for a node that cannot rejoin, because its data is lost or it has errant transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Rejoin {
-    /// It is rebuilt from another member, when that loses nothing.
+    /// The agent rebuilds the node from another member, if that loses nothing.
     #[default]
     Auto,
     /// An operator is asked.
@@ -92,7 +91,7 @@ impl Rejoin {
         *self == Rejoin::default()
     }
 
-    /// The word on the command line.
+    /// Returns the command-line value.
     pub fn word(self) -> &'static str {
         match self {
             Rejoin::Auto => "auto",
@@ -101,12 +100,12 @@ impl Rejoin {
     }
 }
 
-/// C6: an operator has given members up as lost for good, and those that were left went on without them.
+/// C6: the record of a forced election, in which an operator may have declared members permanently lost.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Forced {
-    /// The term of the config with which they went on.
+    /// The term of the forced config.
     pub term: Term,
-    /// Who was given up, then and earlier, and has not been taken in again. One that comes back all the same is told.
+    /// All members declared lost and not added again. They are notified if they return.
     pub lost: BTreeSet<NodeId>,
     /// The chosen node, if it must repair its data outside the binary log. All other members are rebuilt from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,10 +124,10 @@ pub struct GroupConfig {
     /// T4: nobody campaigns, and nobody steps down for a lost lease.
     #[serde(default, skip_serializing_if = "is_false")]
     pub paused: bool,
-    /// What becomes of a node that cannot come back as it is; no rule of elections depends on it.
+    /// The policy for nodes that cannot rejoin with their own data. Elections do not depend on it.
     #[serde(default, skip_serializing_if = "Rejoin::is_default")]
     pub rejoin: Rejoin,
-    /// C6: how it came to be without a majority of the one before, if it did.
+    /// C6: the last forced election, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<Forced>,
 }
@@ -140,7 +139,7 @@ pub struct NotOneVoterApart {
     pub differing: usize,
 }
 
-/// The most members of a cluster. Their names stand in each node's record, which has 512 KiB, and in every status.
+/// The member limit. All names must fit in each node's 512 KiB record and in every status.
 pub const MEMBERS_MAX: usize = 1000;
 
 impl GroupConfig {
@@ -184,22 +183,22 @@ impl GroupConfig {
         self.forced.as_ref()?.repaired.as_ref()
     }
 
-    /// C5: no majority is without any one voter, so none is without the leader: whatever only the leader has is seen
-    /// by every election. True of one and two voters.
+    /// C5: returns whether a majority needs every voter, as with one or two. Every election then sees transactions that
+    /// only the leader has.
     pub fn needs_every_voter(&self) -> bool {
         self.majority() == self.voters().count()
     }
 
-    /// W of rule L4: acknowledgements a commit needs besides the primary itself, so that every majority of voters
-    /// has somebody who holds it. A witness holds nothing, and cannot acknowledge.
+    /// L4: returns W, the number of replica acknowledgements that puts a commit on a member of every majority. A
+    /// witness has no data and cannot acknowledge.
     pub fn acknowledgements(&self) -> u32 {
         let replicas = self.data_voters().count().saturating_sub(1);
         u32::try_from((self.voters().count() / 2).min(replicas)).unwrap_or(u32::MAX)
     }
 
-    /// The greatest W that can have been in force before the last change, if that took a vote away (one at a
-    /// time, C1); `None` if nobody here can have lost one.
-    pub(crate) fn acknowledgements_before_a_loss(&self) -> Option<u32> {
+    /// Returns the largest possible W before the last change, assuming that it removed one vote (C1). Returns `None` if
+    /// no member can have lost a vote.
+    pub(crate) fn acknowledgements_before_demotion(&self) -> Option<u32> {
         let witness = self.has_witness();
         let lost = |member: &Member| match member.standing {
             Standing::Leaving | Standing::Idle => true,
@@ -211,24 +210,24 @@ impl GroupConfig {
         self.members.values().any(lost).then(|| u32::try_from(voters / 2).unwrap_or(u32::MAX))
     }
 
-    /// What this member may do; `None` for a non-member.
+    /// Returns a member's voting status, or `None` for a non-member.
     pub fn standing(&self, id: &NodeId) -> Option<Standing> {
         self.members.get(id).map(|member| member.standing)
     }
 
-    /// C6: the term in which it was forced last.
+    /// C6: returns the term of the last forced election.
     pub(crate) fn forced_in(&self) -> Option<Term> {
         self.forced.as_ref().map(|forced| forced.term)
     }
 
-    /// C6: nodes that were given up as lost for good and are no members again.
+    /// C6: returns the nodes that were declared lost and have not been added again.
     pub fn given_up(&self) -> impl Iterator<Item = &NodeId> {
         let lost = self.forced.iter().flat_map(|forced| &forced.lost);
         lost.filter(|id| !self.members.contains_key(id))
     }
 
-    /// C6: it is a member again, or need not be told any more.
-    pub(crate) fn forget_given_up(&mut self, id: &NodeId) {
+    /// C6: stops notifying a lost node, because it was added again or removed.
+    pub(crate) fn forget_lost_member(&mut self, id: &NodeId) {
         if let Some(forced) = &mut self.forced {
             forced.lost.remove(id);
         }

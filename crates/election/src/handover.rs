@@ -19,40 +19,39 @@ pub(crate) struct HandOver {
     pub(crate) target: NodeId,
     /// Voters that replicate from the target meanwhile, and acknowledge to it as soon as it writes.
     pub(crate) below: BTreeSet<NodeId>,
-    pub(crate) stage: HandingOver,
+    pub(crate) stage: HandoverStage,
 }
 
-/// How far a handover has come.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum HandingOver {
-    /// Replicas are being pointed at the target; writes go on. Up to this round of heartbeats.
+pub(crate) enum HandoverStage {
+    /// Replicas are being pointed at the target, up to heartbeat round `until`. Writes continue.
     Preparing { until: u64 },
     /// Writes are being closed.
     Closing(Ticket),
-    /// Writes are closed, at this set: the target is asked until it campaigns, since messages get lost.
+    /// Writes are closed at this set. The request to campaign is repeated, because messages can be lost.
     Closed(FinalSet),
 }
 
-/// T1: what a planned handover would do.
+/// T1: the preview of a planned handover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HandoverPlan {
-    /// Who would lead.
+    /// The next leader.
     pub target: NodeId,
     /// Transactions of this leader that the target has not reported to have received.
     pub lacks: u64,
     /// Transactions that it has received and not applied.
     pub unapplied: u64,
-    /// It has been applying for long, so that writes would have to stay closed: why the handover does not begin now.
+    /// Set if the target's replication lag would keep writes closed for too long.
     pub behind: Option<Refused>,
-    /// Others could not replicate from it, since their servers are older.
+    /// Set if other members' servers are too old to replicate from the target.
     pub too_old: Option<Refused>,
     /// The series of the target's server, if it is known.
     pub series: Option<Series>,
     /// Voters that would replicate from it beforehand.
     pub below: Vec<NodeId>,
-    /// Members that would stay below this leader until then.
+    /// Members that would keep replicating from this leader until the handover.
     pub stay: Vec<NodeId>,
-    /// V8: members that lack what the target's binary logs do not have any more.
+    /// V8: members that lack transactions which the target has purged.
     pub left_behind: Vec<NodeId>,
 }
 
@@ -60,29 +59,28 @@ fn refused<T>(what: impl Into<String>, hint: impl Into<String>) -> Result<T, Ref
     Err(Refused { what: what.into(), hint: hint.into() })
 }
 
-/// Heartbeat rounds that the replicas get to replicate from the target: two seconds. Without them a handover only
-/// takes longer.
+/// Heartbeat rounds (two seconds) for replicas to connect to the target. Late ones only slow the handover.
 const ROUNDS_TO_PREPARE: u64 = 10;
 
-/// T1: transactions that a target may have left to apply when writes are closed: it applies thousands in a second.
-pub(crate) const FEW_TO_APPLY: u64 = 200;
+/// T1: the target's acceptable backlog when writes close. It applies thousands of transactions per second.
+pub(crate) const SMALL_BACKLOG_MAX: u64 = 200;
 
-/// T1: a target whose oldest transaction is older than this, milliseconds, is applying something long, one ALTER of a
-/// large table perhaps: writes would stay closed until that is done.
-const LONG_BEHIND_MS: u64 = 1_000;
+/// T1: a target with this much lag is applying a long transaction, such as a large ALTER TABLE. Writes would stay
+/// closed until that ends.
+const TARGET_LAG_LIMIT_MS: u64 = 1_000;
 
 /// V8: observations (about a second each) between two attempts to hand over to a node of higher priority.
 const OBSERVATIONS_BETWEEN_PREFERENCES: u64 = 60;
 
-/// T1: for how long it has been applying what it has, when that is too long for clients to wait.
-fn long_behind(leader: &Leader, id: &NodeId) -> Option<String> {
+/// T1: returns a member's formatted replication lag, if it is too long for clients to wait.
+fn excessive_lag(leader: &Leader, id: &NodeId) -> Option<String> {
     let report = &leader.peers.get(id)?.report;
-    let long = report.unapplied > 0 && report.behind_ms >= LONG_BEHIND_MS;
+    let long = report.unapplied > 0 && report.behind_ms >= TARGET_LAG_LIMIT_MS;
     long.then(|| format!("{:.1} s", report.behind_ms as f64 / 1000.0))
 }
 
 impl HandOver {
-    /// Where the target's mysqld is reached.
+    /// Returns the host and port of the target's mysqld.
     pub(crate) fn sources<'a>(&self, leader: &'a Leader) -> Option<(&'a str, u16)> {
         let report = &leader.peers.get(&self.target)?.report;
         Some((&*report.source_host, report.source_port))
@@ -90,20 +88,20 @@ impl HandOver {
 }
 
 impl Leader {
-    /// T1: this node replicates from the target of the handover under way.
-    pub(crate) fn is_to_hang_below(&self, id: &NodeId) -> bool {
+    /// T1: returns whether a member should replicate from the handover target.
+    pub(crate) fn replicates_from_target(&self, id: &NodeId) -> bool {
         self.handover.as_ref().is_some_and(|handover| handover.below.contains(id))
     }
 
-    /// Writes are closed for a handover. While they are still being closed the server counts as open: the
-    /// one who closes also undoes.
+    /// Returns whether a handover has closed writes. The server counts as open during the closing, because that
+    /// operation undoes itself on failure.
     pub(crate) fn is_closed(&self) -> bool {
-        self.handover.as_ref().is_some_and(|handover| matches!(handover.stage, HandingOver::Closed(_)))
+        self.handover.as_ref().is_some_and(|handover| matches!(handover.stage, HandoverStage::Closed(_)))
     }
 }
 
 impl Election {
-    /// T1: is everything as it must be? Then the others are pointed at the target, and writes closed.
+    /// T1: checks the preconditions and starts a handover.
     pub(crate) fn hand_over(&mut self, target: Option<NodeId>, out: &mut Out) {
         if let (Some(target), Role::Leader(_)) =
             (target.as_ref().filter(|target| **target == self.id), &self.role)
@@ -116,7 +114,7 @@ impl Election {
         match self.plan_handover(target.as_ref()) {
             Err(refused) => out.0.push(Effect::Answer(Err(refused))),
             Ok(HandoverPlan { behind: Some(refused), .. }) => out.0.push(Effect::Answer(Err(refused))),
-            // Without a name it is an agent or a server that stops: somebody has to lead then.
+            // No target is named when an agent or server is stopping, and then any successor will do.
             Ok(HandoverPlan { too_old: Some(refused), .. }) if target.is_some() => {
                 out.0.push(Effect::Answer(Err(refused)));
             }
@@ -127,7 +125,7 @@ impl Election {
         }
     }
 
-    /// T1: what a handover now would come to, or why there can be none.
+    /// T1: previews a handover, or returns why none is possible.
     pub fn plan_handover(&self, target: Option<&NodeId>) -> Result<HandoverPlan, Refused> {
         let target = self.may_hand_over(target)?;
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else {
@@ -143,8 +141,8 @@ impl Election {
             (Some(theirs), Some(mine)) => theirs.lacks(mine).count(),
             _ => 0,
         };
-        let below: Vec<NodeId> = self.to_hang_below(&target).into_iter().collect();
-        let behind = long_behind(leader, &target).map(|long| Refused {
+        let below: Vec<NodeId> = self.replicas_to_repoint(&target).into_iter().collect();
+        let behind = excessive_lag(leader, &target).map(|long| Refused {
             what: format!("{target} is {long} behind: writes would be closed until it has applied all"),
             hint: "wait until it has (--wait SECONDS), or name another node".to_owned(),
         });
@@ -225,14 +223,14 @@ impl Election {
     }
 
     fn could_take_over(&self, leader: &Leader, id: &NodeId) -> bool {
-        self.has_caught_up(leader, id) && long_behind(leader, id).is_none()
+        self.has_caught_up(leader, id) && excessive_lag(leader, id).is_none()
     }
 
     fn begin_handover(&mut self, target: NodeId, why: &str, out: &mut Out) {
-        let below = self.to_hang_below(&target);
+        let below = self.replicas_to_repoint(&target);
         out.arm(Timer::HandOver, Delay::HandOver);
         let Role::Leader(leader) = &mut self.role else { return };
-        let stage = HandingOver::Preparing { until: leader.round + ROUNDS_TO_PREPARE };
+        let stage = HandoverStage::Preparing { until: leader.round + ROUNDS_TO_PREPARE };
         let names: Vec<_> = below.iter().map(NodeId::as_str).collect();
         let what = match names.is_empty() {
             true => format!("handing over to {target}{why}"),
@@ -246,12 +244,12 @@ impl Election {
         if prepares {
             self.send_heartbeats(out);
         }
-        self.go_on_preparing(out);
+        self.advance_handover(out);
     }
 
-    /// T1: voters that acknowledge to the target at the moment that it opens. Here W acknowledgements must still be
-    /// had: one is the target's, and as many others as are wanted beside it stay (L4).
-    fn to_hang_below(&self, target: &NodeId) -> BTreeSet<NodeId> {
+    /// T1: selects the voters to point at the target in advance, so that they acknowledge as soon as it opens. This
+    /// primary still needs W acknowledgements, so W - 1 voters stay besides the target (L4).
+    fn replicas_to_repoint(&self, target: &NodeId) -> BTreeSet<NodeId> {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else {
             return BTreeSet::new();
         };
@@ -269,8 +267,8 @@ impl Election {
         others.skip(stay).cloned().collect()
     }
 
-    /// With every heartbeat: a target that is gone is not waited for. Writes are closed for it, or wait because the
-    /// others replicate from it already.
+    /// Aborts the handover if the target is unreachable or unfit. Runs with every heartbeat, because writes are closed
+    /// or depend on the target's acknowledgement.
     pub(crate) fn watch_target(&mut self, out: &mut Out) {
         let Role::Leader(leader) = &self.role else { return };
         let Some(HandOver { target, stage, .. }) = &leader.handover else { return };
@@ -278,7 +276,7 @@ impl Election {
         let why = match unfit {
             _ if !leader.hears(target) => format!("{target} does not answer any more"),
             // Once it is asked to campaign it refuses by itself, with the reason.
-            Some(unfit) if !matches!(stage, HandingOver::Closed(_)) => {
+            Some(unfit) if !matches!(stage, HandoverStage::Closed(_)) => {
                 format!("{target} may not lead: {unfit}")
             }
             _ => return,
@@ -286,24 +284,24 @@ impl Election {
         self.undo_handover(&why, out);
     }
 
-    /// With every heartbeat and every answer: does every replica have the source that it is to have?
-    pub(crate) fn go_on_preparing(&mut self, out: &mut Out) {
+    /// Closes writes once the replicas and the target are ready. Runs with every heartbeat and reply.
+    pub(crate) fn advance_handover(&mut self, out: &mut Out) {
         let Role::Leader(leader) = &self.role else { return };
-        let Some(HandOver { target, below, stage: HandingOver::Preparing { until } }) = &leader.handover
+        let Some(HandOver { target, below, stage: HandoverStage::Preparing { until } }) = &leader.handover
         else {
             return;
         };
         let report = |id: &NodeId| leader.peers.get(id).map(|peer| &peer.report);
         let source = report(target).and_then(|report| report.server_uuid);
-        let hangs = |id: &NodeId| {
+        let is_repointed = |id: &NodeId| {
             let receives_from = report(id).and_then(|report| report.receives_from);
             source.is_some() && receives_from == source
         };
-        // Its clients would wait for what the target has yet to apply. Lag falls by itself, or two seconds do not
-        // help.
-        let long = long_behind(leader, target);
-        let lags = long.is_some() || report(target).is_some_and(|report| report.unapplied > FEW_TO_APPLY);
-        if leader.round < *until && (lags || !below.iter().all(hangs)) {
+        // Clients would wait for the target's backlog, so it gets up to two seconds to shrink.
+        let long = excessive_lag(leader, target);
+        let lags =
+            long.is_some() || report(target).is_some_and(|report| report.unapplied > SMALL_BACKLOG_MAX);
+        if leader.round < *until && (lags || !below.iter().all(is_repointed)) {
             return;
         }
         let target = target.clone();
@@ -317,13 +315,13 @@ impl Election {
         if let Role::Leader(leader) = &mut self.role
             && let Some(handover) = &mut leader.handover
         {
-            handover.stage = HandingOver::Closing(ticket);
+            handover.stage = HandoverStage::Closing(ticket);
         }
         out.0.push(Effect::Quiesce { ticket });
     }
 
-    /// T1: the target of the handover may open before it has a marker. As many voters as commits wait for acknowledge to
-    /// it without this node, no voter would take what it writes for errant, and this node's own marker is in the log.
+    /// T1: returns whether the target may open before writing its marker. W other voters must acknowledge to it, no
+    /// voter may mistake its writes for errant ones, and this node's marker must be in the log.
     pub fn target_is_served(&self) -> bool {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return false };
         let (Some(handover), Some(target)) = (&leader.handover, leader.target_server()) else { return false };
@@ -343,16 +341,16 @@ impl Election {
         matches!(&self.role, Role::Leader(leader) if leader.opens_at_once)
     }
 
-    /// T1: with every heartbeat, since writes stay closed until the target campaigns.
-    pub(crate) fn tell_target_again(&self, out: &mut Out) {
+    /// T1: repeats the request with every heartbeat, because writes stay closed until the target campaigns.
+    pub(crate) fn repeat_timeout_now(&self, out: &mut Out) {
         let Role::Leader(leader) = &self.role else { return };
-        if let Some(HandOver { target, stage: HandingOver::Closed(last), .. }) = &leader.handover {
+        if let Some(HandOver { target, stage: HandoverStage::Closed(last), .. }) = &leader.handover {
             out.send(target, Message::TimeoutNow { term: self.record.term, after: Some(last.clone()) });
         }
     }
 
     /// V8: leadership goes to a node of higher priority once that has caught up.
-    pub(crate) fn give_way_to_preferred(&mut self, out: &mut Out) {
+    pub(crate) fn hand_over_to_preferred(&mut self, out: &mut Out) {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return };
         let busy = leader.handover.is_some()
             || self.is_paused()
@@ -364,7 +362,7 @@ impl Election {
         let mine = config.priority(&self.id);
         let preferred = self.succession(leader).into_iter().find(|id| {
             let failed = leader.peers.get(id).is_some_and(|peer| peer.report.failures > 0);
-            // Whoever is heard catches up before long, and needs no rebuild then.
+            // A reachable member will soon catch up, so waiting saves it a rebuild.
             let waits = || self.left_behind(leader, id).iter().any(|member| leader.hears(member));
             let leaves = || waits() || !self.too_old_for(leader, id).is_empty();
             config.priority(id) > mine && !failed && self.could_take_over(leader, id) && !leaves()
@@ -372,7 +370,7 @@ impl Election {
         let Some(target) = preferred else { return };
         let next = self.observations + OBSERVATIONS_BETWEEN_PREFERENCES;
         if let Role::Leader(leader) = &mut self.role {
-            // A handover that fails closes writes for a moment: not again and again.
+            // Limit retries, because even a failed handover closes writes briefly.
             leader.prefer_after_observation = next;
         }
         self.begin_handover(target, ", which has the higher priority", out);
@@ -384,11 +382,11 @@ impl Election {
         let (wanted, served) = (self.wanted_directive(), self.target_is_served());
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(handover) =
-            leader.handover.as_mut().filter(|handover| handover.stage == HandingOver::Closing(ticket))
+            leader.handover.as_mut().filter(|handover| handover.stage == HandoverStage::Closing(ticket))
         else {
             if result.is_ok() && leader.handover.is_none() && self.rules.keep(Rule::OpenAgain) {
-                // T1: given up while writes were being closed, and they were closed after all. The directive
-                // has said "open" all the time, so it must be said again.
+                // T1: writes were closed after the handover was aborted. The directive has not changed, so it must be
+                // repeated to reopen them.
                 out.0.push(Effect::Direct(wanted));
             }
             return;
@@ -396,7 +394,7 @@ impl Election {
         match result {
             Ok(set) => {
                 let last = FinalSet { set: set.clone(), attempt: ticket.0, served };
-                handover.stage = HandingOver::Closed(last.clone());
+                handover.stage = HandoverStage::Closed(last.clone());
                 let target = handover.target.clone();
                 self.quiesced = Some((target.clone(), set));
                 let what = format!("writes are closed; {target} is told to campaign");
@@ -409,7 +407,7 @@ impl Election {
 
     pub(crate) fn on_handover_timer(&mut self, out: &mut Out) {
         self.undo_handover("it took too long", out);
-        self.freeze_after_all(out);
+        self.fall_back_to_freeze(out);
     }
 
     pub(crate) fn on_timeout_now_refused(
@@ -423,14 +421,14 @@ impl Election {
         let Role::Leader(leader) = &self.role else { return };
         let is_refused = leader.handover.as_ref().is_some_and(|handover| {
             handover.target == from
-                && matches!(&handover.stage, HandingOver::Closed(last) if last.attempt == attempt)
+                && matches!(&handover.stage, HandoverStage::Closed(last) if last.attempt == attempt)
         });
         if term == self.record.term && is_refused {
             self.undo_handover(&format!("{from} does not campaign: {reason}"), out);
         }
     }
 
-    /// T1: on any failure before the vote the old primary is writable again (the directive says so).
+    /// T1: aborts a handover before the vote. The next directive makes the primary writable again.
     pub(crate) fn undo_handover(&mut self, why: &str, out: &mut Out) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(handover) = leader.handover.take() {
@@ -440,13 +438,13 @@ impl Election {
                 given_up: true,
             });
             if !handover.below.is_empty() {
-                // They replicate from here again.
+                // Point the replicas back at this primary.
                 self.send_heartbeats(out);
             }
         }
     }
 
-    /// The target's side.
+    /// Handles a request to campaign at once.
     pub(crate) fn on_timeout_now(
         &mut self,
         from: NodeId,
@@ -468,7 +466,7 @@ impl Election {
         if let Some((_, reason)) =
             self.refused.clone().filter(|(refused, _)| *refused == attempt && attempt > 0)
         {
-            // Refused again, since the answer may have been lost. Whoever asks has opened again, or will.
+            // Repeat the refusal, which may have been lost. The sender has reopened, or will.
             return out.send(&from, Message::TimeoutNowRefused { term, reason, attempt });
         }
         if after.is_none() && self.offers_tail() && self.leader() == Some(&from) {
@@ -478,16 +476,16 @@ impl Election {
                 out,
             );
         }
-        // T1 names one that may lead; T2 and V7 the one that has most.
-        let unfit = if after.is_some() { self.unfit() } else { self.unfit_whatever_its_priority() };
+        // T1 respects priority 0. T2 and V7 name the most recent node, whatever its priority.
+        let unfit = if after.is_some() { self.unfit() } else { self.unfit_ignoring_priority() };
         if let Some(reason) = unfit {
             return self.refuse_timeout_now(&from, reason, attempt, out);
         }
         match after {
             Some(last) if self.rules.keep(Rule::CatchUpFirst) => {
-                // The server does one thing at a time, and a freeze that is given up has no answer: this node would
-                // never campaign.
-                self.give_up_freeze("it is catching up for a handover", out);
+                // Catching up cancels a running freeze without a result. A node still waiting for it would never
+                // campaign.
+                self.abort_freeze("it is catching up for a handover", out);
                 let ticket = self.ticket();
                 out.0.push(Effect::CatchUp { ticket, set: last.set.clone() });
                 self.catching_up = Some(CatchingUp { ticket, from, last });

@@ -1,4 +1,4 @@
-//! Names of things: nodes, configs.
+//! Identifiers of nodes, terms and pending requests.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,34 +1,34 @@
-//! Leading: heartbeats, the lease (L1), succession (V8), and giving up when unable to serve (L6).
+//! The leader's side: heartbeats, the lease (L1), succession (V8), and stepping down when mysqld fails (L6).
 
 use crate::candidate::OldPrimary;
 use crate::core::{Election, Out, Role};
 use crate::effect::{Delay, Note};
 use crate::event::Timer;
 use crate::group::{ConfigId, GroupConfig};
-use crate::handover::{FEW_TO_APPLY, HandOver};
+use crate::handover::{HandOver, SMALL_BACKLOG_MAX};
 use crate::ids::{NodeId, Term};
 use crate::message::{LeaderInfo, Message, Report};
 use crate::position::{Led, Position};
 use crate::reserves::Checkpoints;
 use crate::rules::Rule;
-use crate::waiting::Hardening;
+use crate::semi_sync::StrictWait;
 use crate::yielding::{Backlog, YieldAttempts};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::GtidSet;
 
-/// What a leader keeps in memory. All of it may be lost: T3 relies on that.
+/// A leader's volatile state. Resuming after a restart (T3) must work without any of it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Leader {
     /// Heartbeats sent in this term.
     pub(crate) round: u64,
     /// The newest round that a majority has answered.
     pub(crate) majority_round: u64,
-    /// T3: leadership is being taken up again and mysqld not touched until a majority has answered.
+    /// T3: leadership is being resumed. mysqld is left alone until a majority has answered.
     pub(crate) resuming: bool,
-    /// D4: why it serves nobody: its lease is lost, and nothing yet says that its term is.
+    /// D4: the reason for not serving, while the lease is lost but no newer term is known.
     pub(crate) suspended: Option<String>,
-    /// The server is open, behind the marker of this term.
+    /// The promotion is complete.
     pub(crate) open: bool,
     /// T5: the relay logs that delay the opening.
     pub(crate) backlog: Option<Backlog>,
@@ -41,46 +41,45 @@ pub(crate) struct Leader {
     pub(crate) previous_acknowledgements: Option<u32>,
     /// L4: W of the next config, while the server is being set to it.
     pub(crate) next_acknowledgements: Option<u32>,
-    /// L4: what nodes that have lost their vote had when they acknowledged no more.
-    pub(crate) strays_had: Option<StraysHad>,
-    /// C1: that a majority of the current config has what was acknowledged under earlier ones.
+    /// L4: the transactions that former voters had when they stopped acknowledging.
+    pub(crate) non_voter_acks: Option<NonVoterAcks>,
+    /// C1: whether a majority of this config has everything acknowledged under earlier ones.
     pub(crate) carried_over: CarriedOver,
-    /// Voters that an operator let go, and whose turn has not come (one at a time, C1).
+    /// Voters queued for removal, one at a time (C1).
     pub(crate) to_leave: BTreeSet<NodeId>,
     pub(crate) handover: Option<HandOver>,
     /// T1: elected with its receiver running, with the vote of the node that it replicates from.
     pub(crate) handed_over: bool,
-    /// T1: and enough voters acknowledge to it already, so that its marker waits for nobody.
+    /// T1: enough voters already acknowledge to this node, so it opens before writing its marker.
     pub(crate) opens_at_once: bool,
     /// C5: why commits wait for nobody; `None` while they wait.
-    pub(crate) without: Option<String>,
-    /// C5: what was reported to operators last.
+    pub(crate) async_reason: Option<String>,
+    /// C5: the DEGRADED reason last reported to operators.
     pub(crate) degraded: Option<String>,
-    /// C5: commits wait strictly, so that a third voter can come in.
-    pub(crate) hardening: Option<Hardening>,
-    /// C5: not tried before this observation.
-    pub(crate) harden_after_observation: u64,
+    /// C5: commits wait strictly in preparation for a third voter.
+    pub(crate) strict_wait: Option<StrictWait>,
+    /// C5: strict waiting is not retried before this observation.
+    pub(crate) strict_wait_not_before: u64,
     /// V8: no handover to a preferred node is tried before this observation.
     pub(crate) prefer_after_observation: u64,
 }
 
-/// C1: a change needs not only overlapping majorities, but also that what was acknowledged under the config
-/// before is held by a majority of the current one. Else two changes in a row could move the majority to nodes
-/// that lack it, though each of them overlaps with the one before.
+/// C1: tracks whether a majority of this config holds everything acknowledged under the previous one. Overlapping
+/// majorities are not enough: two changes in a row could move the majority to nodes that lack those transactions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum CarriedOver {
-    /// A majority was seen to have it.
+    /// A majority has reported those transactions.
     Yes,
-    /// The config has just changed: what the local server has by now is not known yet.
+    /// The config has just changed. The next observation supplies the position to wait for.
     AfterObservation,
-    /// A majority must be seen to have this.
+    /// A majority must reach this position.
     When(Position),
 }
 
-/// What was acknowledged by nodes without a vote, at most.
+/// An upper bound on the transactions that non-voters have acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(crate) struct StraysHad {
-    /// The leader's observation in which they had stopped.
+pub(crate) struct NonVoterAcks {
+    /// The leader's observation in which they had stopped acknowledging.
     pub(crate) observation: u64,
     /// The data of those nodes that answer.
     pub(crate) data: GtidSet,
@@ -90,7 +89,7 @@ pub(crate) struct StraysHad {
     pub(crate) silent: bool,
 }
 
-/// What a leader knows of another member.
+/// The leader's view of another member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct Peer {
     /// The last round it answered; 0 = none in this term.
@@ -117,23 +116,22 @@ impl Leader {
             checkpoints: Checkpoints::default(),
             previous_acknowledgements: None,
             next_acknowledgements: None,
-            strays_had: None,
-            // L2: whoever acknowledged the marker has all that was before it. T3: what was known of it is
-            // forgotten.
+            non_voter_acks: None,
+            // L2: a replica that acknowledges the marker has all earlier transactions. A restart (T3) loses that proof.
             carried_over: if resuming { CarriedOver::AfterObservation } else { CarriedOver::Yes },
             to_leave: BTreeSet::new(),
             handover: None,
             handed_over: false,
             opens_at_once: false,
-            without: None,
+            async_reason: None,
             degraded: None,
-            hardening: None,
-            harden_after_observation: 0,
+            strict_wait: None,
+            strict_wait_not_before: 0,
             prefer_after_observation: 0,
         }
     }
 
-    /// Heard in one of the last rounds.
+    /// Returns whether a member has answered one of the last three rounds.
     pub(crate) fn hears(&self, id: &NodeId) -> bool {
         self.peers.get(id).is_some_and(|peer| peer.round > 0 && peer.round + 3 > self.round)
     }
@@ -143,19 +141,19 @@ impl Election {
     pub(crate) fn become_leader(&mut self, position: Position, old: Option<OldPrimary>, out: &mut Out) {
         let term = self.record.term;
         out.note(Note::Leading { term, resumed: false });
-        // S3: by I2 it has all that was ever acknowledged; by C6 all that is left of that.
-        self.trust_again("it was elected, so no other voter has more", out);
-        self.own_what_was_errant();
+        // S3: the winner has every acknowledged transaction (I2), or every surviving one (C6).
+        self.clear_possible_loss("it was elected, so no other voter has more", out);
+        self.adopt_errant_transactions();
         out.disarm(Timer::HandOver);
         let mut leader = Leader { handed_over: old.is_some(), ..Leader::new(position.data.clone(), false) };
         if old.is_some_and(|old| old.served) {
-            // C1: no acknowledgement of its marker will show that a majority has what was before it.
+            // C1: the leader opens without a marker, so heartbeat replies must show that a majority has its history.
             (leader.opens_at_once, leader.carried_over) = (true, CarriedOver::When(position));
         }
         self.lead(leader, out);
     }
 
-    /// T3: take leadership up again in the same term, without touching mysqld before a majority answers.
+    /// T3: resumes leadership in the same term, without touching mysqld until a majority answers.
     pub(crate) fn resume_leading(&mut self, out: &mut Out) {
         let received = self.local.server.as_ref().map(|server| server.received.clone()).unwrap_or_default();
         let mut leader = Leader::new(received, true);
@@ -163,7 +161,7 @@ impl Election {
         if let Some(config) = self.config() {
             // L4: a node that has just lost its vote may still acknowledge, so W is not lowered before that is
             // seen to have stopped.
-            let before = config.acknowledgements_before_a_loss();
+            let before = config.acknowledgements_before_demotion();
             let waits_for_one = self.local.server.as_ref().is_some_and(|server| server.waits_for_one);
             leader.previous_acknowledgements =
                 if waits_for_one { before.map(|before| before.min(1)) } else { before };
@@ -175,7 +173,7 @@ impl Election {
         self.leader = None;
         self.leader_fresh = false;
         self.just_started = false;
-        self.patient.clear();
+        self.deferred_pre_votes.clear();
         let server = self.local.server.as_ref().map(|server| server.server_uuid);
         self.led = server.map(|server| Led { term: self.record.term, server });
         let opens_at_once = leader.opens_at_once;
@@ -188,14 +186,14 @@ impl Election {
         } else {
             self.on_heartbeat_timer(out);
         }
-        if self.rules_alone() || !self.rules.keep(Rule::MajorityToResume) {
+        if self.is_in_every_majority() || !self.rules.keep(Rule::MajorityToResume) {
             // C5: nobody can have been elected without this node, so there is nobody to ask.
-            self.go_on_leading(out);
+            self.confirm_leadership(out);
         }
     }
 
-    /// T3, D4: its term is still the newest.
-    fn go_on_leading(&mut self, out: &mut Out) {
+    /// T3, D4: resumes serving, because this term is still the newest.
+    fn confirm_leadership(&mut self, out: &mut Out) {
         let term = self.record.term;
         let Role::Leader(leader) = &mut self.role else { return };
         let suspended = leader.suspended.take().is_some();
@@ -228,12 +226,12 @@ impl Election {
         self.take_checkpoint();
         self.watch_partner(out);
         self.watch_target(out);
-        self.go_on_preparing(out);
+        self.advance_handover(out);
         self.send_heartbeats(out);
         self.advance_config(out);
-        self.tell_target_again(out);
+        self.repeat_timeout_now(out);
         if let Role::Leader(leader) = &self.role {
-            self.tell_given_up(leader, out);
+            self.notify_lost_members(leader, out);
         }
         out.arm(Timer::Heartbeat, next);
         // A cluster of one has its majority without any answer.
@@ -243,7 +241,7 @@ impl Election {
         }
     }
 
-    /// To everyone, in the current round. Also between two rounds, when something has changed.
+    /// Sends the current round to all members. Also called between rounds when something has changed.
     pub(crate) fn send_heartbeats(&mut self, out: &mut Out) {
         let (Some(config), Role::Leader(leader)) = (&self.record.config, &self.role) else { return };
         let info = self.leader_info(leader);
@@ -256,8 +254,8 @@ impl Election {
             let of_targets = Box::new(leader.reported_of_targets(id));
             let applying = leader.applying_for(id);
             let mut info = LeaderInfo { applying, hands_over_here, target, of_targets, ..info.clone() };
-            if let Some((host, port)) = below.filter(|_| leader.is_to_hang_below(id)) {
-                // T1: it replicates from the target already, and follows this leader all the same.
+            if let Some((host, port)) = below.filter(|_| leader.replicates_from_target(id)) {
+                // T1: the member replicates from the target, but this node remains its leader.
                 info.primary = Some(Box::new((info.source_host, info.source_port)));
                 (info.source_host, info.source_port) = (host.to_owned(), port);
             }
@@ -276,8 +274,8 @@ impl Election {
         }
     }
 
-    /// While the server does not answer, followers are measured against what it was seen to have last. What it had at
-    /// the election would make everything errant that it has written since (F2), and nobody could lead without it.
+    /// Describes the local server for heartbeats, using the last observed GTID set while it does not answer. The set
+    /// from the election would make all later writes errant (F2), and no other node could lead.
     fn leader_info(&self, leader: &Leader) -> LeaderInfo {
         let seen = self.local.server.as_ref().map(|server| (server.server_uuid, &server.received));
         let seen = seen.or(self.last_received.as_ref().map(|(uuid, received)| (*uuid, received)));
@@ -322,21 +320,21 @@ impl Election {
         if term != self.record.term || round > leader.round {
             return;
         }
-        let before = self.called_upon();
+        let before = self.current_reserves();
         let Role::Leader(leader) = &mut self.role else { return };
         let peer = leader.peers.entry(from).or_default();
         if round < peer.round {
             return;
         }
         *peer = Peer { round, config, report, rounds_without_server: peer.rounds_without_server };
-        if self.called_upon() > before {
-            // Its marker waits for them, and clients for the marker.
+        if self.current_reserves() > before {
+            // Call on the reserves at once: the marker waits for them, and clients wait for the marker.
             self.send_heartbeats(out);
         }
         self.count_round(out);
         self.watch_partner(out);
         self.advance_config(out);
-        self.go_on_preparing(out);
+        self.advance_handover(out);
         self.yield_if_possible(out);
     }
 
@@ -361,19 +359,19 @@ impl Election {
         } else {
             out.arm(Timer::Lease, Delay::LeaseFrom { round });
         }
-        self.go_on_leading(out);
+        self.confirm_leadership(out);
     }
 
     /// L1: no majority has answered within the lease.
     pub(crate) fn on_lease_over(&mut self, out: &mut Out) {
-        let (paused, alone, term) = (self.pause_has_settled(), self.rules_alone(), self.record.term);
+        let (paused, alone, term) = (self.pause_has_settled(), self.is_in_every_majority(), self.record.term);
         let Role::Leader(leader) = &mut self.role else { return };
-        // T4. C5: no majority is without this node, so no other leader can come up.
+        // No other leader can be elected during a pause (T4), or if every majority includes this node (C5).
         if paused || alone || leader.suspended.is_some() {
             return;
         }
         if leader.resuming || !leader.open {
-            // Nothing of it is worth keeping: a server that was never seen open, or not since the agent started.
+            // Suspending gains nothing if the server has not been confirmed open since the agent started.
             return self.step_down("no majority heard within the lease", out);
         }
         let why = "no majority heard within the lease".to_owned();
@@ -381,7 +379,7 @@ impl Election {
         out.note(Note::Suspended { term, why });
         self.undo_handover("this node lost its lease", out);
         if !self.rules.keep(Rule::MajorityToResume) {
-            self.go_on_leading(out);
+            self.confirm_leadership(out);
         }
     }
 
@@ -394,7 +392,8 @@ impl Election {
         leader.backlog = None;
         self.yield_attempts = YieldAttempts::default();
         if leader.round == 0 {
-            // T1: without the stamp, which every member would save on the disks for which the first commits wait.
+            // T1: do not stamp the config yet. Every member would save it, competing with the first commits for the
+            // disk.
             self.begin_round(Delay::ClientsFirst, out);
         }
         self.advance_config(out);
@@ -408,16 +407,16 @@ impl Election {
             let position = Position::of(&server.received, &config.cluster, &GtidSet::new());
             leader.carried_over = CarriedOver::When(position);
         }
-        self.note_hardened();
+        self.observe_strict_wait();
         self.watch_partner(out);
         self.advance_config(out);
-        self.give_way_to_preferred(out);
+        self.hand_over_to_preferred(out);
     }
 
-    /// L6: cannot serve: fence, and name the successor (T2) instead of sitting on the lease.
+    /// L6: names a successor (T2) and steps down, without waiting for the lease to expire.
     pub(crate) fn on_cannot_serve(&mut self, term: Term, reason: String, out: &mut Out) {
         let Role::Leader(leader) = &self.role else { return };
-        // T4: it leads on, and its mysqld is started again.
+        // T4: a paused leader keeps its role, and its mysqld is restarted.
         if term != self.record.term || self.pause_has_settled() {
             return;
         }
@@ -433,7 +432,7 @@ impl Election {
         self.step_down(&reason, out);
     }
 
-    /// Who is asked to campaign when this leader cannot serve: the most recent, then by V8.
+    /// Selects the successor of a failed leader: the most recent voter, with ties broken by V8.
     pub(crate) fn most_recent(&self, leader: &Leader) -> Option<NodeId> {
         let config = self.config()?;
         // Under load, reported positions differ mostly by the age of the reports, so a much smaller backlog counts first.
@@ -443,7 +442,7 @@ impl Election {
         self.fit_peers(leader)
             .max_by_key(|(id, peer)| {
                 let position = peer.report.position.as_ref();
-                let is_ready = peer.report.unapplied <= least.saturating_add(FEW_TO_APPLY);
+                let is_ready = peer.report.unapplied <= least.saturating_add(SMALL_BACKLOG_MAX);
                 let has = position.map(|position| (position.marker, is_ready, position.common().count()));
                 (has, Reverse(self.place(leader, config, id, &peer.report)))
             })
@@ -458,7 +457,7 @@ impl Election {
         order.into_iter().map(|(id, _)| id.clone()).collect()
     }
 
-    /// V8: the place of a node among equally recent ones; the least comes first.
+    /// V8: returns the sort key among equally recent nodes. The smallest is preferred.
     pub(crate) fn place(
         &self,
         leader: &Leader,
@@ -467,21 +466,20 @@ impl Election {
         report: &Report,
     ) -> impl Ord + use<> {
         (
-            // Whoever cannot replicate from it acknowledges nothing to it.
+            // Servers that are too old to replicate from the node cannot acknowledge its commits.
             self.too_old_for(leader, id).len(),
-            // A node that failed lately is not preferred, whatever its priority: leadership would go to and fro.
+            // A recent failure overrides priority, or leadership would flap.
             report.failures > 0,
             Reverse(config.priority(id)),
-            report.unapplied > FEW_TO_APPLY,
+            report.unapplied > SMALL_BACKLOG_MAX,
             self.left_behind(leader, id).len(),
             report.unapplied,
             id.clone(),
         )
     }
 
-    /// V8: members that could follow this leader and not the target: they lack what its binary logs do not have any
-    /// more, and would need a rebuild. Nobody lacks what is purged here (W6), so that is enough to know of a member whose
-    /// position is not known.
+    /// V8: returns the members that would need a rebuild under `target`, because it has purged transactions that they
+    /// lack. A member with an unknown position is assumed to have only what this leader has purged (W6).
     pub(crate) fn left_behind(&self, leader: &Leader, target: &NodeId) -> Vec<NodeId> {
         let (Some(config), Some(peer)) = (self.config(), leader.peers.get(target)) else { return Vec::new() };
         let own = self.local.server.as_ref().map(|server| &server.purged);

@@ -1,11 +1,9 @@
-//! Who leads: Raft whose log is the MySQL binlog, as a pure state machine.
+//! Leader election: Raft with the MySQL binlog as its log, as a pure state machine.
 //!
-//! [`Election::step`] takes an [`Event`] and returns [`Effect`]s; there is no other way in. There is no clock, no IO
-//! and no randomness inside; timers are armed by effects and come back as events, so that a model checker can let them
-//! run out whenever it likes. Rule numbers in comments (V3, L2 …) are those of the protocol document.
+//! The only entry point is [`Election::step`], which takes an [`Event`] and returns [`Effect`]s. The crate uses no
+//! clock, IO or randomness. Timers are armed by effects and return as events, so a model checker can fire them at any
+//! time. Rule numbers (V3, L2 …) refer to `docs/internals/protocol.md`.
 
-mod ahead;
-mod beside;
 mod candidate;
 mod core;
 mod directive;
@@ -22,19 +20,21 @@ mod handover;
 mod ids;
 mod leader;
 mod message;
-mod pause;
+mod peer_reports;
 mod position;
 mod possible_loss;
+mod presave;
 mod reconfigure;
 mod record;
 mod rescue;
 mod reserves;
 mod rules;
+mod save_failure;
+mod semi_sync;
 mod series;
-mod unsaved;
+mod settings;
 mod view;
 mod voter;
-mod waiting;
 mod yielding;
 
 pub use crate::core::{Election, Start};

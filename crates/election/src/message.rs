@@ -1,4 +1,4 @@
-//! What agents send each other. One-way: an answer is a message of its own.
+//! The election messages between agents. All are one-way: a reply is a separate message.
 
 use crate::group::{ConfigId, GroupConfig};
 use crate::ids::{NodeId, Term};
@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// Where the leader's mysqld is, and what it has: enough to follow it.
+/// The address and state of the leader's mysqld, as followers need them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LeaderInfo {
-    /// Host of the mysqld to replicate from: the leader's, but while a handover is prepared (T1).
+    /// The host to replicate from: the leader's, or the target's while a handover is prepared (T1).
     pub source_host: String,
     /// The port of that mysqld.
     pub source_port: u16,
@@ -20,21 +20,21 @@ pub struct LeaderInfo {
     pub server_uuid: Option<Uuid>,
     /// received(leader) in the last observation of its mysqld.
     pub received: GtidSet,
-    /// Counts those observations: a follower takes nothing for errant before the leader has observed again.
+    /// The number of that observation. Followers confirm errant transactions against a later one.
     #[serde(rename = "look")]
     pub observation: u64,
     /// The leader's mysqld accepts writes (L2).
     pub open: bool,
-    /// D4: it has lost its lease and asks whether it may go on: no reason to wait for it with an election.
+    /// D4: the leader has lost its lease and is only probing. This heartbeat does not delay an election.
     #[serde(default)]
     pub suspended: bool,
-    /// F2: who beside voters in order is to acknowledge.
+    /// F2: the nodes that must acknowledge in addition to the healthy voters.
     #[serde(default, skip_serializing_if = "Reserves::is_unsaid")]
     pub reserves: Reserves,
     /// S3: that observation showed commits waiting for acknowledgements, or none has shown the server since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub commits_wait: bool,
-    /// T1: a handover to the node that gets this is under way.
+    /// T1: the recipient is the target of a handover.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hands_over_here: bool,
     /// T1: host and port of the leader's mysqld, while the source is that of a handover's target.
@@ -43,8 +43,8 @@ pub struct LeaderInfo {
     /// T1: the `server_uuid` of the target, while a handover to another node is prepared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<Uuid>,
-    /// T1: what the node that gets this has reported to have of such targets. It was written before this leader voted for
-    /// any, so it may be errant.
+    /// T1: the transactions from handover targets that the recipient has reported. They were written before this leader
+    /// voted for any target, so they may be errant.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub of_targets: Box<GtidSet>,
     /// MariaDB: the transactions that every other member with data is known to have received (W6).
@@ -69,19 +69,18 @@ pub struct Applying {
     pub from_recipient: bool,
 }
 
-/// Who is called upon to acknowledge where voters without errant transactions are too few for that (L4).
+/// The nodes that must acknowledge when too few voters without errant transactions can (L4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reserves {
-    /// An older agent, which does not say.
+    /// Not sent: the leader runs an older agent.
     #[default]
     Unsaid,
     /// Nobody: the others are enough.
     Rest,
     /// INVALID voters.
     Invalid,
-    /// INVALID voters, and a voter whose mysqld is down, and that would wait for this leader to be open before it
-    /// starts it (W1).
+    /// INVALID voters, and voters that would otherwise delay starting mysqld until this leader is open (W1).
     All,
 }
 
@@ -95,7 +94,7 @@ impl Reserves {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Message {
-    /// C4: "be a member of this"; from the node on which the cluster is formed.
+    /// C4: an invitation to a cluster. Also delivers a config that the recipient has missed (C2).
     Offer {
         /// The config to take.
         config: GroupConfig,
@@ -124,14 +123,14 @@ pub enum Message {
         config: ConfigId,
         /// The sender's position, read after its receiver had stopped.
         position: Position,
-        /// It was asked to campaign (T1, T2, V7), so a leader that is still heard is no reason to refuse.
+        /// The campaign was requested (T1, T2, V7), so a live leader is no reason to refuse.
         #[serde(default)]
         told: bool,
         /// The sender's `server_uuid`: a receiver that replicates from it need not stop for the vote (V3).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         server_uuid: Option<Uuid>,
-        /// The sender stops its own receiver meanwhile and has no position yet. Whoever is asked stops its own, too, and
-        /// answers when it is asked again.
+        /// The sender is still stopping its receiver and has no position. The recipient stops its own receiver, and
+        /// replies only to the next request.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         only_freeze: bool,
     },
@@ -142,7 +141,7 @@ pub enum Message {
         /// Why the vote is refused; `None` when it is granted.
         refusal: Option<Refusal>,
     },
-    /// The leader lives; carries all that following it takes.
+    /// Asserts leadership and carries everything needed to follow.
     Heartbeat {
         /// The leader's term.
         term: Term,
@@ -173,7 +172,7 @@ pub enum Message {
     TimeoutNow {
         /// The sender's term.
         term: Term,
-        /// What the receiver has to have applied first (T1).
+        /// The transactions that the recipient must apply first (T1).
         after: Option<FinalSet>,
     },
     /// The receiver of a [`Message::TimeoutNow`] does not campaign.
@@ -189,28 +188,26 @@ pub enum Message {
     },
 }
 
-/// T1: what an old primary has when its writes are closed.
+/// T1: the old primary's state after it has closed writes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FinalSet {
-    /// All that the old primary has received, executed by then.
+    /// All of the old primary's transactions, which it has executed.
     pub set: GtidSet,
-    /// Identifies one handover of a leader. The request is repeated until the target campaigns: one that comes late,
-    /// after the target has refused and the old primary has opened again, must not make it campaign after all.
+    /// Identifies the handover attempt. Requests are repeated, and a late one must not start a campaign after the
+    /// target has refused and the old primary has reopened.
     pub attempt: u64,
-    /// The target may write on behind the old primary's marker: see [`crate::Election::target_is_served`]. An agent that
-    /// does not say so costs it a wait for its own.
+    /// The target may open before writing its marker: see [`crate::Election::target_is_served`]. If the field is
+    /// absent, the target waits for its marker.
     #[serde(rename = "writes_on", default, skip_serializing_if = "std::ops::Not::not")]
     pub served: bool,
 }
 
-/// The greatest term, and version of a config, that is heard: a marker's number ends at 2^63 - 2, and counting on from
-/// here ends never.
+/// The largest accepted term or config version. Marker numbers end at 2^63 - 2, which counting never reaches from here.
 const COUNT_MAX: u64 = 1 << 62;
 
 impl Message {
-    /// The message has a term or config that no cluster ever reaches: taking it up would leave no greater one to go on
-    /// with.
-    pub(crate) fn is_beyond_counting(&self) -> bool {
+    /// Returns whether a term or config version is so large that adopting it could exhaust the counter.
+    pub(crate) fn is_out_of_range(&self) -> bool {
         let beyond = |id: &ConfigId| id.term.max(id.version) > COUNT_MAX;
         let config = match self {
             Message::Offer { config } => beyond(&config.id),
@@ -222,8 +219,7 @@ impl Message {
         config || self.term().is_some_and(|term| term > COUNT_MAX)
     }
 
-    /// The sender's term, where the message claims one that the receiver must take seriously. A pre-vote
-    /// claims none (V1), an offer precedes all terms.
+    /// Returns the term that the recipient must adopt if it is newer. Pre-votes (V1) and offers have none.
     pub fn term(&self) -> Option<Term> {
         match self {
             Message::Offer { .. } | Message::PreVote { .. } => None,
@@ -253,7 +249,7 @@ impl Message {
     }
 }
 
-/// What a follower says of itself with every heartbeat it answers.
+/// A follower's state, sent with every heartbeat reply.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Report {
     /// The node's position in its last observation; `None` while its mysqld does not answer.
@@ -266,12 +262,11 @@ pub struct Report {
     /// C3: the node has yet to apply the leader's history; `false` from an older agent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub history_pending: bool,
-    /// The node's mysqld may acknowledge to the leader's: the semi-sync replica side is switched on, or its receiver
-    /// has yet to take up that it is off.
+    /// The node's mysqld may acknowledge: semi-sync is enabled, or disabling it has not taken effect yet.
     pub acknowledging: bool,
     /// Why the node may not campaign; `None` when it may.
     pub unfit: Option<String>,
-    /// What the node's own configuration asks for; `None` = nothing in particular.
+    /// The membership settings in the node's config file, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wish: Option<Box<Wish>>,
     /// The node's mysqld hangs.
@@ -295,7 +290,7 @@ pub struct Report {
     /// The error number that its receiver fails with; 0 when it does not fail.
     #[serde(default)]
     pub receiver_errno: u32,
-    /// What its binary logs do not have any more; empty from an older agent.
+    /// The transactions missing from its binary logs; empty from an older agent.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub purged: Box<GtidSet>,
     /// Family and series of its mysqld; `None` from an older agent.
@@ -312,12 +307,12 @@ pub struct Report {
     pub offers_tail: bool,
 }
 
-/// What a node's own configuration says of its place in the group. The leader puts it into the config of all.
+/// The membership settings in a node's config file. The leader copies them into the cluster config.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Wish {
     /// Preference among equally recent nodes (V8); 0 = never leads.
     pub priority: u32,
-    /// The node follows for ever.
+    /// The node replicates, but never votes or leads.
     pub idle: bool,
     /// C5: the node has no mysqld; it only votes.
     #[serde(default)]
@@ -331,11 +326,11 @@ pub struct Wish {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "why", rename_all = "snake_case")]
 pub enum Refusal {
-    /// The asking node's term is over.
+    /// The candidate's term is outdated.
     OldTerm,
-    /// The asking node's config has a successor.
+    /// The candidate's config is outdated.
     OldConfig {
-        /// The answering node's.
+        /// The voter's config.
         mine: ConfigId,
     },
     /// A leader was heard within T.
@@ -343,12 +338,12 @@ pub enum Refusal {
         /// The leader that was heard.
         leader: NodeId,
     },
-    /// The vote of this term is given.
+    /// The voter has already voted in this term.
     AlreadyVoted {
         /// The node that has the vote.
         to: NodeId,
     },
-    /// The answering node has what the asking one lacks.
+    /// The voter has transactions that the candidate lacks.
     Behind {
         /// The answering node's position.
         mine: Position,
@@ -364,7 +359,7 @@ pub enum Refusal {
     },
     /// The answering node does not vote.
     NotVoter,
-    /// S3: the vote is given, but it counts only beside every other voter's.
+    /// S3: the vote is granted, but counts only if all voters vote.
     Doubtful {
         /// Why the answering node may have lost what it had acknowledged.
         reason: String,

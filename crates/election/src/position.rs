@@ -1,21 +1,20 @@
-//! Raft's index: what a node has received.
+//! Log positions and their comparison. A node's received GTID set takes the place of Raft's log index.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// (marker(n), data(n)) of the protocol, with what is known errant or harmless on the node.
+/// A node's latest term marker and transactions: (marker(n), data(n)) in the protocol.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Position {
     /// Greatest term whose marker the node has received; 0 if none.
     pub marker: u64,
     /// Everything received, without the markers.
     pub data: GtidSet,
-    /// The part of `data` that a leader was seen not to have. Never held against a candidate.
+    /// The part of `data` that a leader was seen to lack. A candidate does not need it.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub errant: GtidSet,
-    /// The part of `data` that the node wrote of its own and that changes no rows (F2). Never held against a
-    /// candidate.
+    /// The local transactions in `data` that change no rows (F2). A candidate does not need them.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub harmless: GtidSet,
     /// The last term that the node led, if its server has lost nothing since.
@@ -26,7 +25,7 @@ pub struct Position {
 /// A term that a node led.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Led {
-    /// Its marker may wait in the binlog of this node's server, which no set shows before somebody acknowledges it.
+    /// The term. Its marker may be in the binlog, but appears in no GTID set until it is acknowledged.
     pub term: u64,
     /// The `server_uuid` of that server.
     pub server: Uuid,
@@ -57,7 +56,7 @@ impl Position {
         }
     }
 
-    /// The same with this known to change no rows, as far as it is here.
+    /// Marks the given transactions as harmless, as far as `data` contains them.
     #[must_use]
     pub fn with_harmless(mut self, harmless: &GtidSet) -> Position {
         if !harmless.is_empty() {
@@ -66,9 +65,10 @@ impl Position {
         self
     }
 
-    /// The protocol's "at least as recent as": a greater marker, or an equal one and all data of
-    /// `other` but what is known errant there. Who led the term of the other's marker had, by I2, all that was
-    /// acknowledged before, and what came since is from its server: nothing else there is held against it.
+    /// Returns whether this position has a greater marker, or an equal one and all required data of `other`.
+    ///
+    /// A node that led the term of `other`'s marker needs only the transactions of its own server. It had everything
+    /// acknowledged before that term (I2), and wrote everything since.
     pub fn at_least_as_recent_as(&self, other: &Position) -> bool {
         if let Some(led) = self.led.as_ref().filter(|led| led.term == other.marker && self.marker <= led.term)
         {
@@ -83,12 +83,12 @@ impl Position {
         self.data.contains_set(&other.common())
     }
 
-    /// What a candidate must have: the data without what is errant or harmless here.
+    /// Returns the data that a candidate must have: everything except errant and harmless transactions.
     pub(crate) fn common(&self) -> GtidSet {
         self.data.subtract(&self.errant).subtract(&self.harmless)
     }
 
-    /// Both directions of [`Position::at_least_as_recent_as`] in one word.
+    /// Compares in both directions with [`Position::at_least_as_recent_as`].
     pub fn recency(&self, other: &Position) -> Recency {
         match (self.at_least_as_recent_as(other), other.at_least_as_recent_as(self)) {
             (true, true) => Recency::Equal,

@@ -1,5 +1,5 @@
-//! S3: received(n) must not shrink unnoticed. A node that may have lost what it acknowledged votes, but its vote
-//! counts only beside every other voter's, until it has caught up with a leader.
+//! S3: detects that a node may have lost acknowledged transactions. Such a node is *in doubt*: until it has caught up
+//! with a leader, its vote counts only if all voters vote.
 
 use crate::core::{Election, Out, Role};
 use crate::effect::Delay;
@@ -10,8 +10,8 @@ use crate::rules::Rule;
 use xenon_gtid::mariadb::applicable;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// How many observations without a waiting commit are enough. Commits wait in groups, one after the other: an
-/// observation between two of them shows none, and the second group may have been acknowledged before the loss.
+/// The required number of observations without a waiting commit. One is not enough: it may fall between two commit
+/// groups, and the second group may have been acknowledged before the loss.
 const OBSERVATIONS_AT_REST: u8 = 2;
 
 /// How far a node with possibly lost transactions has caught up.
@@ -19,19 +19,19 @@ const OBSERVATIONS_AT_REST: u8 = 2;
 pub(crate) struct Recovery {
     /// The term of the leader that is being caught up with.
     pub(crate) term: Term,
-    /// The leader's first observation that was heard of: it may be older than the loss.
+    /// The first observation received from the leader, which may predate the loss.
     pub(crate) first_observation: u64,
     /// How many of its observations since the loss showed no commit waiting.
     pub(crate) at_rest: u8,
     /// The last of these.
     pub(crate) last_at_rest: u64,
-    /// What must be here: the leader's GTID set in a later observation. It has all that was ever acknowledged (I2).
+    /// The GTID set to reach, from a later observation. It includes every acknowledged transaction (I2).
     pub(crate) wanted: Option<GtidSet>,
 }
 
 impl Election {
-    /// S3: relay logs are not synced with every transaction unless a server is configured to, so a loss of power may
-    /// take back what was acknowledged.
+    /// S3: detects a reboot. Relay logs are not synced per transaction by default, so a power failure can lose
+    /// acknowledged ones.
     pub(crate) fn compare_boot(&mut self, boot: Option<String>, out: &mut Out) {
         self.boot = boot;
         if self.boot.is_none() || self.record.boot == self.boot || self.record.config.is_none() {
@@ -44,14 +44,14 @@ impl Election {
         }
     }
 
-    /// Compares what is seen with what was: called before the old view is forgotten.
-    pub(crate) fn suspect_loss_of(&mut self, view: &LocalView, out: &mut Out) {
+    /// Compares a new observation with the previous one, before that is replaced.
+    pub(crate) fn detect_loss(&mut self, view: &LocalView, out: &mut Out) {
         let Some(server) = &view.server else { return };
         if self.record.config.is_none() {
             return;
         }
         if self.record.boot.is_none() && self.boot.is_some() {
-            // It has become a member in this boot.
+            // The node became a member during this boot.
             self.record.boot = self.boot.clone();
             self.dirty = true;
         }
@@ -64,7 +64,7 @@ impl Election {
                 self.possible_loss(
                     "mysqld was started with relay_log_recovery=ON or with unreadable relay logs, which discards \
                      what was received and not applied",
-                    PossibleLoss::of_the_end,
+                    PossibleLoss::of_tail,
                     out,
                 );
             }
@@ -88,7 +88,7 @@ impl Election {
             }
         }
         if let Some((uuid, received)) = &self.last_received {
-            // MariaDB: what a server had yet to apply and refuses for ever since its marker was no part of that term.
+            // MariaDB: unapplied transactions that the server rejects since its marker are not part of that term.
             let lost = applicable(received, &server.received).subtract(&server.received);
             let lost = lost.subtract(&self.record.errant).subtract(&self.local.harmless);
             // C6: a repair removes the GTIDs of this replica's own writes.
@@ -108,7 +108,7 @@ impl Election {
         if self.record.possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.by_reboot)
             && server.synced
         {
-            self.trust_again(
+            self.clear_possible_loss(
                 "its server syncs every transaction, so that a restart of the host lost nothing",
                 out,
             );
@@ -122,14 +122,13 @@ impl Election {
         }
     }
 
-    /// W1, W4. What is there afterwards is in order, and may lack the end of what this node had acknowledged.
+    /// W1, W4: the new data is consistent, but may lack the last transactions that this node acknowledged.
     pub(crate) fn on_data_replaced(&mut self, by: Replaced, reason: &str, out: &mut Out) {
         if let Role::Leader(_) = self.role {
-            // Its server is the primary's, or is about to be: the agent asks for this of a dead follower only.
+            // The agent replaces data only on a follower whose mysqld is down.
             return out.warning("the data of a leader is not replaced");
         }
-        // What it campaigned with, was about to vote with, or was last seen to have is not what it will have: a vote
-        // that comes in later must not elect it with a position that its server has no more (I2).
+        // Discard all earlier positions. A late vote must not elect this node for data that it no longer has (I2).
         if let Role::Candidate(_) = self.role {
             self.role = Role::Follower;
             out.arm(Timer::Election, Delay::Election { rank: 1 });
@@ -142,21 +141,20 @@ impl Election {
         self.last_received = None;
         self.dirty = true;
         (self.record.server_uuid, self.record.folder) = match by {
-            // Any other one that turns up is a surprise as ever.
+            // Any other UUID still counts as an unexpected data directory.
             Replaced::Rewound { server_uuid } => (Some(server_uuid), self.record.folder),
             Replaced::Copied => (None, None),
         };
-        self.possible_loss(reason, PossibleLoss::of_the_end, out);
+        self.possible_loss(reason, PossibleLoss::of_tail, out);
     }
 
-    /// Nobody has what this node lacks, or could lead in its place.
+    /// Returns whether this node is the only voter with data.
     pub fn has_the_only_data(&self) -> bool {
         self.config()
             .is_some_and(|config| config.data_voters().all(|id| *id == self.id) && config.is_voter(&self.id))
     }
 
-    /// A copy has no holes and all its rows, whatever the data before it had. Not earlier: that may have to be put
-    /// back.
+    /// Clears recorded gaps and lost rows. That waits for a verified copy, because the old data might be restored.
     pub(crate) fn on_copy_proved(&mut self) {
         if let Some(possible_loss) = self
             .record
@@ -176,7 +174,7 @@ impl Election {
         self.recovery = None;
         let mut possible_loss = kind(reason.to_owned());
         if let Some(before) = &self.record.possible_loss {
-            // The graver one counts.
+            // Keep the more severe loss.
             possible_loss.by_reboot &= before.by_reboot;
             possible_loss.holes |= before.holes;
             possible_loss.rows |= before.rows;
@@ -196,7 +194,7 @@ impl Election {
         self.dirty = true;
     }
 
-    pub(crate) fn trust_again(&mut self, why: &str, out: &mut Out) {
+    pub(crate) fn clear_possible_loss(&mut self, why: &str, out: &mut Out) {
         if self.record.possible_loss.take().is_some() {
             self.recovery = None;
             self.dirty = true;
@@ -204,11 +202,11 @@ impl Election {
         }
     }
 
-    /// Called after every heartbeat and every observation.
+    /// Ends the doubt once the node has caught up. Runs after every heartbeat and observation.
     pub(crate) fn recover_from_possible_loss(&mut self, out: &mut Out) {
         if self.is_witness() && self.is_voter() {
             // The doubt dates from before the config named it a witness, and it has no server that could catch up.
-            return self.trust_again("it is a witness", out);
+            return self.clear_possible_loss("it is a witness", out);
         }
         if self.record.possible_loss.as_ref().is_none_or(|possible_loss| possible_loss.rows) {
             return;
@@ -219,7 +217,7 @@ impl Election {
         if observation == 0 {
             return;
         }
-        // T3: an agent that takes its leadership up again counts its observations from the start.
+        // T3: a leader that resumes after a restart resets its observation counter.
         let counts_on = |recovery: &Recovery| {
             recovery.wanted.is_some() || observation >= recovery.first_observation.max(recovery.last_at_rest)
         };
@@ -233,8 +231,7 @@ impl Election {
                 wanted: None,
             }),
         };
-        // An observation that was under way when this node was asked may have begun before the loss; the one after has
-        // not.
+        // The leader's next observation may have begun before the loss; the one after it cannot have.
         let is_later = observation >= (recovery.first_observation + 2).max(recovery.last_at_rest + 1);
         if recovery.wanted.is_none() && is_later {
             if recovery.at_rest >= at_rest {
@@ -252,37 +249,36 @@ impl Election {
             false => server.received.contains_set(wanted),
         });
         if caught_up {
-            self.trust_again("it has caught up with the leader", out);
+            self.clear_possible_loss("it has caught up with the leader", out);
         }
     }
 
-    /// L4: the leader's server keeps the acknowledgement of a replica that has lost the transaction since, and has not
-    /// executed what waits. Where one acknowledgement is enough, nothing waits any more that this node has
-    /// acknowledged.
+    /// L4: returns whether a commit may need two acknowledgements. It can then be waiting, absent from the leader's
+    /// executed set, while still counting an acknowledgement from before this node's loss.
     fn may_wait_for_two(&self) -> bool {
         let Some(config) = self.config().filter(|_| self.rules.keep(Rule::OutwaitCommits)) else {
             return false;
         };
-        config.acknowledgements().max(config.acknowledgements_before_a_loss().unwrap_or(0)) > 1
+        config.acknowledgements().max(config.acknowledgements_before_demotion().unwrap_or(0)) > 1
     }
 }
 
 impl PossibleLoss {
     /// Power was lost: the end of the relay log may be gone.
     fn after_reboot(reason: String) -> PossibleLoss {
-        PossibleLoss { by_reboot: true, ..PossibleLoss::of_the_end(reason) }
+        PossibleLoss { by_reboot: true, ..PossibleLoss::of_tail(reason) }
     }
 
-    /// Only the end of what was received is gone: what comes next comes in order again.
-    pub(crate) fn of_the_end(reason: String) -> PossibleLoss {
+    /// Only the last received transactions may be gone, and replication fetches them again in order.
+    pub(crate) fn of_tail(reason: String) -> PossibleLoss {
         PossibleLoss { reason, by_reboot: false, holes: false, rows: false, forced: false }
     }
 
     fn with_holes(reason: String) -> PossibleLoss {
-        PossibleLoss { holes: true, ..PossibleLoss::of_the_end(reason) }
+        PossibleLoss { holes: true, ..PossibleLoss::of_tail(reason) }
     }
 
     pub(crate) fn of_rows(reason: String) -> PossibleLoss {
-        PossibleLoss { rows: true, ..PossibleLoss::of_the_end(reason) }
+        PossibleLoss { rows: true, ..PossibleLoss::of_tail(reason) }
     }
 }

@@ -4,11 +4,11 @@ use crate::core::{Election, Out, Role};
 use crate::effect::Note;
 use crate::group::{GroupConfig, MEMBERS_MAX, Member, Standing};
 use crate::ids::NodeId;
-use crate::leader::{CarriedOver, Leader, StraysHad};
+use crate::leader::{CarriedOver, Leader, NonVoterAcks};
 use crate::message::{Message, Wish};
 use crate::position::Position;
 use crate::rules::Rule;
-use crate::waiting::Wait;
+use crate::semi_sync::Wait;
 
 impl Election {
     pub(crate) fn add_members(&mut self, nodes: Vec<NodeId>, idle: bool, out: &mut Out) {
@@ -21,7 +21,7 @@ impl Election {
             match next.standing(&id) {
                 None => {
                     next.members.insert(id.clone(), Member::new(standing));
-                    next.forget_given_up(&id);
+                    next.forget_lost_member(&id);
                     added.push(id.to_string());
                 }
                 Some(Standing::Idle) if !idle => {
@@ -65,7 +65,7 @@ impl Election {
             );
         }
         let voters: Vec<_> = nodes.iter().filter(|id| next.is_voter(id)).cloned().collect();
-        // C6: one that was given up is told so until it is removed, too.
+        // C6: a lost member gets notices until it is removed explicitly.
         let is_known = |id: &NodeId| next.members.contains_key(id) || next.given_up().any(|lost| lost == id);
         let others: Vec<_> = nodes.iter().filter(|id| is_known(id) && !next.is_voter(id)).cloned().collect();
         if voters.is_empty() && others.is_empty() {
@@ -92,10 +92,10 @@ impl Election {
         if !others.is_empty() {
             for id in &others {
                 next.members.remove(id);
-                next.forget_given_up(id);
+                next.forget_lost_member(id);
             }
             self.change_config(next, "members without a vote removed", out);
-            self.tell_removed(&others, out);
+            self.notify_removed(&others, out);
         }
         self.advance_config(out);
         self.watch_partner(out);
@@ -104,7 +104,7 @@ impl Election {
         out.answer(format!("removing {}{unknown}", names.join(", ")));
     }
 
-    /// Who of the voters that are left is not heard, if this leader would have no majority with the rest.
+    /// Names the unreachable voters, if removing `going` would leave this leader without a reachable majority.
     fn needed_and_silent(&self, config: &GroupConfig, going: &[NodeId]) -> Option<String> {
         let Role::Leader(leader) = &self.role else { return None };
         let left: Vec<&NodeId> = config.voters().filter(|id| !going.contains(id)).collect();
@@ -115,7 +115,7 @@ impl Election {
         (heard < left.len() / 2 + 1).then(|| format!("{} {verb}", name_list(&silent)))
     }
 
-    /// C1: only an open leader, the last change settled.
+    /// C1: checks that this is an open leader and that the last change is complete.
     pub(crate) fn may_change_config(&self) -> Result<(), (String, String)> {
         self.may_change_settings()?;
         let is_carried_over = matches!(&self.role, Role::Leader(leader)
@@ -123,8 +123,8 @@ impl Election {
         if is_carried_over { Ok(()) } else { Err(not_settled()) }
     }
 
-    /// C1: the same for what changes no voter. It does not wait until the last change of voters is through, which may
-    /// wait for the end of a pause.
+    /// C1: the weaker check for changes that affect no voter. They cannot wait for a change of voters to complete,
+    /// because that may itself wait for the end of a pause.
     pub(crate) fn may_change_settings(&self) -> Result<(), (String, String)> {
         let Role::Leader(leader) = &self.role else {
             return Err(("this node does not lead".to_owned(), "ask the leader".to_owned()));
@@ -137,7 +137,7 @@ impl Election {
         leader.open && self.has_quorum(leader)
     }
 
-    /// T4: one that no majority has heard of keeps nobody from electing another leader.
+    /// T4: returns whether a majority has the pause. Until then, another leader can still be elected.
     pub fn pause_has_settled(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if self.is_paused() && self.has_quorum(leader))
     }
@@ -159,7 +159,7 @@ impl Election {
     fn is_carried_over(&self, leader: &Leader) -> bool {
         let Some(config) = self.config() else { return false };
         if config.needs_every_voter() {
-            // C5: this leader, which has it, is part of every majority.
+            // C5: the leader has those transactions and is part of every majority.
             return true;
         }
         let wanted = match &leader.carried_over {
@@ -177,17 +177,17 @@ impl Election {
         config.voters().filter(|id| **id == self.id || has(id)).count() >= needed
     }
 
-    /// Whether a node without a vote may still acknowledge commits. Its acknowledgement would count towards
-    /// W though no majority could be built on it, so W must not shrink before it has stopped.
-    pub(crate) fn stray_acknowledgements(&self, leader: &Leader) -> bool {
+    /// Returns whether a non-voter may still acknowledge commits. That would count towards W, the required number of
+    /// acknowledgements, without protecting the commit in an election. W must not fall until it stops.
+    pub(crate) fn non_voters_acknowledge(&self, leader: &Leader) -> bool {
         let (Some(config), Some(server)) = (self.config(), self.local.server.as_ref()) else { return true };
         let strays = leader.peers.iter().any(|(id, peer)| {
             !self.may_acknowledge(config, id)
                 && leader.hears(id)
                 && (peer.report.acknowledging || peer.config != config.id)
         });
-        // Those that are not heard cannot say so themselves. The server's count is a poor witness: a replica that came
-        // back may be counted twice for long (seen on 9.7.4). It errs on the safe side.
+        // For unreachable members, rely on the server's client count. It may count a reconnected replica twice for a
+        // long time (seen on 9.7.4), which errs on the safe side.
         let silent = config
             .members
             .iter()
@@ -211,8 +211,8 @@ impl Election {
         }
         next.id.term = self.record.term;
         next.id.version = current.id.version + 1;
-        if self.rules_alone() && next.needs_every_voter() {
-            // C5: no majority of either is without this leader, so it does not matter who has heard of the change.
+        if self.is_in_every_majority() && next.needs_every_voter() {
+            // C5: every majority of either config includes this leader, so the change is settled at once.
             self.record.settled = Some(next.id);
         }
         let strict = current.acknowledgements();
@@ -226,13 +226,12 @@ impl Election {
             leader.previous_acknowledgements =
                 self.rules.keep(Rule::LargerW).then_some(wait.acknowledgements);
             leader.carried_over = CarriedOver::AfterObservation;
-            leader.strays_had = None;
-            // Whoever votes no more is on its way out already. Were it kept here, it would be let go again as
-            // soon as it is taken in again.
+            leader.non_voter_acks = None;
+            // Dequeue former voters, or they would be removed again as soon as they rejoin.
             leader.to_leave.retain(|id| next.is_voter(id));
         }
         out.note(Note::Config { what: format!("{what} (config {})", next.id) });
-        // T4: ended for all; the next pause holds here too.
+        // T4: the pause has ended for all, so the next one applies to this node too.
         self.resumed_here &= next.paused;
         self.record.config = Some(next);
         self.dirty = true;
@@ -241,7 +240,7 @@ impl Election {
         self.advance_config(out);
     }
 
-    /// Takes the next step of what is under way: settle, raise a learner (C3), let a member go.
+    /// Takes the next membership step: settles a change, gives a learner its vote (C3), or removes a member.
     pub(crate) fn advance_config(&mut self, out: &mut Out) {
         if let Role::Leader(leader) = &mut self.role {
             leader.next_acknowledgements = None;
@@ -251,7 +250,7 @@ impl Election {
             return;
         }
         self.settle_alone();
-        if self.do_without_the_lost(out) {
+        if self.demote_unreachable_voter(out) {
             return;
         }
         let Role::Leader(leader) = &self.role else { return };
@@ -260,14 +259,14 @@ impl Election {
         }
         let carried_over = self.is_carried_over(leader);
         let votes_were_lost = self.config().is_some_and(|config| {
-            config.acknowledgements_before_a_loss().is_some() && self.rules.keep(Rule::CarryOverFirst)
+            config.acknowledgements_before_demotion().is_some() && self.rules.keep(Rule::CarryOverFirst)
         });
         if leader.previous_acknowledgements.is_some() {
-            let strays = self.rules.keep(Rule::WaitForStrays) && self.stray_acknowledgements(leader);
-            let had = (votes_were_lost && !strays).then(|| self.what_strays_have(leader));
+            let strays = self.rules.keep(Rule::WaitForStrays) && self.non_voters_acknowledge(leader);
+            let had = (votes_were_lost && !strays).then(|| self.collect_non_voter_acks(leader));
             if let Role::Leader(leader) = &mut self.role {
-                let before = leader.strays_had.take().filter(|_| !strays);
-                leader.strays_had = match (before, had) {
+                let before = leader.non_voter_acks.take().filter(|_| !strays);
+                leader.non_voter_acks = match (before, had) {
                     (Some(mut before), Some(had)) => {
                         before.errant.union_with(&had.errant);
                         Some(before)
@@ -276,15 +275,14 @@ impl Election {
                 };
             }
             let Role::Leader(leader) = &self.role else { return };
-            if strays || votes_were_lost && !self.released(leader) {
+            if strays || votes_were_lost && !self.may_lower_wait(leader) {
                 return;
             }
             if let Role::Leader(leader) = &mut self.role {
                 leader.previous_acknowledgements = None;
-                leader.strays_had = None;
+                leader.non_voter_acks = None;
                 if votes_were_lost {
-                    // What they acknowledged until now is with fewer voters than W says: only what is seen from here
-                    // on counts as carried over.
+                    // Commits that former voters acknowledged may be on fewer than W voters, so carry-over restarts.
                     leader.carried_over = CarriedOver::AfterObservation;
                     return;
                 }
@@ -298,21 +296,21 @@ impl Election {
         }
         let Some((next, what, removed)) = self.next_config() else {
             if let Role::Leader(leader) = &mut self.role {
-                leader.hardening = None;
+                leader.strict_wait = None;
             }
             return;
         };
-        if self.raise_wait_for(&next) || !self.hardened(&next, out) {
+        if self.raise_wait_for(&next) || !self.prepare_third_voter(&next, out) {
             return;
         }
         self.change_config(next, &what, out);
-        self.tell_removed(&removed, out);
+        self.notify_removed(&removed, out);
     }
 
-    /// What nodes without a vote had when they were seen to acknowledge no more.
-    fn what_strays_have(&self, leader: &Leader) -> StraysHad {
-        let Some(config) = self.config() else { return StraysHad::default() };
-        let mut had = StraysHad { observation: self.observations, ..StraysHad::default() };
+    /// Collects the transactions of non-voters that have stopped acknowledging.
+    fn collect_non_voter_acks(&self, leader: &Leader) -> NonVoterAcks {
+        let Some(config) = self.config() else { return NonVoterAcks::default() };
+        let mut had = NonVoterAcks { observation: self.observations, ..NonVoterAcks::default() };
         for (id, member) in &config.members {
             if !matches!(member.standing, Standing::Leaving | Standing::Idle) {
                 continue;
@@ -329,12 +327,12 @@ impl Election {
         had
     }
 
-    /// L4: the server keeps the acknowledgements that it has, and counts them again when W falls (seen on 9.7.4). So W
-    /// does not fall while a commit may wait that only a node without a vote has acknowledged: a majority of voters
-    /// must have all that such a node had. Of one that cannot say what it had, nothing may wait at all. Errant
-    /// transactions never waited here, unless this server has written them, and no voter will ever have them.
-    fn released(&self, leader: &Leader) -> bool {
-        let (Some(config), Some(server), Some(had)) = (self.config(), &self.local.server, &leader.strays_had)
+    /// L4: returns whether W may fall. The server then recounts old acknowledgements (seen on 9.7.4), so a majority of
+    /// voters must have everything that former voters had. If a former voter is unreachable, no commit may be waiting.
+    /// Errant transactions of other servers are excluded: they never waited here, and no voter will get them.
+    fn may_lower_wait(&self, leader: &Leader) -> bool {
+        let (Some(config), Some(server), Some(had)) =
+            (self.config(), &self.local.server, &leader.non_voter_acks)
         else {
             return false;
         };
@@ -343,14 +341,14 @@ impl Election {
             let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
             position.is_some_and(|position| position.data.contains_set(&wanted))
         };
-        // It is in this server's binlog: that is where they have it from.
+        // The leader counts as a holder, because the transactions came from its binlog.
         let holders = config.voters().filter(|id| **id == self.id || has(id)).count();
         let at_rest = self.observations >= had.observation + 2 && server.waiting_commits == 0;
         holders >= config.majority() && (!had.silent || at_rest)
     }
 
-    /// C5: from here on no majority is without this leader, in this config or in an older one. So it does not matter
-    /// who else acknowledges, and the config before has no say any more. Kept on disk: it holds after a restart, too.
+    /// C5: records durably that every majority, in this config or an older one, includes this leader. Other nodes'
+    /// acknowledgements and the previous config then no longer matter.
     fn settle_alone(&mut self) {
         let Some(config) = self.config().filter(|config| config.needs_every_voter()) else { return };
         let id = config.id;
@@ -363,13 +361,12 @@ impl Election {
         }
     }
 
-    /// C5: elected with the witness's vote, a leader cannot have its marker acknowledged by the very node whose loss
-    /// has made it leader. It may turn that one into a learner before its marker is acknowledged (C1 asks for that so
-    /// that what is acknowledged is held by every majority): the leader has all there is (I2), and is part of every
-    /// majority that is left.
-    fn do_without_the_lost(&mut self, out: &mut Out) -> bool {
+    /// C5: demotes the unreachable server in a cluster with a witness, and returns whether it did. That server cannot
+    /// acknowledge the marker, so this skips C1's wait for it. Every majority still holds all acknowledged
+    /// transactions: the leader has them (I2) and is part of every remaining majority.
+    fn demote_unreachable_voter(&mut self, out: &mut Out) -> bool {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return false };
-        let Some(lost) = config.data_voters().find(|id| self.must_do_without(leader, id)).cloned() else {
+        let Some(lost) = config.data_voters().find(|id| self.must_demote(leader, id)).cloned() else {
             return false;
         };
         let mut next = config.clone();
@@ -403,15 +400,15 @@ impl Election {
                     return Some((next, format!("{id} becomes idle, as its config says"), Vec::new()));
                 }
                 Standing::Joining | Standing::Voter if self.witness_wish(leader, id) != member.witness => {
-                    // C5: from data to none or back is leaving and joining: its votes must never rest on what it has
-                    // no more.
+                    // C5: a node that becomes or stops being a witness rejoins, so that no vote relies on data it
+                    // dropped.
                     let witness = !member.witness;
                     let changed = Member { standing: Standing::Joining, witness, ..member.clone() };
                     next.members.insert(id.clone(), changed);
                     let what = if witness { "a witness" } else { "a node with data" };
                     return Some((next, format!("{id} becomes {what}, as its config says"), Vec::new()));
                 }
-                // More than one would make majorities without data.
+                // A second voting witness would allow majorities without data.
                 Standing::Joining
                     if member.witness
                         && leader.hears(id)
@@ -429,13 +426,13 @@ impl Election {
                         Vec::new(),
                     ));
                 }
-                Standing::Voter if self.must_do_without(leader, id) => {
+                Standing::Voter if self.must_demote(leader, id) => {
                     next.members.insert(id.clone(), Member { standing: Standing::Joining, ..member.clone() });
                     let what = format!("{id} is not reached: a learner until it has caught up again");
                     return Some((next, what, Vec::new()));
                 }
                 Standing::Joining
-                    if self.has_applied_history(leader, id) && self.may_be_raised(config, id) =>
+                    if self.has_applied_history(leader, id) && self.may_become_voter(config, id) =>
                 {
                     next.members.insert(id.clone(), Member { standing: Standing::Voter, ..member.clone() });
                     return Some((next, format!("{id} has caught up and votes now"), Vec::new()));
@@ -466,7 +463,7 @@ impl Election {
         Some((next, format!("{leaving} votes no more"), Vec::new()))
     }
 
-    /// The config with the names that members have in their own configs, when one of them is another.
+    /// Returns a config with the names from the members' config files, if any has changed.
     fn renamed(&self, leader: &Leader, mut next: GroupConfig) -> Option<(GroupConfig, String, Vec<NodeId>)> {
         let mut told = Vec::new();
         for (id, member) in &mut next.members {
@@ -483,7 +480,7 @@ impl Election {
         (!told.is_empty()).then(|| (next, told.join(", "), Vec::new()))
     }
 
-    /// Whether the member says that it is a witness; as the config has it while the member does not say.
+    /// Returns whether a member reports being a witness. Without a report, the config decides.
     pub(crate) fn witness_wish(&self, leader: &Leader, id: &NodeId) -> bool {
         let is = self.config().is_some_and(|config| config.is_witness(id));
         if *id == self.id { is } else { self.wish_of(leader, id).map_or(is, |wish| wish.witness) }
@@ -496,7 +493,7 @@ impl Election {
         leader.peers.get(id).filter(|_| leader.hears(id)).and_then(|peer| peer.report.wish.as_deref())
     }
 
-    /// A leader stays a voter: it must hand over first, which its config makes it do by priority.
+    /// Always false for the leader, which must hand over first. Its configured priority makes it do so.
     fn wishes_to_be_idle(&self, leader: &Leader, id: &NodeId) -> bool {
         *id != self.id && self.wish_of(leader, id).is_some_and(|wish| wish.idle)
     }
@@ -507,8 +504,8 @@ impl Election {
             && leader.peers.get(id).is_some_and(|peer| !peer.report.history_pending)
     }
 
-    /// C3: it has all that the leader had when observed last, but for what is written between two observations, and gets
-    /// that: one that lacks what the leader has purged never will.
+    /// C3: returns whether a member has the leader's transactions, or is connected and only slightly behind. The
+    /// connection matters, because a member that lacks purged transactions never catches up.
     pub(crate) fn has_caught_up(&self, leader: &Leader, id: &NodeId) -> bool {
         let (Some(config), Some(server), Some(peer)) =
             (self.config(), self.local.server.as_ref(), leader.peers.get(id))
@@ -518,17 +515,17 @@ impl Election {
         let Some(theirs) = &peer.report.position else { return false };
         let mine = Position::of(&server.received, &config.cluster, &xenon_gtid::GtidSet::new());
         let behind = theirs.lacks(&mine).count();
-        // T1: one log goes through both terms.
+        // T1: after a handover, the log continues behind the previous term's marker.
         let first_term = self.record.term - u64::from(leader.opens_at_once);
         leader.hears(id)
             && (behind == 0 || peer.report.receives_from == Some(server.server_uuid))
             && (first_term..=self.record.term).contains(&theirs.marker)
-            && behind <= MAX_BEHIND_TO_BE_RAISED
-            && peer.report.unapplied <= MAX_BEHIND_TO_BE_RAISED
+            && behind <= CAUGHT_UP_LAG_MAX
+            && peer.report.unapplied <= CAUGHT_UP_LAG_MAX
     }
 
-    /// A removed node would never hear of it by heartbeats.
-    fn tell_removed(&self, nodes: &[NodeId], out: &mut Out) {
+    /// Sends the new config to removed nodes, which get no more heartbeats.
+    fn notify_removed(&self, nodes: &[NodeId], out: &mut Out) {
         let Some(config) = self.config() else { return };
         for id in nodes {
             out.send(id, Message::Offer { config: config.clone() });
@@ -546,9 +543,8 @@ pub(crate) fn name_list(nodes: &[NodeId]) -> String {
     names.join(", ")
 }
 
-/// Transactions that a learner may lag behind and still be raised: about what is written between two observations
-/// under load.
-const MAX_BEHIND_TO_BE_RAISED: u64 = 10_000;
+/// The most transactions that a caught-up member may lag: about the writes between two observations under load.
+const CAUGHT_UP_LAG_MAX: u64 = 10_000;
 
 fn not_settled() -> (String, String) {
     (

@@ -1,10 +1,9 @@
 //! W2: a candidate fetches missing transactions from the log files of a voter that cannot lead.
 //!
-//! A candidate that lacks nothing but the vote of a node whose mysqld is dead, and is refused it because that server
-//! has more, fetches what it lacks, applies it, and campaigns again with the position that it reads then. Two voters
-//! are always in this case (C5: what is acknowledged to a client may be on the primary only), three and four when
-//! another one is gone, too. With a majority without the dead one nothing that was acknowledged to a client is on its
-//! disk alone, and nobody waits for it.
+//! A candidate may need one more vote from a node whose dead mysqld is ahead of it. It then fetches and applies the
+//! difference, and campaigns again. Two voters always depend on this, because a commit may exist only on the primary
+//! (C5); three or four do when another voter is down too. If a majority exists without the dead server, no acknowledged
+//! commit is on its disk alone and no rescue is needed.
 //!
 //! The same applies to a running replica whose applier has failed or is delayed. Its relay log may hold the only
 //! remaining copy of an acknowledged transaction.
@@ -20,13 +19,13 @@ use crate::position::Position;
 use crate::rules::Rule;
 use std::collections::BTreeSet;
 
-/// After so many failures in a row the pauses grow no further.
-const LONGEST_PAUSE: u32 = 4;
+/// The number of consecutive failures at which the backoff stops growing.
+const BACKOFF_EXPONENT_MAX: u32 = 4;
 
-/// What a candidate knows of those that did not give their vote.
+/// The rescue state of one campaign.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct Rescue {
-    /// The voters that have answered, and not with a vote.
+    /// The voters that refused their vote.
     refused: BTreeSet<NodeId>,
     donor: Option<Donor>,
     /// The other voters had time to answer.
@@ -44,12 +43,11 @@ struct Donor {
     is_dead: bool,
 }
 
-/// How rescues have gone lately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub(crate) struct Rescues {
+pub(crate) struct RescueBackoff {
     failed: u32,
-    /// A tail that is damaged or too large stays so: it is not asked for with every candidacy.
-    let_pass: u32,
+    /// Campaigns to skip before the next rescue, because a damaged or oversized tail would fail again.
+    campaigns_to_skip: u32,
 }
 
 impl Rescue {
@@ -77,7 +75,7 @@ impl Election {
             if rescue.ticket.is_some())
     }
 
-    /// After each answer to a request for votes.
+    /// Starts a rescue if one is needed. Runs after each vote reply.
     pub(crate) fn consider_rescue(&mut self, out: &mut Out) {
         let Some(config) = self.record.config.as_ref() else { return };
         let Role::Candidate(Candidate {
@@ -93,22 +91,22 @@ impl Election {
         if is_mariadb && !theirs.lacks(position).is_empty() {
             return;
         }
-        // T1: with a receiver that still runs it freezes first, and asks again.
-        if unfrozen.is_some() || rescue.ticket.is_some() || *is_dead && !worth_a_rescue(config) {
+        // T1: a candidate with a running receiver first freezes and requests votes again.
+        if unfrozen.is_some() || rescue.ticket.is_some() || *is_dead && !is_rescue_safe(config) {
             return;
         }
         if granted.len() + doubtful.len() + 1 < config.majority() {
             return;
         }
-        let answered =
+        let is_pending =
             |id: &&NodeId| !granted.contains(*id) && !doubtful.contains(*id) && !rescue.refused.contains(*id);
-        if !rescue.waited && config.voters().any(|id| answered(&id)) {
-            // Without it nobody would wait: most likely the others elect this node in a moment.
+        if !rescue.waited && config.voters().any(|id| is_pending(&id)) {
+            // The outstanding votes will probably elect this node without a rescue.
             return out.arm(Timer::Rescue, Delay::Heartbeat);
         }
-        if let Some(left) = self.rescues.let_pass.checked_sub(1) {
-            self.rescues.let_pass = left;
-            // Not again within this candidacy.
+        if let Some(left) = self.rescue_backoff.campaigns_to_skip.checked_sub(1) {
+            self.rescue_backoff.campaigns_to_skip = left;
+            // Skip the rescue for this whole campaign.
             rescue.donor = None;
             return;
         }
@@ -141,7 +139,7 @@ impl Election {
         }
     }
 
-    /// Whatever was fetched counts from the next freeze on: the position is read, never reckoned.
+    /// Campaigns again or backs off. The next freeze reads the new position; it is never computed.
     pub(crate) fn on_rescued(&mut self, ticket: Ticket, result: Result<(), String>, out: &mut Out) {
         let Role::Candidate(Candidate { stage: Stage::Voting { rescue, .. }, told }) = &self.role else {
             return self.on_fetched(ticket, result, out);
@@ -155,21 +153,21 @@ impl Election {
         out.note(Note::Rescued { from: from.clone(), result: result.clone() });
         match result {
             Ok(()) => {
-                self.rescues = Rescues::default();
+                self.rescue_backoff = RescueBackoff::default();
                 self.campaign(format!("the transactions rescued from {from} are applied"), told, out);
             }
             Err(_) => {
-                let failed = self.rescues.failed.saturating_add(1);
-                let let_pass = (1 << failed.min(LONGEST_PAUSE)) - 1;
-                self.rescues = Rescues { failed, let_pass };
+                let failed = self.rescue_backoff.failed.saturating_add(1);
+                let campaigns_to_skip = (1 << failed.min(BACKOFF_EXPONENT_MAX)) - 1;
+                self.rescue_backoff = RescueBackoff { failed, campaigns_to_skip };
                 out.arm(Timer::Election, Delay::Election { rank: 1 });
             }
         }
     }
 }
 
-/// Every majority holds the asker or the dead one, who both have it afterwards: what is fetched can never turn out to
-/// be what a later leader lacks. From five voters on it could, and there the dead server is waited for.
-fn worth_a_rescue(config: &GroupConfig) -> bool {
+/// Returns whether every majority includes the candidate or the dead node, so that no later leader can lack the rescued
+/// transactions. With five or more voters that is false, and the cluster waits for the dead server.
+fn is_rescue_safe(config: &GroupConfig) -> bool {
     config.voters().count() < config.majority() + 2
 }

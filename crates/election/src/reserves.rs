@@ -1,10 +1,9 @@
-//! Who acknowledges where too few voters are in order (F2, L4).
+//! Decides when INVALID voters must acknowledge commits because too few healthy voters can (F2, L4).
 //!
-//! An INVALID node has parted from the leader by what it wrote itself. What it receives it has all the same, and its
-//! vote compares that. So it may acknowledge; but it may not campaign, and what only it and a lost leader have keeps
-//! everybody else from leading. Hence it does so only where the commits of the leader would stall without it.
-//! Until then it rests: it goes on receiving, so that it is soon there when it is needed, and what it has received
-//! since is held against no candidate.
+//! An INVALID node has errant transactions, but its vote still protects the commits that it receives. It cannot
+//! campaign, though, so a commit held only by it and a lost leader blocks every election. It therefore acknowledges
+//! only when commits would otherwise stall. Until then it stays in reserve: it keeps receiving, so that it is ready,
+//! but does not require those transactions of candidates.
 
 use crate::core::{Election, Role};
 use crate::effect::Directive;
@@ -13,10 +12,9 @@ use crate::leader::{Leader, Peer};
 use crate::message::{Report, Reserves};
 use xenon_gtid::GtidSet;
 
-/// Rounds for the first answers of a new leader's voters, and for a server that does not answer for a moment.
+/// The grace period, in heartbeat rounds, for a voter's first reply or a briefly unresponsive server.
 const ROUNDS_TO_ANSWER: u64 = 3;
-/// Rounds, five seconds, after which a marker that is not acknowledged needs everybody, whatever those others say who
-/// should be enough.
+/// Rounds (five seconds) after which an unacknowledged marker calls on all reserves, whatever voters report.
 const ROUNDS_TO_OPEN: u64 = 25;
 
 /// Rounds, one second, between two checkpoints.
@@ -37,27 +35,27 @@ impl Checkpoints {
     }
 }
 
-/// An INVALID node acknowledges nothing any more.
+/// The point at which an INVALID node stopped acknowledging.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Rest {
-    /// What the node had received when its rest began, or a moment later.
+pub(crate) struct AckCutoff {
+    /// The received GTID set at that point, or slightly later.
     received: GtidSet,
-    /// An observation reads what was received before it reads whether that is acknowledged: the second one counts.
+    /// Set by the second observation, because each one reads the GTID set before the semi-sync state.
     is_certain: bool,
 }
 
 impl Election {
-    /// Called with every observation of the server.
-    pub(crate) fn note_rest(&mut self, server: &ServerView) {
+    /// Updates the cutoff from an observation of the server.
+    pub(crate) fn update_ack_cutoff(&mut self, server: &ServerView) {
         let rests = matches!(self.directive, Directive::Follow { acknowledge: false, .. });
-        match &mut self.rest {
-            // S3: a node in doubt may be fetching again what it had acknowledged before its rest.
-            _ if server.acknowledging || self.record.possible_loss.is_some() => self.rest = None,
+        match &mut self.ack_cutoff {
+            // S3: a node in doubt may be refetching transactions that it acknowledged before the cutoff.
+            _ if server.acknowledging || self.record.possible_loss.is_some() => self.ack_cutoff = None,
             None if rests && !self.record.errant.is_empty() => {
-                self.rest = Some(Rest { received: server.received.clone(), is_certain: false });
+                self.ack_cutoff = Some(AckCutoff { received: server.received.clone(), is_certain: false });
             }
-            Some(rest) if !rest.is_certain => {
-                *rest = Rest { received: server.received.clone(), is_certain: true };
+            Some(ack_cutoff) if !ack_cutoff.is_certain => {
+                *ack_cutoff = AckCutoff { received: server.received.clone(), is_certain: true };
             }
             _ => {}
         }
@@ -65,8 +63,8 @@ impl Election {
 
     /// V3: the part of this set that may have been acknowledged from here.
     pub(crate) fn may_be_acknowledged(&self, received: GtidSet) -> GtidSet {
-        match self.rest.as_ref().filter(|rest| rest.is_certain) {
-            Some(rest) => received.intersect(&rest.received),
+        match self.ack_cutoff.as_ref().filter(|ack_cutoff| ack_cutoff.is_certain) {
+            Some(ack_cutoff) => received.intersect(&ack_cutoff.received),
             None => received,
         }
     }
@@ -81,7 +79,7 @@ impl Election {
         }
     }
 
-    pub(crate) fn called_upon(&self) -> Reserves {
+    pub(crate) fn current_reserves(&self) -> Reserves {
         match &self.role {
             Role::Leader(leader) => self.reserves(leader),
             _ => Reserves::Rest,
@@ -94,24 +92,24 @@ impl Election {
         if !leader.open && leader.round > ROUNDS_TO_OPEN {
             return Reserves::All;
         }
-        let (mut in_order, mut impaired) = (0, 0);
+        let (mut healthy, mut impaired) = (0, 0);
         for id in config.data_voters().filter(|id| **id != self.id) {
             match leader.peers.get(id) {
-                None if leader.round <= ROUNDS_TO_ANSWER => in_order += 1,
+                None if leader.round <= ROUNDS_TO_ANSWER => healthy += 1,
                 Some(peer) if leader.hears(id) && acknowledges(leader, peer) => {
                     let errant = peer.report.position.as_ref().is_some_and(|at| !at.errant.is_empty());
                     if errant || leader.checkpoints.is_behind(&peer.report) {
                         impaired += 1
                     } else {
-                        in_order += 1
+                        healthy += 1
                     }
                 }
                 _ => {}
             }
         }
-        if in_order >= needed {
+        if healthy >= needed {
             Reserves::Rest
-        } else if in_order + impaired >= needed {
+        } else if healthy + impaired >= needed {
             Reserves::Invalid
         } else {
             Reserves::All
@@ -122,7 +120,7 @@ impl Election {
 /// The peer's server answers, or has done so a moment ago.
 fn acknowledges(leader: &Leader, peer: &Peer) -> bool {
     let silent = peer.rounds_without_server;
-    // One that never has in this term has been silent ever since its first answer.
+    // Exclude a server that has never answered in this term.
     let answered = silent <= ROUNDS_TO_ANSWER && silent + 1 < leader.round;
     (peer.report.position.is_some() || answered) && !peer.report.stuck
 }

@@ -1,4 +1,4 @@
-//! Which rules the core keeps: all of them, except in checks that prove that they would notice.
+//! Switches for mutation checks, which disable one safety rule to prove that the model checker notices.
 
 /// The rules in force. [`Rules::all`] is the only way to make them outside the `mutants` feature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -30,7 +30,7 @@ pub enum Rule {
     OnlyVotersVote,
     /// L4: W is the larger of old and new while the config changes.
     LargerW,
-    /// L4: W is not lowered before whoever lost its vote has stopped acknowledging.
+    /// L4: W is not lowered until former voters have stopped acknowledging.
     WaitForStrays,
     /// L4: no more voters than the server's commits can wait for.
     VotersWithinWait,
@@ -40,17 +40,17 @@ pub enum Rule {
     ErrantDoNotFollow,
     /// T1: the target campaigns after it has applied the old primary's set.
     CatchUpFirst,
-    /// T1: a handover that is given up leaves the old primary writable.
+    /// T1: an aborted handover leaves the old primary writable.
     OpenAgain,
-    /// T1: a candidate whose receiver still runs is elected only with the vote of who that replicates from.
+    /// T1: a candidate with a running receiver needs the vote of its source.
     SourceVotesFirst,
-    /// T1: what was read when writes were closed is a vote's position only until they are opened again.
+    /// T1: the final set serves as a vote's position only until writes reopen.
     ClosedUntilOpened,
     /// T1: what the target of a handover writes is not errant in the term before its own.
     TargetsAreNotErrant,
-    /// T1: who has voted for the next leader is not the only one that may have written behind its marker.
+    /// T1: a former leader that has voted in the next term assumes that others may write behind its marker.
     OthersWriteOn,
-    /// T3: leadership is taken up again only after a majority has answered.
+    /// T3: leadership resumes only after a majority has answered.
     MajorityToResume,
     /// T5: a leader yields only to a node that has nothing left to apply.
     YieldToApplied,
@@ -62,20 +62,19 @@ pub enum Rule {
     SettleFirst,
     /// C1: a majority has what was acknowledged under the config before, before the next change begins.
     CarryOverFirst,
-    /// C6: of those that are left when a majority is given up, the first leader has the vote of every one.
+    /// C6: the first leader of a forced config needs every remaining voter's vote.
     AskAllWhenForced,
     /// C6, I8: the node that an operator has chosen campaigns, even with errant transactions or lost rows.
     ChosenNodeLeads,
     /// C2: a node takes newer configs only.
     NewerConfigsOnly,
-    /// S3: the vote of a node that may have lost what it acknowledged counts only beside all the others'.
+    /// S3: the vote of a node that may have lost acknowledged transactions counts only if all voters vote.
     WeighPossibleLoss,
-    /// S3: a commit that waits may be released by the acknowledgement of a node that has lost it since. Until then that
-    /// node's vote counts only beside all others'.
+    /// S3: a node stays in doubt while its acknowledgement of a lost transaction could release a waiting commit.
     OutwaitCommits,
     /// S3: a node whose tables may lack what its GTID set has does not lead, however much it catches up.
     NoticeLostRows,
-    /// C5: commits wait for fewer only where nobody can be elected without the leader.
+    /// C5: W is lowered only if every election needs the leader.
     LowerOnlyAlone,
     /// W2: a rescued transaction counts when it is executed here.
     ApplyRescued,
@@ -98,7 +97,7 @@ impl Rules {
         Rules { broken: Some(rule) }
     }
 
-    /// Always, outside of checks.
+    /// Returns whether a rule is enforced, which is always true without the `mutants` feature.
     #[cfg(not(feature = "mutants"))]
     pub(crate) const fn keep(self, _: Rule) -> bool {
         true

@@ -1,4 +1,4 @@
-//! Which server may replicate from which: a replica may be of a newer series than its source, not of an older one.
+//! Version compatibility: a replica must not be of an older release series than its source.
 
 use crate::core::{Election, Role};
 use crate::effect::Refused;
@@ -10,17 +10,17 @@ use std::fmt;
 /// A server's family and the first two numbers of its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Series {
-    /// It is MariaDB's, and not MySQL's.
+    /// The server is MariaDB rather than MySQL.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub mariadb: bool,
-    /// The first number.
+    /// The major version.
     pub major: u16,
-    /// The second number.
+    /// The minor version.
     pub minor: u16,
 }
 
 impl Series {
-    /// That of a server by its `@@version`; `None` when it says no two numbers.
+    /// Parses `@@version`. Returns `None` unless it starts with two numbers.
     pub fn of(version: &str) -> Option<Series> {
         let mut numbers = version.split(['.', '-', '+']).map(|number| number.parse().ok());
         let (major, minor) = (numbers.next()??, numbers.next()??);
@@ -33,13 +33,13 @@ impl Series {
         self.mariadb == source.mariadb && place(self) < place(source)
     }
 
-    /// The series of MySQL that lies between this one and a newer one: it upgrades and replicates from one to the next only.
+    /// Returns a MySQL series between this one and `newer`. Upgrades and replication cannot skip a series.
     pub fn skipped_before(self, newer: Series) -> Option<Series> {
         let long_lived = [(8, 0), (8, 4)].map(|(major, minor)| Series { mariadb: false, major, minor });
         long_lived.into_iter().find(|between| self.is_too_old_for(*between) && between.is_too_old_for(newer))
     }
 
-    /// Its numbers alone: `11.8`.
+    /// Formats the version without the family, such as `11.8`.
     pub fn numbers(self) -> String {
         format!("{}.{}", self.major, self.minor)
     }
@@ -53,14 +53,14 @@ impl fmt::Display for Series {
 }
 
 impl Election {
-    /// V8: members that could follow this leader and not the target, since their servers are too old for it. Not this
-    /// node: the last one to be upgraded always leads before.
+    /// V8: returns the members that are too old to replicate from `target`. This node is excluded, because a rolling
+    /// upgrade always upgrades the leader last.
     pub(crate) fn too_old_for(&self, leader: &Leader, target: &NodeId) -> Vec<(NodeId, Series)> {
         let source = leader.peers.get(target).and_then(|peer| peer.report.series);
         source.map_or_else(Vec::new, |source| self.older_than(leader, source))
     }
 
-    /// Members whose servers are too old to replicate from one of this series. Who does not say counts as new enough.
+    /// Returns the members that are too old to replicate from `source`. An unknown version counts as new enough.
     fn older_than(&self, leader: &Leader, source: Series) -> Vec<(NodeId, Series)> {
         let Some(config) = self.config() else { return Vec::new() };
         let others = config.members.keys().filter(|id| **id != self.id && !config.is_witness(id));
@@ -69,7 +69,7 @@ impl Election {
         known.filter(|(_, series)| series.is_too_old_for(source)).collect()
     }
 
-    /// T1: why the others would be left without a source that they can replicate from.
+    /// T1: refuses a handover if other members are too old to replicate from the target.
     pub(crate) fn refuse_too_old(&self, leader: &Leader, target: &NodeId) -> Option<Refused> {
         let source = leader.peers.get(target).and_then(|peer| peer.report.series)?;
         let old = self.too_old_for(leader, target);
@@ -82,8 +82,8 @@ impl Election {
         (!old.is_empty()).then(|| Refused { what, hint: hint.to_owned() })
     }
 
-    /// Members whose servers are too old for this leader's own, with what to do: after a failover, or while the old
-    /// primary has yet to be upgraded.
+    /// Returns a warning for each member that is too old to replicate from this leader, as after a failover or before
+    /// the old primary is upgraded.
     pub fn too_old_to_follow(&self) -> Vec<String> {
         let own = self.local.server.as_ref().and_then(|server| server.series);
         let (Some(own), Role::Leader(leader)) = (own, &self.role) else { return Vec::new() };

@@ -1,9 +1,9 @@
-//! What can be seen from outside.
+//! Read-only accessors for the election state.
 
 use crate::core::{Election, Role};
 use crate::effect::Directive;
 use crate::event::State;
-use crate::handover::HandingOver;
+use crate::handover::HandoverStage;
 use crate::ids::NodeId;
 use crate::message::{LeaderInfo, Report};
 use crate::record::Record;
@@ -36,7 +36,7 @@ impl Election {
         }
     }
 
-    /// received(n) as it was read last: before a vote, by the freeze.
+    /// Returns the received GTID set from the last observation or freeze.
     pub fn received(&self) -> Option<&GtidSet> {
         self.local.server.as_ref().map(|server| &server.received)
     }
@@ -55,23 +55,22 @@ impl Election {
         }
     }
 
-    /// The leader that this node follows and hears, and what it said of its server last.
+    /// Returns the live leader that this node follows, and its last reported server state.
     pub fn followed(&self) -> Option<(&NodeId, &LeaderInfo)> {
         let known = self.leader.as_ref().filter(|_| self.leader_fresh)?;
         Some((&known.id, &known.info))
     }
 
-    /// This node leads, and has heard so: a leader that takes its term up again (T3) or has lost its lease (D4) waits
-    /// for a majority first.
+    /// Returns whether this node leads and is not waiting for a majority after a restart (T3) or a lost lease (D4).
     pub fn leads_for_sure(&self) -> bool {
         self.enabled
             && matches!(&self.role, Role::Leader(leader) if !leader.resuming && leader.suspended.is_none())
     }
 
-    /// The end of its lease changes nothing, for nobody else can lead then (T4, C5, a cluster of one).
+    /// Returns whether lease expiry is irrelevant, because no other node can lead (T4, C5, a single voter).
     pub fn outlives_its_lease(&self) -> bool {
         self.pause_has_settled()
-            || self.rules_alone()
+            || self.is_in_every_majority()
             || self.record.config.as_ref().is_some_and(|config| config.majority() == 1)
     }
 
@@ -85,7 +84,7 @@ impl Election {
         matches!(&self.role, Role::Leader(leader) if !leader.open)
     }
 
-    /// What the receivers of voters fail with that this leader hears, as their servers count errors.
+    /// Returns the receiver error numbers that reachable voters report to this leader.
     pub fn receiver_errors(&self) -> Vec<u32> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         let is_voter = |id: &NodeId| self.config().is_some_and(|config| config.is_voter(id));
@@ -93,7 +92,7 @@ impl Election {
         heard.map(|(_, peer)| peer.report.receiver_errno).filter(|errno| *errno != 0).collect()
     }
 
-    /// What the members that this leader hears say of themselves.
+    /// Returns the reports of the members that this leader can reach.
     pub fn heard_reports(&self) -> impl Iterator<Item = &Report> {
         let leader = match &self.role {
             Role::Leader(leader) => Some(leader),
@@ -104,7 +103,7 @@ impl Election {
         })
     }
 
-    /// Where the server of another member is reached, as it has said to this leader.
+    /// Returns the mysqld host and port that a member has reported to this leader.
     pub fn server_of(&self, id: &NodeId) -> Option<(&str, u16)> {
         let Role::Leader(leader) = &self.role else { return None };
         let report = &leader.peers.get(id)?.report;
@@ -120,7 +119,7 @@ impl Election {
     pub fn preparing_for(&self) -> Option<&NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
         let handover = leader.handover.as_ref()?;
-        matches!(handover.stage, HandingOver::Preparing { .. }).then_some(&handover.target)
+        matches!(handover.stage, HandoverStage::Preparing { .. }).then_some(&handover.target)
     }
 
     /// The last directive given.

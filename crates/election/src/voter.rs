@@ -1,4 +1,5 @@
-//! The voter's side: pre-votes (V1), votes (V3, V5), and the promise that comes first.
+//! The voter's side of an election: pre-votes (V1) and votes (V3, V5). Before a vote the server is *frozen*: it stops
+//! receiving from older leaders and stops acknowledging commits.
 
 use crate::candidate::Stage;
 use crate::core::{Election, Out, Role};
@@ -11,19 +12,18 @@ use crate::position::Position;
 use crate::rules::Rule;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// A freeze of the local server that is under way, and who waits for it.
+/// A freeze in progress, and the vote requests that wait for it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Freezing {
     pub(crate) ticket: Ticket,
-    /// The `server_uuid` of the candidate whose own receivers are spared.
+    /// The candidate's `server_uuid`. A receiver connected to that server keeps running.
     pub(crate) spare: Option<Uuid>,
-    /// Candidates that asked meanwhile, first come first; all of the current term.
-    pub(crate) askers: Vec<Asker>,
+    /// The waiting requests in order of arrival, all of the current term.
+    pub(crate) requests: Vec<VoteRequest>,
 }
 
-/// A candidate whose answer waits for the freeze.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Asker {
+pub(crate) struct VoteRequest {
     pub(crate) id: NodeId,
     pub(crate) config: ConfigId,
     pub(crate) position: Position,
@@ -31,15 +31,15 @@ pub(crate) struct Asker {
 }
 
 impl Election {
-    /// V1: changes nothing here but the list of those that get a late yes.
+    /// V1: answers a pre-vote. The only state that changes is the list of deferred pre-votes.
     pub(crate) fn on_pre_vote(&mut self, from: NodeId, asked: Term, config: ConfigId, out: &mut Out) {
         if self.config().is_some_and(|mine| mine.id > config) {
-            self.teach_config(&from, out);
+            self.send_config(&from, out);
         }
         let refusal = self.pre_vote_refusal(&from, asked, config).or_else(|| self.doubtful());
         if let Some(Refusal::LeaderAlive { .. }) = refusal {
-            // Its timer ran out a moment before ours: a yes when ours does spares it a whole timeout.
-            self.patient.insert(from.clone(), asked);
+            // The sender timed out just before this node. Granting later saves it a whole timeout.
+            self.deferred_pre_votes.insert(from.clone(), asked);
         }
         out.send(&from, Message::PreVoteReply { term: self.record.term, asked, refusal });
     }
@@ -67,7 +67,7 @@ impl Election {
             return Some(Refusal::LeaderAlive { leader });
         }
         match &self.leader {
-            // The leader that this node follows may take its own leadership up again.
+            // The current leader may ask to resume its own leadership.
             Some(leader) if self.leader_fresh && leader.id != *from => {
                 Some(Refusal::LeaderAlive { leader: leader.id.clone() })
             }
@@ -86,7 +86,7 @@ impl Election {
             out.note(Note::LeaderLost { leader: leader.id.clone(), term: self.record.term });
         }
         let config = self.config().map(|config| config.id).unwrap_or_default();
-        for (from, asked) in std::mem::take(&mut self.patient) {
+        for (from, asked) in std::mem::take(&mut self.deferred_pre_votes) {
             if self.pre_vote_refusal(&from, asked, config).is_none() {
                 let refusal = self.doubtful();
                 out.send(&from, Message::PreVoteReply { term: self.record.term, asked, refusal });
@@ -94,7 +94,7 @@ impl Election {
         }
     }
 
-    /// V2: the candidate stops its own receiver now, and asks for the vote when it has.
+    /// V2: freezes early, while the candidate stops its own receiver. The vote request follows.
     pub(crate) fn on_freeze_request(
         &mut self,
         from: &NodeId,
@@ -112,58 +112,55 @@ impl Election {
             return;
         }
         let ticket = self.ticket();
-        self.freezing = Some(Freezing { ticket, spare, askers: Vec::new() });
+        self.freezing = Some(Freezing { ticket, spare, requests: Vec::new() });
         out.0.push(Effect::Freeze { ticket, spare });
     }
 
-    /// V3, up to the freeze. The term has been adopted already (and is saved before anything leaves).
-    pub(crate) fn on_vote(&mut self, asker: Asker, term: Term, out: &mut Out) {
-        let from = asker.id.clone();
+    /// V3: checks a request and starts the freeze. The term is already adopted, and is saved before any reply.
+    pub(crate) fn on_vote(&mut self, request: VoteRequest, term: Term, out: &mut Out) {
+        let from = request.id.clone();
         if self.has_won(&from, term) {
             return;
         }
-        if let Some(refusal) = self.vote_refusal(&from, term, asker.config) {
+        if let Some(refusal) = self.vote_refusal(&from, term, request.config) {
             return self.deny(&from, refusal, out);
         }
         if let Some(mine) = self.quiesced_for(&from) {
-            return self.decide_vote(&from, &asker.position, &mine, out);
+            return self.decide_vote(&from, &request.position, &mine, out);
         }
         if !self.rules.keep(Rule::FreezeBeforeVote) {
-            // Mutant: answers from what was seen last, the receiver running on.
+            // Mutant: votes from the last observation, with the receiver still running.
             let seen = self.position_hint().unwrap_or_default();
-            return self.decide_vote(&from, &asker.position, &seen, out);
+            return self.decide_vote(&from, &request.position, &seen, out);
         }
-        // V3: stop the receiver and see it stopped, *then* read the position. The other way round, an
-        // event could arrive in between, be acknowledged to the old primary, and be missing at the winner.
-        //
-        // What the candidate itself hands on may go on arriving: a vote promises to take nothing more from older
-        // leaders, and this receiver acknowledges to nobody but the candidate.
-        let spare = asker.server_uuid;
-        let mut askers = Vec::new();
+        // V3: confirm that the receiver has stopped, *then* read the position. Otherwise an event could arrive in
+        // between, be acknowledged to the old primary, and be missing on the winner. A receiver connected to the
+        // candidate may keep running: it takes nothing from older leaders and acknowledges only to the candidate.
+        let spare = request.server_uuid;
+        let mut requests = Vec::new();
         if let Some(mut freezing) = self.freezing.take() {
-            freezing.askers.retain(|other| other.id != from);
+            freezing.requests.retain(|other| other.id != from);
             if freezing.spare.is_none() || freezing.spare == spare {
-                freezing.askers.push(asker);
+                freezing.requests.push(request);
                 self.freezing = Some(freezing);
                 return;
             }
-            // The freeze under way spares what was only right for another candidate.
-            askers = freezing.askers;
+            // The running freeze spares a receiver for a different candidate, so freeze again.
+            requests = freezing.requests;
         }
-        let spare = spare.filter(|_| askers.is_empty());
-        askers.push(asker);
+        let spare = spare.filter(|_| requests.is_empty());
+        requests.push(request);
         let ticket = self.ticket();
-        self.freezing = Some(Freezing { ticket, spare, askers });
+        self.freezing = Some(Freezing { ticket, spare, requests });
         out.0.push(Effect::Freeze { ticket, spare });
     }
 
-    /// Its request is an old or repeated message: a freeze would cut this node off from the very leader that it follows.
+    /// Detects a late or repeated request from the current leader. A freeze would disconnect this node from it.
     fn has_won(&self, from: &NodeId, term: Term) -> bool {
         term == self.record.term && self.leader.as_ref().is_some_and(|leader| leader.id == *from)
     }
 
-    /// T1, V5: writes are closed and drained here for a handover to this candidate, and this is the position ever
-    /// since.
+    /// T1, V5: returns the final position if writes are closed and drained for a handover to this candidate.
     fn quiesced_for(&mut self, candidate: &NodeId) -> Option<Position> {
         let cluster = self.config()?.cluster;
         let (_, set) = self.quiesced.take_if(|(target, _)| target == candidate)?;
@@ -205,17 +202,17 @@ impl Election {
         }
     }
 
-    /// The local server can accept and acknowledge nothing more: decide.
+    /// Continues the campaign or decides the waiting votes, now that the server's position is fixed.
     pub(crate) fn on_frozen(&mut self, ticket: Ticket, result: Result<GtidSet, String>, out: &mut Out) {
         let Some(cluster) = self.config().map(|config| config.cluster) else { return };
         let is_current = self.freezing.as_ref().is_some_and(|freezing| freezing.ticket == ticket)
             || matches!(&self.role, Role::Candidate(candidate) if candidate.stage == Stage::Freezing { ticket });
         if is_current && let (Ok(received), Some(server)) = (&result, &mut self.local.server) {
-            // The best observation there is: nothing can be added to it before a leader is followed.
+            // This set is exact: it cannot grow until the node follows a leader.
             server.received = received.clone();
             self.observe_first = false;
             self.frozen_in = self.record.term;
-            // F2: a leader may be known by now, and what was drained into the binlog until the freeze is new here.
+            // F2: a leader may be known by now, and commits may have drained into the binlog before the freeze.
             self.compare_with_leader(out);
         }
         if let Role::Candidate(candidate) = &self.role
@@ -226,10 +223,10 @@ impl Election {
         }
         let Some(freezing) = self.freezing.take_if(|freezing| freezing.ticket == ticket) else { return };
         let position = result.map(|received| self.position_at(&self.may_be_acknowledged(received), &cluster));
-        for Asker { id: from, config, position: theirs, .. } in freezing.askers {
+        for VoteRequest { id: from, config, position: theirs, .. } in freezing.requests {
             match &position {
-                // Asked again, for the vote, the leader and the config may be others than before the freeze.
-                // Among several candidates of one term the first that is recent enough gets the vote.
+                // Check again, because the vote, leader or config may have changed during the freeze. The first
+                // candidate that is recent enough gets the vote.
                 Ok(mine) => match self.vote_refusal(&from, self.record.term, config) {
                     Some(refusal) => self.deny(&from, refusal, out),
                     None => self.decide_vote(&from, &theirs, mine, out),
@@ -239,17 +236,17 @@ impl Election {
         }
     }
 
-    /// Those who wait for this vote have it refused.
-    pub(crate) fn give_up_freeze(&mut self, why: &str, out: &mut Out) {
+    /// Abandons the freeze and refuses the waiting vote requests.
+    pub(crate) fn abort_freeze(&mut self, why: &str, out: &mut Out) {
         let Some(freezing) = self.freezing.take() else { return };
-        for asker in freezing.askers {
-            self.deny(&asker.id, Refusal::Unreadable { reason: why.to_owned() }, out);
+        for request in freezing.requests {
+            self.deny(&request.id, Refusal::Unreadable { reason: why.to_owned() }, out);
         }
     }
 
     fn decide_vote(&mut self, from: &NodeId, theirs: &Position, mine: &Position, out: &mut Out) {
         if !self.is_recent_enough(theirs, mine) {
-            let can_campaign = self.unfit_whatever_its_priority().is_none();
+            let can_campaign = self.unfit_ignoring_priority().is_none();
             // V4: a position of a server that does not answer was read from its files. A rescue reads the files again.
             let dead = self.local.server.is_none() && !self.local.stuck;
             let refusal =
@@ -278,7 +275,7 @@ impl Election {
             || !self.rules.keep(Rule::CompareMarkers) && theirs.data.contains_set(&mine.data)
     }
 
-    /// S3: what goes with a vote that counts only beside every other.
+    /// S3: returns the qualifier for a vote that counts only if all voters vote.
     fn doubtful(&self) -> Option<Refusal> {
         let possible_loss =
             self.record.possible_loss.as_ref().filter(|_| self.rules.keep(Rule::WeighPossibleLoss))?;
@@ -288,15 +285,15 @@ impl Election {
     fn deny(&self, from: &NodeId, refusal: Refusal, out: &mut Out) {
         out.note(Note::VoteDenied { to: from.clone(), term: self.record.term, why: refusal.to_string() });
         if let Refusal::OldConfig { .. } = refusal {
-            self.teach_config(from, out);
+            self.send_config(from, out);
         }
         out.send(from, Message::VoteReply { term: self.record.term, refusal: Some(refusal) });
     }
 
-    /// C2: a node that missed a config change, or its own removal, would ask for ever. And a voter that has missed the
-    /// config that made it one: when its leader is gone, only a candidate can send it, and without its vote there
-    /// might be no majority.
-    pub(crate) fn teach_config(&self, to: &NodeId, out: &mut Out) {
+    /// C2: sends the config to a node that missed a change or its own removal, and would otherwise ask indefinitely. A
+    /// new voter may also have missed its config. Without a leader only a candidate can send it, and may need that
+    /// vote.
+    pub(crate) fn send_config(&self, to: &NodeId, out: &mut Out) {
         if let Some(config) = self.config() {
             out.send(to, Message::Offer { config: config.clone() });
         }

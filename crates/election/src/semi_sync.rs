@@ -1,9 +1,8 @@
-//! C5: how strictly commits wait where nobody can be elected without this node: two voters, or one beside a witness.
+//! Computes W, the number of semi-sync acknowledgements that a commit waits for (L4, C5).
 //!
-//! Such a leader has a part in every majority, and a voter compares positions (V3). So what only it has is not lost by
-//! any election, and its commits need not wait for a replica that is gone. That ends where a third voter comes in:
-//! then the other two could elect without it. Before that it waits strictly again, until one of them is seen to have
-//! all.
+//! With two voters, including one server and a witness, every majority includes the leader. Voters compare positions
+//! (V3), so no election loses the leader's commits, and they need not wait for a lost replica. A third voter would let
+//! the other two elect without the leader. Before adding one, commits wait strictly until a replica has caught up.
 
 use crate::core::{Election, Out, Role};
 use crate::group::{GroupConfig, Member, Standing};
@@ -13,15 +12,14 @@ use crate::position::Position;
 use crate::rules::Rule;
 use xenon_gtid::GtidSet;
 
-/// Rounds without sign of life before commits stop waiting for a partner: about a second with a replica that is merely
-/// slow to answer once.
-const ROUNDS_TO_GIVE_UP: u64 = 3;
-/// Observations (about a second each) that waiting strictly may take before a change is put off.
-const OBSERVATIONS_TO_HARDEN: u64 = 10;
-/// Observations before a change that was put off is tried again: meanwhile commits do not wait.
+/// Silent heartbeat rounds before commits stop waiting for the partner: about a second, to tolerate one slow reply.
+const SILENT_ROUNDS_MAX: u64 = 3;
+/// Observations (about a second each) of strict waiting before the membership change is postponed.
+const STRICT_WAIT_OBSERVATIONS_MAX: u64 = 10;
+/// Observations before a postponed change is retried. Commits do not wait meanwhile.
 const OBSERVATIONS_BETWEEN_ATTEMPTS: u64 = 30;
 
-/// How commits wait.
+/// The semi-sync settings that the primary needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Wait {
     /// W: how many acknowledgements a commit waits for.
@@ -30,21 +28,21 @@ pub(crate) struct Wait {
     pub(crate) only_while_connected: bool,
 }
 
-/// Waiting strictly, before a third voter comes in.
+/// The phase of strict waiting before a third voter is added.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Hardening {
+pub(crate) struct StrictWait {
     /// The observation with which it began.
     pub(crate) began: u64,
     /// An observation has shown the server to wait strictly.
     pub(crate) is_on: bool,
-    /// What the server had in the observation after that: a commit that was in the binlog before waits for nobody, and
-    /// may end a moment later. Nothing else is acknowledged to a client that the replica lacks.
+    /// The position one observation later, because commits already in the binlog may still finish without waiting.
+    /// Every commit after this position is on the replica.
     pub(crate) at: Option<Position>,
 }
 
 impl Election {
     /// C5: nobody can be elected without this leader, now and in any config that may be in force elsewhere.
-    pub(crate) fn rules_alone(&self) -> bool {
+    pub(crate) fn is_in_every_majority(&self) -> bool {
         let Some(config) = self.config() else { return false };
         if self.rules.keep(Rule::LowerOnlyAlone) {
             config.needs_every_voter() && self.record.settled == Some(config.id)
@@ -54,20 +52,20 @@ impl Election {
         }
     }
 
-    /// L4, C5: how commits are to wait now.
+    /// L4, C5: returns the current semi-sync requirement.
     pub(crate) fn wait(&self, leader: &Leader, config: &GroupConfig) -> Wait {
         // C5: every majority of three servers and a witness includes one of any two servers.
         let two_copies_suffice = config.surplus_witness().is_some() && self.has_quorum(leader);
         let strict = if two_copies_suffice { 1 } else { config.acknowledgements() };
         let strict = strict.max(leader.previous_acknowledgements.unwrap_or(0));
         let strict = strict.max(leader.next_acknowledgements.unwrap_or(0));
-        if leader.hardening.is_some() {
+        if leader.strict_wait.is_some() {
             return Wait { acknowledgements: strict.max(1), only_while_connected: false };
         }
-        if !self.rules_alone() {
+        if !self.is_in_every_majority() {
             return Wait { acknowledgements: strict, only_while_connected: false };
         }
-        let acknowledgements = if leader.without.is_some() { 0 } else { strict };
+        let acknowledgements = if leader.async_reason.is_some() { 0 } else { strict };
         Wait { acknowledgements, only_while_connected: acknowledgements > 0 }
     }
 
@@ -92,14 +90,14 @@ impl Election {
     pub fn degraded(&self) -> Option<String> {
         let Role::Leader(leader) = &self.role else { return None };
         let config = self.config()?;
-        if let Some(why) = &leader.without {
+        if let Some(why) = &leader.async_reason {
             return Some(why.clone());
         }
         if let Some(id) = self.lost_beside_witness(config) {
             return Some(format!("{id} is not reached and was made a learner; the witness has no data"));
         }
         let off = self.local.server.as_ref().is_some_and(|server| !server.semi_sync_on);
-        let should = leader.open && config.acknowledgements() > 0 && self.rules_alone();
+        let should = leader.open && config.acknowledgements() > 0 && self.is_in_every_majority();
         (should && off).then(|| "no replica is connected that acknowledges".to_owned())
     }
 
@@ -110,16 +108,16 @@ impl Election {
         config.members.keys().filter(|_| short).find(joining)
     }
 
-    /// With every heartbeat and every answer: is the partner still there?
+    /// Enters or leaves DEGRADED mode. Runs with every heartbeat and reply.
     pub(crate) fn watch_partner(&mut self, out: &mut Out) {
         let without = self.partner_warning();
-        let alone = self.rules_alone();
+        let alone = self.is_in_every_majority();
         let Role::Leader(leader) = &mut self.role else { return };
-        if leader.without.is_some() != without.is_some() || !alone {
-            leader.without = without.filter(|_| alone);
+        if leader.async_reason.is_some() != without.is_some() || !alone {
+            leader.async_reason = without.filter(|_| alone);
         }
-        if leader.hardening.is_some() && leader.without.is_some() {
-            leader.hardening = None;
+        if leader.strict_wait.is_some() && leader.async_reason.is_some() {
+            leader.strict_wait = None;
         }
         let now = self.degraded();
         let Role::Leader(leader) = &mut self.role else { return };
@@ -135,23 +133,23 @@ impl Election {
         leader.degraded = now;
     }
 
-    /// Of two voters with data, why the other one cannot be waited for. A mysqld that is dead the server notices by
-    /// itself, at once; a host that is gone or a process that hangs it does not.
+    /// Returns why commits cannot wait for the other of two servers. The primary detects a dead mysqld at once, but not
+    /// a lost host or a hung process.
     fn partner_warning(&self) -> Option<String> {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return None };
-        if !self.rules_alone() || config.acknowledgements() == 0 {
+        if !self.is_in_every_majority() || config.acknowledgements() == 0 {
             return None;
         }
         let partner = config.data_voters().find(|id| **id != self.id)?;
         let report = leader.peers.get(partner).map(|peer| &peer.report);
         let came_back = report.is_some_and(|report| report.position.is_some());
-        if leader.round > ROUNDS_TO_GIVE_UP && !leader.hears(partner) {
+        if leader.round > SILENT_ROUNDS_MAX && !leader.hears(partner) {
             Some(format!("{partner} does not answer"))
         } else if report.is_some_and(|report| report.stuck) {
             Some(format!("mysqld of {partner} hangs"))
-        } else if leader.without.is_some() && !came_back {
-            // It answers again, its server not yet.
-            leader.without.clone()
+        } else if leader.async_reason.is_some() && !came_back {
+            // The partner's agent answers again, but its server does not yet.
+            leader.async_reason.clone()
         } else {
             None
         }
@@ -159,13 +157,13 @@ impl Election {
 
     /// C5: beside a witness, a voter with data that is not reached must not keep commits waiting: it becomes a
     /// learner.
-    pub(crate) fn must_do_without(&self, leader: &Leader, id: &NodeId) -> bool {
+    pub(crate) fn must_demote(&self, leader: &Leader, id: &NodeId) -> bool {
         let Some(config) = self.config() else { return false };
         let lost = || {
-            let Some(peer) = leader.peers.get(id) else { return leader.round > ROUNDS_TO_GIVE_UP };
-            leader.round > ROUNDS_TO_GIVE_UP && !leader.hears(id)
+            let Some(peer) = leader.peers.get(id) else { return leader.round > SILENT_ROUNDS_MAX };
+            leader.round > SILENT_ROUNDS_MAX && !leader.hears(id)
                 || peer.report.stuck
-                || peer.rounds_without_server > ROUNDS_TO_GIVE_UP
+                || peer.rounds_without_server > SILENT_ROUNDS_MAX
         };
         // A witness has no server to wait for; as a learner it would leave the one with data without a majority.
         // The config names a witness only after the first primary has opened, so until then its own report counts.
@@ -174,9 +172,9 @@ impl Election {
         *id != self.id && !is_witness(id) && witnesses == 1 && config.voters().count() == 3 && lost()
     }
 
-    /// C5: a change after which others could elect without this leader waits until one of them has all that was
-    /// acknowledged to clients. Says whether the change may be made now.
-    pub(crate) fn hardened(&mut self, next: &GroupConfig, out: &mut Out) -> bool {
+    /// C5: returns whether the change may be made now. If it lets others elect without this leader, one of them must
+    /// first have every commit acknowledged to clients.
+    pub(crate) fn prepare_third_voter(&mut self, next: &GroupConfig, out: &mut Out) -> bool {
         let Some(config) = self.config() else { return false };
         if !config.needs_every_voter()
             || next.needs_every_voter()
@@ -184,21 +182,21 @@ impl Election {
         {
             return true;
         }
-        // Who acknowledges now, and will be among those that could elect.
+        // The future voters that already acknowledge.
         let acknowledging: Vec<NodeId> = next
             .data_voters()
             .filter(|id| **id != self.id && self.may_acknowledge(config, id))
             .cloned()
             .collect();
         let observations = self.observations;
-        let strays = matches!(&self.role, Role::Leader(leader) if self.stray_acknowledgements(leader));
+        let strays = matches!(&self.role, Role::Leader(leader) if self.non_voters_acknowledge(leader));
         let Role::Leader(leader) = &mut self.role else { return false };
-        let Some(hardening) = &leader.hardening else {
-            if observations >= leader.harden_after_observation
+        let Some(strict_wait) = &leader.strict_wait else {
+            if observations >= leader.strict_wait_not_before
                 && !acknowledging.is_empty()
-                && leader.without.is_none()
+                && leader.async_reason.is_none()
             {
-                leader.hardening = Some(Hardening { began: observations, is_on: false, at: None });
+                leader.strict_wait = Some(StrictWait { began: observations, is_on: false, at: None });
             }
             return false;
         };
@@ -206,16 +204,16 @@ impl Election {
             let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
             position.is_some_and(|p| p.marker >= wanted.marker && p.data.contains_set(&wanted.data))
         };
-        if let Some(wanted) = &hardening.at
+        if let Some(wanted) = &strict_wait.at
             && acknowledging.iter().all(|id| has(id, wanted))
             && !strays
         {
-            leader.hardening = None;
+            leader.strict_wait = None;
             return true;
         }
-        if observations > hardening.began + OBSERVATIONS_TO_HARDEN {
-            leader.hardening = None;
-            leader.harden_after_observation = observations + OBSERVATIONS_BETWEEN_ATTEMPTS;
+        if observations > strict_wait.began + STRICT_WAIT_OBSERVATIONS_MAX {
+            leader.strict_wait = None;
+            leader.strict_wait_not_before = observations + OBSERVATIONS_BETWEEN_ATTEMPTS;
             out.warning(
                 "a change of members is put off: no replica has caught up while commits waited for it",
             );
@@ -223,14 +221,14 @@ impl Election {
         false
     }
 
-    /// The server is seen to wait strictly: what it has now is what must be caught up with.
-    pub(crate) fn note_hardened(&mut self) {
+    /// Records the position that replicas must reach, once the server is seen to wait strictly.
+    pub(crate) fn observe_strict_wait(&mut self) {
         let (Some(config), Some(server), Role::Leader(leader)) =
             (&self.record.config, &self.local.server, &mut self.role)
         else {
             return;
         };
-        if let Some(Hardening { at: at @ None, is_on, .. }) = &mut leader.hardening
+        if let Some(StrictWait { at: at @ None, is_on, .. }) = &mut leader.strict_wait
             && server.semi_sync_on
             && std::mem::replace(is_on, true)
         {
@@ -238,19 +236,19 @@ impl Election {
         }
     }
 
-    /// L4: voters; and C5: the learner that is about to become the second node with data, where W is nothing.
+    /// Voters acknowledge (L4). While W is 0, so does the learner that will be the second voter with data (C5).
     pub(crate) fn may_acknowledge(&self, config: &GroupConfig, id: &NodeId) -> bool {
         config.is_voter(id) || second_with_data(config) == Some(id)
     }
 
-    /// One learner at a time acknowledges beside a leader that waits for nobody: with two, an acknowledgement would
-    /// not tell whose it is.
-    pub(crate) fn may_be_raised(&self, config: &GroupConfig, id: &NodeId) -> bool {
+    /// Returns whether a learner may get a vote. While W is 0 only one qualifies, because acknowledgements of two
+    /// learners could not be distinguished.
+    pub(crate) fn may_become_voter(&self, config: &GroupConfig, id: &NodeId) -> bool {
         second_with_data(config).is_none_or(|second| second == id) && self.can_wait_for(config, id)
     }
 
-    /// L4: as many acknowledgements as a majority with this voter would want. A server that can wait for one only has
-    /// at most three voters.
+    /// L4: returns whether the server supports the W that this extra voter needs. A server that can wait for only one
+    /// acknowledgement allows three voters.
     pub(crate) fn can_wait_for(&self, config: &GroupConfig, id: &NodeId) -> bool {
         let waits_for_one = self.local.server.as_ref().is_some_and(|server| server.waits_for_one);
         if !waits_for_one || !self.rules.keep(Rule::VotersWithinWait) {
@@ -262,7 +260,7 @@ impl Election {
     }
 }
 
-/// Where one voter has data: the learner that is to be the second.
+/// Returns the learner that is next to get a vote, if only one voter has data.
 fn second_with_data(config: &GroupConfig) -> Option<&NodeId> {
     let only_one = config.needs_every_voter() && config.acknowledgements() == 0;
     config

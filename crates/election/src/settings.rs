@@ -1,4 +1,4 @@
-//! T4: pause, and what an operator sets at run time.
+//! Cluster settings that an operator changes at run time: pause (T4), rejoin policy and priorities.
 
 use crate::core::{Election, Out, Role};
 use crate::effect::Delay;
@@ -7,7 +7,7 @@ use crate::group::Rejoin;
 use crate::ids::NodeId;
 
 impl Election {
-    /// T4: the config says that nobody campaigns.
+    /// T4: returns whether elections are paused on this node.
     pub fn is_paused(&self) -> bool {
         self.config().is_some_and(|config| config.paused) && !self.resumed_here
     }
@@ -18,8 +18,8 @@ impl Election {
 
     pub(crate) fn resume(&mut self, out: &mut Out) {
         if self.leader().is_none() && self.config().is_some_and(|config| config.paused) {
-            // Nobody is there to change the config of all. The pause only says who campaigns, never who votes, so one
-            // candidate is enough; leading, it ends the pause for all.
+            // Only a leader can change the config. A pause stops campaigns but not votes, so one candidate is enough.
+            // Once elected, it ends the pause for all.
             self.resumed_here = true;
             out.warning("pause ended by an operator on this node only: it may campaign");
             return out.answer(
@@ -50,13 +50,13 @@ impl Election {
         if let Role::Leader(leader) = &self.role
             && !paused
         {
-            // L1 holds again; it may have run out long ago.
+            // L1 applies again. The old lease may have expired long ago.
             out.arm(Timer::Lease, Delay::LeaseFrom { round: leader.round });
         }
         out.answer(done);
     }
 
-    /// W4: kept in the config, so that it holds on every node and outlives leaders and restarts.
+    /// W4: stores the rejoin policy in the config, so that it applies everywhere and survives failovers and restarts.
     pub(crate) fn set_rejoin(&mut self, rejoin: Rejoin, out: &mut Out) {
         let Some(mut next) = self.record.config.clone() else {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");
@@ -77,7 +77,7 @@ impl Election {
         out.answer(what);
     }
 
-    /// V8, at run time: kept in the config, so that it outlives leaders and restarts.
+    /// V8: stores a priority in the config, so that it survives failovers and restarts.
     pub(crate) fn prefer(&mut self, node: &NodeId, priority: Option<u32>, out: &mut Out) {
         let Some(mut next) = self.record.config.clone() else {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");

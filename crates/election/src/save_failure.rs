@@ -1,4 +1,4 @@
-//! S1: a node whose record cannot be saved leads nobody, and says nothing, until it can.
+//! S1: a node that cannot save its record steps down and sends no messages until a retry succeeds.
 
 use crate::core::{Election, Out};
 use crate::effect::{Delay, Effect};
@@ -6,19 +6,18 @@ use crate::event::{Event, Timer};
 
 impl Election {
     pub(crate) fn on_save_failed(&mut self, reason: String, out: &mut Out) {
-        // S1: memory may be ahead of the disk now, so no message leaves before the disk has caught up; the term and
-        // vote in memory stay, for a half-done write may yet turn up on disk.
+        // S1: memory may be ahead of the disk, so no message may be sent. The term and vote stay in memory, because the
+        // failed write may still reach the disk.
         out.warning(format!(
             "cannot save the agent's record: {reason}; this node takes no part in elections until it can"
         ));
         self.step_down("its record cannot be saved", out);
         out.disarm(Timer::Election);
-        // What was asked for behind that save never left, and answers are ignored from here on: no freeze or timer may
-        // be waited for that nobody has started.
+        // The effects behind the save were dropped and results are now ignored, so stop waiting for them.
         self.freezing = None;
         self.catching_up = None;
         self.leader_fresh = false;
-        self.patient.clear();
+        self.deferred_pre_votes.clear();
         // Nothing is known of what is on disk.
         self.promised = (0, None);
         self.saved_ahead = None;
@@ -40,7 +39,8 @@ impl Election {
                 self.promised = (self.record.term, self.record.vote.clone());
                 out.over("the agent's record could not be saved");
                 if self.just_started {
-                    // It may have run out unheard meanwhile, and nothing else ends what a restarted voter owes.
+                    // The timer may have fired and been ignored, and a restarted voter needs it to grant pre-votes
+                    // again.
                     out.arm(Timer::LeaderFresh, Delay::ElectionBase);
                 }
                 if self.record.config.is_some() {

@@ -1,8 +1,8 @@
-//! T1: the two votes that decide a handover are on disk before writes are closed, and so is the next term at those that
-//! replicate from the target. Clients wait for none of these saves.
+//! T1: saves the next term's record before a handover closes writes, so that clients do not wait for the disk.
 //!
-//! Such a record promises nothing. An agent that starts on it is one that crashed after saving a vote and before
-//! sending it: it freezes and compares as ever before anybody gets that vote (V3).
+//! The leader and the target save a vote for the target; the target's replicas save only the term. Such a record
+//! promises nothing. An agent that starts from it acts as if it had crashed between saving and sending a vote: it still
+//! freezes its server and compares positions before it grants that vote (V3).
 
 use crate::core::{Election, Role};
 use crate::ids::NodeId;
@@ -12,12 +12,12 @@ use crate::record::Record;
 use std::collections::BTreeSet;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// Targets of handovers that were given up in one term. A further one waits for its marker.
+/// The most handover targets recorded in one term. Any further target must wait for its marker before it opens.
 const TARGETS_MAX: usize = 16;
 
 impl Leader {
-    /// The target of a handover that takes a while to prepare. Never that of a pair, whose leader must be able to resume
-    /// alone after a restart (C5).
+    /// Returns the target of a handover that re-points replicas first. That never happens with two voters, whose leader
+    /// must be able to resume alone after a restart (C5).
     pub(crate) fn prepares_for(&self) -> Option<&NodeId> {
         self.handover.as_ref().filter(|handover| !handover.below.is_empty()).map(|handover| &handover.target)
     }
@@ -27,7 +27,7 @@ impl Leader {
         self.peers.get(self.prepares_for()?)?.report.server_uuid
     }
 
-    /// What a member has reported to have of the targets that it has noted.
+    /// Returns the transactions that a member reports to have from the handover targets in its record.
     pub(crate) fn reported_of_targets(&self, id: &NodeId) -> GtidSet {
         let report = self.peers.get(id).map(|peer| &peer.report);
         let Some(Report { targets, position: Some(position), .. }) = report else { return GtidSet::new() };
@@ -36,7 +36,7 @@ impl Leader {
 }
 
 impl Election {
-    /// The record that the handover under way will lead to here; `None` where the disk is to have the present one.
+    /// Returns the record that the current handover will lead to, or `None` if the present record belongs on disk.
     pub(crate) fn record_ahead(&self) -> Option<Box<Record>> {
         let vote = match (&self.role, self.leader.as_ref().filter(|_| self.leader_fresh)) {
             (Role::Leader(leader), _) => Some(leader.prepares_for()?),
@@ -48,7 +48,7 @@ impl Election {
         Some(Box::new(Record { term, vote: vote.cloned(), targets, ..self.record.clone() }))
     }
 
-    /// The leader prepares a handover to this server.
+    /// Records that the leader is preparing a handover to this server.
     pub(crate) fn note_target(&mut self, target: Uuid) {
         if self.record.targets.len() < TARGETS_MAX {
             self.dirty |= self.record.targets.insert(target);

@@ -1,4 +1,4 @@
-//! What other members report that says something about the leader's own server (L6).
+//! Aggregates the members' heartbeat reports, which the leader uses to monitor its own server (L6).
 
 use crate::core::{Election, Role};
 use crate::group::GroupConfig;
@@ -7,13 +7,12 @@ use std::collections::BTreeSet;
 use xenon_gtid::{GtidSet, Uuid};
 
 impl Election {
-    /// Another voter is heard and may campaign, so leadership can be given away (T2).
+    /// Returns whether another reachable voter is eligible to take over (T2).
     pub fn has_successor(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if self.fit_peers(leader).next().is_some())
     }
 
-    /// L4: the servers of the other members whose acknowledgements count, and how many of those have not said which is
-    /// theirs.
+    /// L4: returns the server UUIDs of the other members that may acknowledge, and how many are unknown.
     pub fn acknowledgers(&self) -> (BTreeSet<Uuid>, usize) {
         self.servers(|config, id| self.may_acknowledge(config, id))
     }
@@ -31,12 +30,12 @@ impl Election {
         (servers.into_iter().flatten().collect(), unknown)
     }
 
-    /// The servers of all other members with data, and how many of those have not said which is theirs.
+    /// Returns the server UUIDs of all other members with data, and how many are unknown.
     pub fn member_servers(&self) -> (BTreeSet<Uuid>, usize) {
         self.servers(|_, _| true)
     }
 
-    /// F2: what other members wrote of their own and changed nothing by. Empty unless this node leads and is open.
+    /// F2: returns the other members' local transactions that change no rows. Empty unless this is an open leader.
     pub fn harmless_elsewhere(&self) -> GtidSet {
         let mut all = GtidSet::new();
         if let Role::Leader(leader) = &self.role
@@ -63,21 +62,22 @@ impl Election {
             .reduce(|all, one| all.intersect(&one))
     }
 
-    /// F2: what speaks against this node's following or leading, unless it changes no rows.
+    /// F2: returns the suspected and confirmed errant transactions. Unless they change no rows, they keep this node
+    /// from following or leading.
     pub fn unexplained(&self) -> GtidSet {
         let suspect = self.suspect.as_ref().map(|suspect| suspect.set.clone()).unwrap_or_default();
         suspect.union(&self.record.errant)
     }
 
-    /// What as many other voters report to have as commits wait for (L4): nothing of it should wait any more. Empty
-    /// when this node does not lead. That includes the marker while it may wait: before it is open, or after (T1).
+    /// L4: returns the transactions that enough other voters have received, so that their commits should not wait. That
+    /// includes the marker while it may wait: before opening, or after a handover (T1). Empty on a non-leader.
     pub fn held_by_enough(&self) -> GtidSet {
         let (Role::Leader(leader), Some(config)) = (&self.role, self.config()) else { return GtidSet::new() };
         let needed = self.wait(leader, config).acknowledgements as usize;
-        // held[n]: what at least n + 1 of the voters counted so far have.
+        // held[n]: the transactions that at least n + 1 of the voters counted so far have.
         let mut held = vec![GtidSet::new(); needed];
         let voters = leader.peers.iter().filter(|(id, _)| config.is_voter(id) && leader.hears(id));
-        // A resting INVALID voter receives without acknowledging (F2), so no acknowledgement of it can be lost.
+        // An INVALID voter in reserve receives without acknowledging (F2), so it has no acknowledgement to lose.
         let voters = voters.filter(|(_, peer)| peer.report.acknowledging);
         for position in voters.filter_map(|(_, peer)| peer.report.position.as_ref()) {
             let mut has = position.data.clone();
