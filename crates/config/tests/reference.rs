@@ -1,6 +1,6 @@
 //! The reference of the configuration file, its schema and the sample beside them are what the code says.
 //!
-//! They are written anew by: XENON_UPDATE=1 cargo test -p xenon-config --test reference
+//! They are written anew by: XENON_UPDATE=1 cargo test -p xenon-config reference::
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap in a helper is a failed test")]
 
@@ -16,10 +16,7 @@ fn is_current(path: &str, text: &str) {
         std::fs::write(&file, text).unwrap();
     }
     let there = std::fs::read_to_string(&file).unwrap_or_default();
-    assert!(
-        there == text,
-        "{path} is old; write it anew: {WRITE}=1 cargo test -p xenon-config --test reference"
-    );
+    assert!(there == text, "{path} is old; write it anew: {WRITE}=1 cargo test -p xenon-config reference::");
 }
 
 fn section<'a>(schema: &'a Value, property: &Value) -> &'a Map<String, Value> {

@@ -1,10 +1,8 @@
 //! The replication account on one server: made, kept, and told where it cannot be.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_mysql::{Control, Ensured, MysqlClient, MysqlClientOptions, Secret};
 use xenon_plan::account::{Privilege, Repair};
 

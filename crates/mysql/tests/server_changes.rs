@@ -1,12 +1,10 @@
 //! Changing one server: markers, read-only, sessions, variables, the account.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::time::{Duration, Instant};
 
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_gtid::Uuid;
 use xenon_mysql::{GlobalTo, GlobalValue, MarkerWritten, ReadOnlyOutcome, SqlError};
 
@@ -166,7 +164,7 @@ async fn variables_are_set_each_for_itself() {
     let mysql_client = xenon_mysql::MysqlClient::new(mysql_client_options(&server.host, server.port));
     let mut other = mysql_client.control(LONG).await.unwrap();
     other.ensure_replication_account("o'r\\r", &r"a'\b".into(), &Members::default(), LONG).await.unwrap();
-    support::client(&server.host, server.port, "o'r\\r", r"a'\b").await.expect("it logs in");
+    crate::support::client(&server.host, server.port, "o'r\\r", r"a'\b").await.expect("it logs in");
 }
 
 #[tokio::test(flavor = "multi_thread")]

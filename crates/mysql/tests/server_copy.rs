@@ -1,14 +1,12 @@
 //! Copying data: CLONE from another server and of itself, scratch servers, the swap of a real server's data folder.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use tokio::sync::watch;
 use xenon_mysql::{
     CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, PeerTls, Scratch,

@@ -1,12 +1,10 @@
 //! The position of a dead mysqld from its files, against what the same server says after its restart.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::time::{Duration, Instant};
 
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_gtid::GtidSet;
 use xenon_mysql::{
     DiskError, DiskLimits, DiskPosition, LogPaths, PeerTls, Secret, binlog_tail_outside, position_on_disk,

@@ -1,11 +1,9 @@
 //! Looking and probing, against a real server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::time::{Duration, Instant};
 
-use support::*;
+use crate::support::*;
 use xenon_mysql::{MysqlClient, SqlError};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,8 +2,7 @@
 //! backup. The same functions carry xtrabackup's stream for MySQL.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "support/sql_files.rs"]
-mod sql_files;
+use crate::support::sql_files;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

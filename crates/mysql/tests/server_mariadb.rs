@@ -1,8 +1,7 @@
 //! The steps of a role change on real MariaDB servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "support/sql_files.rs"]
-mod sql_files;
+use crate::support::sql_files;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

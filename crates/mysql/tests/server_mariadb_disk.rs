@@ -1,12 +1,10 @@
 //! What a dead server of MariaDB has, from its files, against what the same server has after its restart.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::time::Duration;
 
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{first_number, last_of_domains, set_of, uuid_of};
 use xenon_mysql::{

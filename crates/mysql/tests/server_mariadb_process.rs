@@ -1,10 +1,8 @@
 //! The process of a MariaDB server: started closed, found again, seen dying.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_mysql::{MysqlClient, Mysqld, StartError, mysqld_version};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,14 +1,12 @@
 //! What the agent asks a server beside the steps of a role change, on real MariaDB servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::support::*;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_mysql::{
     AccountError, AccountRights, GlobalTo, GlobalValue, PeerTls, SqlError, rights_at, source_at,

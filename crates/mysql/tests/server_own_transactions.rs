@@ -1,11 +1,9 @@
 //! L5: a replica gets back by replication what it wrote itself, and nothing goes round in circles.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::time::Duration;
 
-use support::*;
+use crate::support::*;
 use xenon_mysql::{Applied, Mysqld, PeerTls, Secret};
 use xenon_plan::observation::SourceAddress;
 

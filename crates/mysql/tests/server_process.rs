@@ -1,11 +1,9 @@
 //! The process: started, seen dying, found again, told apart, crash loops.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::time::{Duration, Instant};
 
-use support::*;
+use crate::support::*;
 use xenon_mysql::{MysqlClient, Mysqld, RestartDecision, RestartPolicy, SeenBy, SqlError, StartError};
 
 fn linux_is_at_least(major: u32, minor: u32) -> bool {

@@ -1,10 +1,8 @@
 //! Purging binary logs, against a real server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_gtid::GtidSet;
 use xenon_mysql::ServerVersion;
 

@@ -1,12 +1,10 @@
 //! Two servers: following, freezing, markers and their acknowledgements.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::time::{Duration, Instant};
 
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_gtid::Uuid;
 use xenon_mysql::{Applied, MarkerWritten, PeerTls, Secret, SqlError, Stopped};
 use xenon_plan::observation::{ReceiverState, SourceAddress};

@@ -2,14 +2,12 @@
 //! reason named.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::support::*;
 use mysql_async::prelude::Queryable;
-use support::*;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysql::{
     BinlogTail, Dialect, DiskLimits, Dropped, LogPaths, QuarantineSummary, REWIND_STEPS, Rewind, RewindError,

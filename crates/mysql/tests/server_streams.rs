@@ -1,11 +1,9 @@
 //! What a tool's copy becomes on a real server: a data folder with the tool's position.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod support;
-
 use std::future::pending;
 
-use support::*;
+use crate::support::*;
 use tokio::sync::watch;
 use xenon_gtid::GtidSet;
 use xenon_mysql::{

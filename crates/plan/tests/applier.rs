@@ -1,8 +1,6 @@
 //! A broken applier is broken between two attempts, too.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{ApplierWatch, relay_log_is_torn, unfit};
 

@@ -2,10 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test, in its helpers too")]
 
-mod support;
-
+use crate::support::*;
 use std::collections::BTreeSet;
-use support::*;
 use xenon_gtid::GtidSet;
 use xenon_plan::disk::Disk;
 use xenon_plan::observation::ServerState;

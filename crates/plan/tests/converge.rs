@@ -3,12 +3,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap is a failed test, in its helpers too")]
 
-mod model;
-mod support;
-
-use model::{Outcome, PATIENCE, World, is_reached};
+use crate::model::{Outcome, PATIENCE, World, is_reached};
+use crate::support::*;
 use proptest::prelude::*;
-use support::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica, SemiSyncSource, ServerState};
 use xenon_plan::{Address, DesiredRole, Seen, Variables, plan};

@@ -1,8 +1,6 @@
 //! D1–D3: state in, steps out.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::{Address, DesiredRole, Process, Step, plan};
 

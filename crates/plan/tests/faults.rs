@@ -1,8 +1,6 @@
 //! L6: what is wrong with a server that answers, and what follows from it.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_gtid::Gtid;
 use xenon_plan::disk::Disk;
 use xenon_plan::health::Verdict;

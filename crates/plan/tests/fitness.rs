@@ -1,8 +1,6 @@
 //! Whether a node may campaign at all: each reason with its sentence.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::{Process, Seen, unfit};
 

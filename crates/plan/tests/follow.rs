@@ -1,8 +1,6 @@
 //! F1, F3, S3: state in, steps out.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica};
 use xenon_plan::{Address, ApplierWatch, DesiredRole, HistoryWatch, Step, Variables, plan};
 

@@ -1,8 +1,6 @@
 //! V3, V5: which servers can be asked for the promise before a vote.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::{Process, freezable};
 

@@ -1,8 +1,6 @@
 //! F2: an errant node is closed, follows nobody, and says what it has.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::{DesiredRole, plan};
 

@@ -1,8 +1,6 @@
 //! F3: a replica that somebody opens is noticed; one that was opened by us is not.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::{ClosedWatch, DesiredRole};
 
 #[test]

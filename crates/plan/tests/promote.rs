@@ -1,8 +1,6 @@
 //! L2: state in, steps out, in the order that the rule gives.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::{Address, DesiredRole, Process, Seen, Step, Variables, is_promoted, plan, unfit};

@@ -2,9 +2,7 @@
 
 #![allow(clippy::expect_used)]
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_gtid::GtidSet;
 use xenon_plan::Folder;
 use xenon_plan::rebuild::*;

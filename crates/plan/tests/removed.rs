@@ -1,8 +1,6 @@
 //! L4: a node that was let go acknowledges nothing.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica};
 use xenon_plan::{DesiredRole, Step, plan};
 

@@ -1,9 +1,7 @@
 //! L4: replicas that acknowledge and are no voters: who counts as one, what commits wait for then, and when they are
 //! ended.
 
-mod support;
-
-use support::*;
+use crate::support::*;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, HANGS_MS, NonMembers};
 

@@ -2,9 +2,7 @@
 
 #![allow(clippy::expect_used)]
 
-mod support;
-
-use support::{OTHER, OWN, fresh_server, replication, set, uuid};
+use crate::support::{OTHER, OWN, fresh_server, replication, set, uuid};
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
 

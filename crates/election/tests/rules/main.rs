@@ -3,9 +3,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap here is a failed test")]
 
-#[path = "../common/show.rs"]
-mod show;
-
 mod beside;
 mod candidate;
 mod config;
@@ -24,6 +21,8 @@ mod rescue;
 mod reserves;
 mod restarted;
 mod saving;
+mod script;
+mod show;
 mod suspended;
 mod votes;
 mod wishes;

@@ -2,7 +2,7 @@
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod mariadb;
-mod sql_files;
+pub(crate) mod sql_files;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,6 +1,6 @@
 //! States to start from, and short ways to write them and what is planned for them.
 
-#![allow(dead_code, reason = "each test file is a program of its own and uses a part of this")]
+#![allow(dead_code)]
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap is a failed test, in its helpers too")]
 
 use xenon_gtid::{GtidSet, Uuid};

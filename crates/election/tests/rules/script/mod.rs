@@ -5,10 +5,7 @@
 //! A block is comment lines, command lines, `----`, and the log up to the next empty line. See `world.rs` for
 //! the commands.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap here is a failed test")]
-
-#[path = "../common/show.rs"]
-mod show;
+#![allow(clippy::panic, reason = "a panic here is a failed test")]
 
 mod mysqld;
 mod world;

@@ -13,7 +13,7 @@
 //! - `die n1`, `revive n1`: the server; `disk-full n1`, `disk-ok n1`: the agent's record
 //! - `show`: a line for each node
 
-use crate::mysqld::Mysqld;
+use super::mysqld::Mysqld;
 use crate::show::{self, Detail, cluster_uuid};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use xenon_election::*;

@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 
 use xenon_gtid::GtidSet;
 
-use crate::generate::{Random, UUIDS};
-use crate::server::Server;
+use self::generate::{Random, UUIDS};
+use self::server::Server;
 
 mod generate;
 mod server;

@@ -1,0 +1,16 @@
+//! The crate's integration tests, linked as one executable. Every file in this directory must be listed here.
+
+mod addresses;
+mod any_input;
+mod client;
+mod findings;
+mod legacy_peers;
+mod old_files;
+mod reference;
+mod schema;
+mod secrets;
+mod service_address;
+mod sysvars;
+mod template;
+mod timers;
+mod webhook;
