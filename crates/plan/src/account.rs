@@ -1,26 +1,26 @@
-//! The replication account: what replicas, CLONE and checks log in as.
+//! Plans repairs of the replication account, which replicas, CLONE and checks use.
 //!
-//! A server may have several accounts of that name, each for other hosts, and takes the one that fits a client's
-//! address best. So every one that a member may meet is kept in order, beside the one for all hosts.
+//! A server may have that user name with several host parts, and picks the best match for a client. The agent therefore
+//! maintains the `%` account and every other one that a member can match.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-/// The host part that lets everybody in: nodes come and go, so the account is not bound to their addresses.
+/// The host part that matches every client. Members change, so the account is not bound to their addresses.
 pub const ANY_HOST: &str = "%";
 
-/// What the account must be allowed.
+/// A privilege that the account needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Privilege {
-    /// Follow. A promotion waits for replicas, so it needs this one; the others can wait.
+    /// Allows replication. Only this privilege is urgent, because a promotion waits for replicas.
     ReplicationSlave,
-    /// Say where its logs are.
+    /// Allows reading the log positions.
     ReplicationClient,
-    /// Be copied from (CLONE).
+    /// Allows cloning the server.
     BackupAdmin,
-    /// Have its performance_schema read.
+    /// Allows reading performance_schema.
     SelectPerformanceSchema,
 }
 
@@ -44,15 +44,14 @@ impl Privilege {
     }
 }
 
-/// One account of that name, as the server has it.
+/// One observed account with the replication user's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
     /// The host part: the clients that the account is for.
     pub host: String,
     /// The account has the configured password; also `true` where that cannot be checked.
     pub knows_password: bool,
-    /// Whoever has the password gets in, and will: it has not expired and never does, the account is not locked, and
-    /// its logins are not counted.
+    /// The account is unlocked, its password never expires, and its logins are not limited.
     pub lasts: bool,
     /// Privileges that the account lacks.
     pub lacks: Vec<Privilege>,
@@ -61,26 +60,26 @@ pub struct Account {
 impl Account {
     /// Returns whether a member's login can match this account's host part.
     pub fn is_for_any_of(&self, members: &Members) -> bool {
-        self.host == ANY_HOST || members.hosts.iter().flatten().any(|name| lets_in(&self.host, name))
+        self.host == ANY_HOST || members.hosts.iter().flatten().any(|name| host_matches(&self.host, name))
     }
 }
 
-/// One thing to do about the accounts.
+/// A change to a replication account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Repair {
-    /// Make the one for all hosts.
+    /// Create the account for all hosts.
     Create,
-    /// Give it the configured password, without an end, and unlock it.
+    /// Set the configured password, without expiry, and unlock the account.
     SetPassword {
         /// The host part of the account.
         host: String,
     },
-    /// Let its password and its logins last; the password stays.
+    /// Unlock the account and remove its expiry and login limits, keeping the password.
     Keep {
         /// The host part of the account.
         host: String,
     },
-    /// Give it a right.
+    /// Grant a privilege.
     Grant {
         /// The host part of the account.
         host: String,
@@ -101,7 +100,7 @@ impl fmt::Display for Repair {
 }
 
 impl Repair {
-    /// The host part of the account that it is about.
+    /// Returns the host part of the affected account.
     pub fn host(&self) -> &str {
         match self {
             Repair::Create => ANY_HOST,
@@ -110,18 +109,19 @@ impl Repair {
     }
 }
 
-/// What is known of those who log in as it.
+/// The members that log in with the replication account.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Members {
     /// The names and addresses of each one's host.
     pub hosts: Arc<[Vec<String>]>,
-    /// One of them says that this server does not let it in.
+    /// A member reports that this server refuses its login.
     pub refused: bool,
 }
 
-/// What to do so that all members can follow this server and copy from it.
+/// Returns the repairs that let all members replicate and copy from this server.
 pub fn repairs(accounts: &[Account], members: &Members) -> Vec<Repair> {
-    let is_for = |account: &Account, host: &[String]| host.iter().any(|name| lets_in(&account.host, name));
+    let is_for =
+        |account: &Account, host: &[String]| host.iter().any(|name| host_matches(&account.host, name));
     let is_met = |host: &Vec<String>| accounts.iter().any(|account| is_for(account, host));
     let mut repairs = Vec::new();
     if !accounts.iter().any(|account| account.host == ANY_HOST)
@@ -144,8 +144,8 @@ pub fn repairs(accounts: &[Account], members: &Members) -> Vec<Repair> {
     repairs
 }
 
-/// Whether an account with this host part is for a client on `host`, a name or an address.
-fn lets_in(pattern: &str, host: &str) -> bool {
+/// Returns whether an account's host part matches a client's host name or address.
+fn host_matches(pattern: &str, host: &str) -> bool {
     if pattern.is_empty() || pattern == ANY_HOST {
         return true;
     }
@@ -155,7 +155,7 @@ fn lets_in(pattern: &str, host: &str) -> bool {
     is_like(pattern.to_ascii_lowercase().as_bytes(), host.to_ascii_lowercase().as_bytes())
 }
 
-/// `10.0.0.0/255.0.0.0`, `10.0.0.0/8` and `fd00::/8`.
+/// Matches networks such as `10.0.0.0/255.0.0.0`, `10.0.0.0/8` and `fd00::/8`.
 fn is_within(network: &str, mask: &str, host: &str) -> bool {
     let (Ok(network), Ok(host)) = (network.parse::<IpAddr>(), host.parse::<IpAddr>()) else { return false };
     let bits = match mask.parse::<Ipv4Addr>() {
@@ -173,23 +173,23 @@ fn is_within(network: &str, mask: &str, host: &str) -> bool {
     }
 }
 
-/// LIKE: `%` stands for any letters, `_` for one.
+/// Matches as SQL LIKE does: `%` stands for any characters, `_` for one.
 fn is_like(pattern: &[u8], text: &[u8]) -> bool {
     let (mut at, mut here) = (0, 0);
-    // Where to go on when what follows the last `%` does not fit: it stands for one letter more.
-    let mut again = None;
+    // The backtracking point: on a mismatch, the last `%` consumes one more character.
+    let mut backtrack = None;
     while here < text.len() {
         match pattern.get(at) {
             Some(b'%') => {
-                again = Some((at + 1, here));
+                backtrack = Some((at + 1, here));
                 at += 1;
             }
             Some(letter) if *letter == b'_' || text.get(here) == Some(letter) => {
                 (at, here) = (at + 1, here + 1);
             }
             _ => {
-                let Some((behind, from)) = again else { return false };
-                again = Some((behind, from + 1));
+                let Some((behind, from)) = backtrack else { return false };
+                backtrack = Some((behind, from + 1));
                 (at, here) = (behind, from + 1);
             }
         }
@@ -197,21 +197,21 @@ fn is_like(pattern: &[u8], text: &[u8]) -> bool {
     pattern.iter().skip(at).all(|letter| *letter == b'%')
 }
 
-/// What a receiver says that its source does not let in: the wrong password, none of this host's, expired, locked, of a
-/// plugin that is gone, or without the right to replicate.
-const NOT_LET_IN: [u32; 9] = [1045, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 13120];
+/// Receiver errors for a refused login: wrong password, no account for the host, expired password, locked account,
+/// missing authentication plugin, or missing replication privilege.
+const LOGIN_REFUSED_ERRORS: [u32; 9] = [1045, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 13120];
 
 /// Whether a receiver with this error (`Last_IO_Errno`) is refused for its account.
 pub fn is_refusal(errno: u32) -> bool {
-    NOT_LET_IN.contains(&errno)
+    LOGIN_REFUSED_ERRORS.contains(&errno)
 }
 
-/// The accounts are checked again after so long: nothing reports when one is changed.
-const AGAIN_MS: u64 = 10_000;
-/// The accounts are checked again after so long while a member is not let in.
-const REFUSED_AGAIN_MS: u64 = 5_000;
+/// Accounts are polled, because the server does not report changes.
+const CHECK_INTERVAL_MS: u64 = 10_000;
+/// The shorter interval while a member's login is refused.
+const REFUSED_CHECK_INTERVAL_MS: u64 = 5_000;
 
-/// When the accounts of one server were checked, and the warnings that were left.
+/// Tracks the last check of a server's replication accounts, and its warnings.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AccountWatch {
     checked: Option<(u64, Members)>,
@@ -219,32 +219,32 @@ pub struct AccountWatch {
 }
 
 impl AccountWatch {
-    /// The accounts were checked at this moment.
+    /// Records a completed check.
     pub fn on_checked(&mut self, now_ms: u64, members: Members, warnings: Vec<String>) {
         self.checked = Some((now_ms, members));
         self.warnings = warnings;
     }
 
-    /// The accounts are checked again at once: it is another server, or a promotion waits for them.
+    /// Forces a new check, because the server has changed or a promotion depends on the accounts.
     pub fn forget(&mut self) {
         self.checked = None;
     }
 
-    /// The accounts were checked lately, and for these members, so it need not be done now.
+    /// Returns whether a recent check covers these members.
     pub fn is_checked(&self, now_ms: u64, members: &Members) -> bool {
         let Some((at, then)) = &self.checked else { return false };
-        let bound_ms = if members.refused { REFUSED_AGAIN_MS } else { AGAIN_MS };
-        let is_news = members.refused && !then.refused || members.hosts != then.hosts;
-        !is_news && now_ms.saturating_sub(*at) < bound_ms
+        let bound_ms = if members.refused { REFUSED_CHECK_INTERVAL_MS } else { CHECK_INTERVAL_MS };
+        let has_changed = members.refused && !then.refused || members.hosts != then.hosts;
+        !has_changed && now_ms.saturating_sub(*at) < bound_ms
     }
 
-    /// What an operator should know.
+    /// Returns the warnings of the last check.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 }
 
-/// A repair that the server has refused, in its own words.
+/// A repair that the server rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
     /// The repair that was tried.
@@ -256,9 +256,9 @@ pub struct Refused {
 }
 
 /// ER_NOT_VALID_PASSWORD, ER_CREDENTIALS_CONTRADICT_TO_HISTORY.
-const POLICY: [u16; 2] = [1819, 3638];
+const PASSWORD_POLICY_ERRORS: [u16; 2] = [1819, 3638];
 
-/// What an operator should know of repairs that were refused, each account once, with the statements that help.
+/// Describes the rejected repairs per account, with the statements that an operator should run.
 pub fn warnings(user: &str, refused: &[Refused]) -> Vec<String> {
     let mut hosts: BTreeMap<&str, Vec<&Refused>> = BTreeMap::new();
     for refusal in refused {
@@ -266,11 +266,11 @@ pub fn warnings(user: &str, refused: &[Refused]) -> Vec<String> {
     }
     hosts
         .into_iter()
-        .flat_map(|(host, refused)| of_account(&format!("'{user}'@'{host}'"), &refused))
+        .flat_map(|(host, refused)| account_warnings(&format!("'{user}'@'{host}'"), &refused))
         .collect()
 }
 
-fn of_account(account: &str, refused: &[&Refused]) -> Vec<String> {
+fn account_warnings(account: &str, refused: &[&Refused]) -> Vec<String> {
     let mut warnings = Vec::new();
     let login = refused.iter().find(|refusal| !matches!(refusal.repair, Repair::Grant { .. }));
     if let Some(Refused { repair, code, answer }) = login {
@@ -278,7 +278,7 @@ fn of_account(account: &str, refused: &[&Refused]) -> Vec<String> {
             Repair::Create => ("cannot be created", "CREATE"),
             _ => ("cannot be given its password, or kept from expiring", "ALTER"),
         };
-        let hint = if POLICY.contains(code) {
+        let hint = if PASSWORD_POLICY_ERRORS.contains(code) {
             "give replication.passwd a password that the server's policy takes, the same on all nodes, and restart \
              the agents"
                 .to_owned()
@@ -292,7 +292,7 @@ fn of_account(account: &str, refused: &[&Refused]) -> Vec<String> {
             "the replication account {account} {what}, so replicas may not get into this server: {answer}; {hint}"
         ));
     }
-    // Without the account there is nothing to give rights to.
+    // Grants always fail if the account does not exist.
     if matches!(login, Some(Refused { repair: Repair::Create, .. })) {
         return warnings;
     }
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn accounts_are_for_the_clients_that_their_host_part_names() {
+    fn matches_host_patterns() {
         #[rustfmt::skip]
         let table = [
             ("%", "10.0.0.1", true),
@@ -362,12 +362,12 @@ mod tests {
             ("10.0.0.0/8", "db2.example.test", false),
         ];
         for (pattern, host, fits) in table {
-            assert_eq!(lets_in(pattern, host), fits, "{pattern} and {host}");
+            assert_eq!(host_matches(pattern, host), fits, "{pattern} and {host}");
         }
     }
 
     #[test]
-    fn every_account_that_a_member_may_meet_is_repaired_and_no_other() {
+    fn repairs_only_accounts_that_members_match() {
         let closer = Account { knows_password: false, lacks: vec![Privilege::BackupAdmin], ..good("10.0.%") };
         let elsewhere = Account { knows_password: false, ..good("192.168.1.1") };
         let host = "10.0.%".to_owned();
@@ -381,21 +381,21 @@ mod tests {
     }
 
     #[test]
-    fn an_account_that_shuts_members_out_is_kept_open() {
+    fn unlocks_account_that_refuses_members() {
         let keep = [Repair::Keep { host: "%".to_owned() }];
         assert_eq!(repairs(&[Account { lasts: false, ..good("%") }], &members(false)), keep);
         assert_eq!(repairs(&[good("%")], &members(false)), []);
-        // Locked for failed logins, which no table tells.
+        // No table shows a lock caused by failed logins.
         assert_eq!(repairs(&[good("%")], &members(true)), keep);
     }
 
     #[test]
-    fn the_account_for_all_hosts_is_made_where_a_member_has_none() {
+    fn creates_wildcard_account_for_unmatched_member() {
         for (accounts, refused, made) in [
             (vec![], false, true),
             (vec![good("10.0.0.1")], false, true),
             (vec![good("10.0.0.%")], false, false),
-            // Their names may not be known to the server.
+            // The server may be unable to resolve the members' names.
             (vec![good("10.0.0.1"), good("%.example.test")], false, false),
             (vec![good("10.0.0.1"), good("%.example.test")], true, true),
         ] {
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn they_are_looked_at_again_in_time_and_at_once_when_there_is_news() {
+    fn rechecks_after_interval_or_change() {
         let mut watch = AccountWatch::default();
         assert!(!watch.is_checked(0, &members(false)));
         watch.on_checked(1_000, members(false), Vec::new());
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_is_told_once_with_what_helps() {
+    fn reports_rejected_repairs_once_with_remedy() {
         let refused = |repair: Repair, code: u16| Refused { repair, code, answer: format!("error {code}") };
         let grant = |privilege: Privilege| Repair::Grant { host: "%".to_owned(), privilege };
         let told =

@@ -1,20 +1,21 @@
-//! A broken applier stays broken until what it broke on is applied: one that is started again runs for a moment and
-//! looks well, and a node that is called fit in that moment could be elected.
+//! Tracks the health and progress of the applier (SQL thread).
+//!
+//! A failed applier counts as broken until it passes the failing transaction. After a restart it looks healthy for a
+//! moment, and the node must not be elected then.
 
 use crate::observation::ServerState;
-use crate::patience::Patience;
+use crate::stopwatch::Stopwatch;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::last_of_domains;
 
-/// Progress without an error for so long ends it, too: what it has received may never be applied to the last
-/// transaction.
-const WELL_AGAIN_MS: u64 = 5_000;
+/// Error-free progress for this long also clears a failure, because the backlog may never reach zero.
+const RECOVERED_AFTER_MS: u64 = 5_000;
 
 /// A restarted applier that has run this long without progress is busy or waiting, rather than about to repeat an error.
 const TRIAL_MS: u64 = 1_000;
 
-/// What a server says of an event in its relay log that it cannot read: 8.0 and later, and before.
-const TORN: [&str; 9] = [
+/// Error texts for an unreadable relay log, before and since MySQL 8.0.
+const RELAY_LOG_ERRORS: [&str; 9] = [
     "Relay log read failure",
     "Could not parse relay log event entry",
     "corrupted data in log event",
@@ -22,15 +23,14 @@ const TORN: [&str; 9] = [
     "truncated in the middle of event",
     "crc check",
     "invalid event in binary log",
-    // A whole file of it is gone, or its index.
+    // A relay log file or the index is missing.
     "failed to initialize applier metadata",
     "failed to initialize relay log info",
 ];
 
-/// The applier has stopped because its relay log is damaged, not because of a transaction in it: no other attempt goes
-/// better.
+/// Returns whether the applier stopped on a damaged relay log, in which case a retry cannot help.
 pub fn relay_log_is_torn(applier_error: &str) -> bool {
-    TORN.iter().any(|words| applier_error.contains(words))
+    RELAY_LOG_ERRORS.iter().any(|words| applier_error.contains(words))
 }
 
 /// The errors of a duplicate key, a missing row, and a GTID that is out of order on MariaDB.
@@ -55,11 +55,11 @@ struct Broken {
     error: String,
     errno: u32,
     executed: GtidSet,
-    well: Patience,
+    progress: Stopwatch,
 }
 
 impl ApplierWatch {
-    /// Takes in an observation of this moment.
+    /// Processes an observation.
     pub fn on_observation(&mut self, now_ms: u64, server: &ServerState) {
         let Some(replication) = &server.replication else {
             *self = Self::default();
@@ -78,15 +78,15 @@ impl ApplierWatch {
                 error: replication.applier_error.clone(),
                 errno: replication.applier_errno,
                 executed: server.executed.clone(),
-                well: Patience::default(),
+                progress: Stopwatch::default(),
             });
             return;
         }
         let Some(broken) = &mut self.broken else { return };
         if replication.applier_running && broken.executed != server.executed {
-            broken.well.pass(now_ms);
+            broken.progress.tick(now_ms);
         }
-        if server.unapplied().is_empty() || broken.well.waited_ms() >= WELL_AGAIN_MS {
+        if server.unapplied().is_empty() || broken.progress.waited_ms() >= RECOVERED_AFTER_MS {
             self.broken = None;
         }
     }
@@ -102,7 +102,7 @@ impl ApplierWatch {
         self.broken.as_ref().is_some_and(|broken| CONFLICTS.contains(&broken.errno))
     }
 
-    /// What it stopped with; `None` when it is well.
+    /// Returns the error of a broken applier.
     pub fn error(&self) -> Option<&str> {
         self.broken.as_ref().map(|broken| broken.error.as_str())
     }
@@ -126,7 +126,7 @@ impl HistoryWatch {
         };
         let replication = server.replication.as_ref();
         let is_applying = replication.is_some_and(|it| it.applier_running);
-        // While the applier stands, the target moves on, so that it includes the transaction that failed.
+        // While the applier is stopped, the target advances, so that it includes the failed transaction.
         self.target.take_if(|(target_term, _)| *target_term != term || !is_applying);
         let (_, target) = self.target.get_or_insert_with(|| (term, history.union(&server.unapplied())));
         self.is_applied = if server.takes_in_order {

@@ -1,24 +1,23 @@
-//! T1: blockers of a handover: what closing writes would have to wait for, and what clients would lose.
+//! T1: finds the client sessions that would delay a handover, or lose work in it.
 
-/// So many seconds make a statement or a transaction a long one.
-const LONG_S: u64 = 1;
-/// Words that statements begin with which change definitions or whole tables.
-const DEFINING: [&str; 9] =
+const LONG_RUNNING_S: u64 = 1;
+/// First keywords of statements that change definitions or whole tables.
+const DDL_KEYWORDS: [&str; 9] =
     ["ALTER", "CREATE", "DROP", "TRUNCATE", "RENAME", "OPTIMIZE", "ANALYZE", "REPAIR", "LOAD"];
-/// Words that statements begin with which hold up nothing. A WITH that changes rows is found by those.
-const READING: [&str; 11] =
+/// First keywords of statements that block nothing. A writing WITH is detected by its changed rows.
+const READ_KEYWORDS: [&str; 11] =
     ["SELECT", "WITH", "TABLE", "VALUES", "SHOW", "DO", "DESC", "DESCRIBE", "EXPLAIN", "USE", "KILL"];
-/// More blockers than this are counted and not named.
-const NAMED: usize = 5;
+/// Further blockers are only counted.
+const LISTED_MAX: usize = 5;
 
-/// What a client's session is doing.
+/// The activity of a client session.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Work {
-    /// The server's number of the session.
+    /// The session ID.
     pub session: u64,
     /// The account of the session.
     pub user: String,
-    /// The statement that runs now, its beginning; empty when none does.
+    /// The beginning of the running statement; empty if the session is idle.
     pub statement: String,
     /// How long the statement runs, seconds; of an idle session, the time since its last statement.
     pub seconds: u64,
@@ -26,8 +25,7 @@ pub struct Work {
     pub locks_tables: bool,
     /// The session holds FLUSH TABLES WITH READ LOCK.
     pub holds_writes: bool,
-    /// The statement waits for whoever holds that. It has not begun, and `super_read_only` does not wait for it (seen
-    /// on 9.7.4).
+    /// The statement waits for that lock. It has not begun, so `super_read_only` does not wait for it (seen on 9.7.4).
     pub is_locked_out: bool,
     /// Rows that its open transaction has changed.
     pub rows_changed: u64,
@@ -37,16 +35,16 @@ pub struct Work {
     pub commits: bool,
     /// The commit waits for a replica's acknowledgement.
     pub waits_for_replica: bool,
-    /// MariaDB: any other kill than KILL SOFT would commit what waits so (D1).
+    /// MariaDB: any KILL other than KILL SOFT would complete a waiting commit (D1).
     pub needs_soft_kill: bool,
 }
 
-/// One thing that keeps writes from being closed, or costs clients their work.
+/// An activity that delays closing writes, or that a handover would abort.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Blocker {
-    /// What blocks, and with what effect.
+    /// The activity and its effect.
     pub what: String,
-    /// What to do about it.
+    /// The suggested action.
     pub hint: String,
 }
 
@@ -56,9 +54,9 @@ pub fn blockers(work: &[Work]) -> Vec<Blocker> {
     let others = work.iter().filter(|work| waits.is_none() || !work.commits);
     let mut found: Vec<Blocker> = others.filter_map(blocker).collect();
     found.splice(0..0, waits);
-    let more = found.len().saturating_sub(NAMED);
+    let more = found.len().saturating_sub(LISTED_MAX);
     if more > 0 {
-        found.truncate(NAMED);
+        found.truncate(LISTED_MAX);
         found.push(Blocker {
             what: format!("{more} more session(s) like these"),
             hint: "list them on the primary: SHOW PROCESSLIST".to_owned(),
@@ -67,10 +65,10 @@ pub fn blockers(work: &[Work]) -> Vec<Blocker> {
     found
 }
 
-/// One that waits for a replica lets others wait behind it, and KILL ends none of them (D2).
+/// Reports waiting commits as one blocker: they queue behind each other, and KILL ends none of them (D2).
 fn waiting_commits(work: &[Work]) -> Option<Blocker> {
     let longest = work.iter().filter(|work| work.waits_for_replica).map(|work| work.seconds).max()?;
-    (longest >= LONG_S).then(|| Blocker {
+    (longest >= LONG_RUNNING_S).then(|| Blocker {
         what: format!(
             "{} commit(s) wait for a replica's acknowledgement ({longest} s so far), and super_read_only waits for \
              them",
@@ -87,8 +85,8 @@ fn blocker(work: &Work) -> Option<Blocker> {
     let whose = format!("session {session} of {user}");
     let soft = if work.needs_soft_kill { "SOFT " } else { "" };
     let kill = format!("or end it on the primary: KILL {soft}{session}");
-    let word = if work.is_locked_out { String::new() } else { first_word(&work.statement) };
-    let defines = DEFINING.contains(&word.as_str());
+    let word = if work.is_locked_out { String::new() } else { first_keyword(&work.statement) };
+    let defines = DDL_KEYWORDS.contains(&word.as_str());
     // Some of these statements take the same lock by themselves.
     if work.locks_tables && !defines {
         return Some(Blocker {
@@ -110,13 +108,13 @@ fn blocker(work: &Work) -> Option<Blocker> {
             hint: format!("wait for it (--wait SECONDS), {kill}"),
         });
     }
-    if *seconds >= LONG_S && !word.is_empty() && !READING.contains(&word.as_str()) {
+    if *seconds >= LONG_RUNNING_S && !word.is_empty() && !READ_KEYWORDS.contains(&word.as_str()) {
         return Some(Blocker {
             what: format!("{whose} runs {word} ({seconds} s so far), and super_read_only waits for it"),
             hint: format!("wait for it (--wait SECONDS), {kill}"),
         });
     }
-    (work.rows_changed > 0 && work.open_s >= LONG_S).then(|| Blocker {
+    (work.rows_changed > 0 && work.open_s >= LONG_RUNNING_S).then(|| Blocker {
         what: format!(
             "{whose} has a transaction open for {} s that has changed {} row(s): its COMMIT would be refused",
             work.open_s, work.rows_changed
@@ -125,13 +123,13 @@ fn blocker(work: &Work) -> Option<Blocker> {
     })
 }
 
-/// The word that says what a statement does: behind the comments of applications and the parentheses of a query.
-fn first_word(statement: &str) -> String {
+/// Returns a statement's first keyword, skipping comments and opening parentheses.
+fn first_keyword(statement: &str) -> String {
     let mut rest = statement;
     loop {
         rest = rest.trim_start_matches(|letter: char| letter.is_whitespace() || letter == '(');
         let behind = if let Some(run) = rest.strip_prefix("/*!") {
-            // The server runs what is in it.
+            // The server executes the contents of a versioned comment.
             Some(run.trim_start_matches(|letter: char| letter.is_ascii_digit()))
         } else if let Some(comment) = rest.strip_prefix("/*") {
             comment.split_once("*/").map(|(_, behind)| behind)
@@ -141,7 +139,7 @@ fn first_word(statement: &str) -> String {
             let word = rest.split(|letter: char| !letter.is_ascii_alphanumeric()).next().unwrap_or_default();
             return word.to_ascii_uppercase();
         };
-        // A comment that goes on behind what is known of the statement.
+        // The captured text ends inside the comment.
         let Some(behind) = behind else { return "statement".to_owned() };
         rest = behind;
     }
@@ -152,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_statement_does_is_found_behind_comments_and_parentheses() {
+    fn finds_keyword_after_comments_and_parentheses() {
         let words = [
             ("ALTER TABLE t ADD c INT", "ALTER"),
             ("/* app */ alter TABLE t", "ALTER"),
@@ -164,12 +162,12 @@ mod tests {
             ("", ""),
         ];
         for (statement, word) in words {
-            assert_eq!(first_word(statement), word, "{statement}");
+            assert_eq!(first_keyword(statement), word, "{statement}");
         }
     }
 
     #[test]
-    fn a_long_read_stands_in_nobodys_way_however_it_begins() {
+    fn long_reads_are_not_blockers() {
         for read in
             ["WITH x AS (SELECT 1) SELECT * FROM x", "(SELECT 1) UNION (SELECT 2)", "/* report */ SELECT 1"]
         {

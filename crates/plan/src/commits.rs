@@ -1,26 +1,26 @@
-//! L6: commits that do not end. Two kinds: their acknowledgement was lost, or the server itself is wedged. Neither is
-//! seen by a probe, which commits nothing.
+//! L6: detects commits that never finish, because an acknowledgement was lost or the server is stuck. Health probes
+//! commit nothing, so they detect neither.
 
 use crate::disk::Disk;
 use crate::observation::ServerState;
-use crate::patience::Patience;
+use crate::stopwatch::Stopwatch;
 use std::collections::BTreeSet;
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
-/// An acknowledgement that is missing for so long, though the replicas have what waits for it, has been lost.
+/// An acknowledgement counts as lost if a commit waits this long although the replicas have it.
 pub const LOST_MS: u64 = 3_000;
-/// When releasing them has not helped until then, this server does not get its acknowledgements any more.
+/// If such commits still wait after this long, the server no longer receives acknowledgements.
 pub const DEAF_MS: u64 = 15_000;
-/// The same commits under way for so long, and none has ended meanwhile, though the disk answers quickly.
+/// The server counts as stuck if no pending commit finishes for this long on a responsive disk.
 pub const WEDGED_MS: u64 = 8_000;
-/// When it is not known whether the disk does: a huge transaction on a slow one takes long and is no wedge.
+/// The same limit if the disk may be slow, where a huge transaction legitimately takes long.
 pub const WEDGED_UNSURE_MS: u64 = 30_000;
 /// Commits that wait this long for connected replicas are reported.
 const UNRECEIVED_MS: u64 = 5_000;
 /// Observations without progress before the sessions are read, and how often after that.
-const OBSERVATIONS: u32 = 3;
+const OBSERVATIONS_PER_SAMPLE: u32 = 3;
 
-/// Whether commits make progress on one server process.
+/// Tracks the commit progress of one server process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Commits {
     executed: Option<GtidSet>,
@@ -30,24 +30,24 @@ pub struct Commits {
     unanswered: bool,
     /// Transactions that wait for an acknowledgement, and that enough replicas are known to have.
     held: GtidSet,
-    lost: Patience,
+    lost: Stopwatch,
     /// The wait for connected replicas that have yet to receive a client's transaction.
-    unreceived: Option<Patience>,
-    /// Sessions that were seen committing every time since.
+    unreceived: Option<Stopwatch>,
+    /// Sessions that were committing in every sample since the stall began.
     stuck: BTreeSet<u64>,
-    wedged: Patience,
+    wedged: Stopwatch,
     binlog_bytes: Option<u64>,
 }
 
 impl Commits {
-    /// An observation has ended. `held`: what at least so many voters report to have as this server's commits wait
-    /// for; empty when this server does not lead. `markers`: the UUID of the markers.
+    /// Processes an observation. `held` has the transactions that enough voters have received, and is empty on a
+    /// non-leader. `markers` is the UUID of the term markers.
     pub fn on_observation(&mut self, server: &ServerState, held: &GtidSet, markers: &Uuid) {
         if self.executed.as_ref() != Some(&server.executed) {
             *self = Commits {
                 executed: Some(server.executed.clone()),
                 binlog_bytes: self.binlog_bytes,
-                // What had no answer may be stuck since just after that progress.
+                // The server may have become stuck just after this progress.
                 unanswered: self.unanswered,
                 ..Commits::default()
             };
@@ -57,7 +57,7 @@ impl Commits {
         self.unanswered = false;
         let waiting =
             server.semi_sync_source.is_some_and(|source| source.enabled && source.waiting_sessions > 0);
-        // Nothing but its own transactions and markers waits at it.
+        // Only the server's own transactions and markers can be waiting.
         let missing = match waiting {
             true if server.waits_for_one => {
                 last_own(server).filter(|gtid| held.contains(gtid)).into_iter().collect()
@@ -75,18 +75,18 @@ impl Commits {
         let is_unreceived = waiting && is_connected && server.is_writable() && self.held.is_empty();
         self.unreceived = is_unreceived.then(|| self.unreceived.unwrap_or_default());
         if waiting {
-            // They wait for replicas, and those behind them for them: that is no wedge.
+            // Commits that wait for replicas, or queue behind such commits, do not mean that the server is stuck.
             self.stuck.clear();
             self.wedged.reset();
         }
     }
 
-    /// An observation has got no answer in time. One that is wedged may not even answer that.
+    /// Records that an observation timed out, which may mean that the server is stuck.
     pub fn on_missed_observation(&mut self) {
         self.unanswered = true;
     }
 
-    /// Which sessions are committing at this moment ("waiting for handler commit").
+    /// Records the sessions that are committing now ("waiting for handler commit").
     pub fn on_sessions(&mut self, committing: &BTreeSet<u64>) {
         let same: BTreeSet<u64> = self.stuck.intersection(committing).copied().collect();
         if same.is_empty() {
@@ -97,7 +97,7 @@ impl Commits {
         }
     }
 
-    /// The size of the binlog that is being written. One that grows is progress: a huge transaction takes its time.
+    /// Records the size of the current binlog. Growth counts as progress, because a huge transaction takes long.
     pub fn on_binlog(&mut self, bytes: u64) {
         if self.binlog_bytes.is_some_and(|before| before != bytes) {
             self.wedged.reset();
@@ -105,25 +105,24 @@ impl Commits {
         self.binlog_bytes = Some(bytes);
     }
 
-    /// Time goes by.
+    /// Advances the timers.
     pub fn on_tick(&mut self, now_ms: u64) {
         if let Some(unreceived) = &mut self.unreceived {
-            unreceived.pass(now_ms);
+            unreceived.tick(now_ms);
         }
         if !self.held.is_empty() {
-            self.lost.pass(now_ms);
+            self.lost.tick(now_ms);
         }
         if !self.stuck.is_empty() {
-            self.wedged.pass(now_ms);
+            self.wedged.tick(now_ms);
         }
     }
 
-    /// Whether the sessions should be read now. Nothing was executed between some observations: mostly because nothing
-    /// was to be.
+    /// Returns whether to sample the sessions now. A lack of progress usually means only that the server is idle.
     pub fn wants_sessions(&self) -> bool {
         self.unanswered
             || !self.stuck.is_empty()
-            || self.idle_observations > 0 && self.idle_observations.is_multiple_of(OBSERVATIONS)
+            || self.idle_observations > 0 && self.idle_observations.is_multiple_of(OBSERVATIONS_PER_SAMPLE)
     }
 
     /// Returns whether commits have waited for seconds for replicas that are connected and still receiving.
@@ -131,12 +130,12 @@ impl Commits {
         self.unreceived.is_some_and(|wait| wait.waited_ms() >= UNRECEIVED_MS)
     }
 
-    /// What waits for acknowledgements that were lost.
+    /// Returns the transactions whose acknowledgements were lost.
     pub fn unreleased(&self) -> Option<&GtidSet> {
         (self.lost.waited_ms() >= LOST_MS && !self.held.is_empty()).then_some(&self.held)
     }
 
-    /// This server gets no acknowledgements any more, or commits nothing; for so long, milliseconds.
+    /// Returns the kind of stall, once it has exceeded its limit.
     pub fn stand_still(&self, disk: &Disk) -> Option<Standstill> {
         if self.lost.waited_ms() >= DEAF_MS {
             return Some(Standstill::Deaf { waited_ms: self.lost.waited_ms() });
@@ -147,21 +146,21 @@ impl Commits {
     }
 }
 
-/// MariaDB shows as executed what waits. Commits end in their order, so this one waits as long as any does.
+/// MariaDB shows waiting commits as executed. Commits finish in order, so the last one waits as long as any does.
 fn last_own(server: &ServerState) -> Option<Gtid> {
     let number = server.executed.last_number(&server.server_uuid)?;
     Some(Gtid::untagged(server.server_uuid, number))
 }
 
-/// Commits that nothing can be expected of.
+/// A commit stall that is not expected to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standstill {
-    /// Enough voters have what waits, and neither their acknowledgements nor later ones are heard.
+    /// Enough voters have the waiting commits, but the server receives no acknowledgements.
     Deaf {
         /// How long they have waited, milliseconds.
         waited_ms: u64,
     },
-    /// The server takes statements and ends no commit, though no disk keeps it from that.
+    /// The server accepts statements but finishes no commit, and the disk is not the cause.
     Wedged {
         /// How many sessions are stuck.
         sessions: usize,

@@ -1,25 +1,25 @@
-//! L6: connections that replicas need, and clients hold.
+//! L6: raises `max_connections` while clients keep replicas from connecting.
 //!
-//! A commit that waits for a replica keeps its connection, also when its client has gone, and after KILL (D2). Clients
-//! that give up and try again take one after the other, until the replicas that would release all of them find none.
+//! A commit that waits for a replica keeps its connection, even after a disconnect or KILL (D2). Retrying clients thus
+//! use up all connections, and lock out the replicas that would release their commits.
 
 use serde::{Deserialize, Serialize};
 
 /// ER_CON_COUNT_ERROR.
-const TOO_MANY: u32 = 1040;
-/// The server takes no larger `max_connections`.
-const MOST: u32 = 100_000;
-/// Each member gets so many at first: one for its receiver, one for whoever is quicker.
-const EACH: u32 = 2;
-/// Beside twice the usual number, so many more at most: each that is taken costs memory.
-const MORE: u32 = 100;
+const TOO_MANY_CONNECTIONS: u32 = 1040;
+/// The largest `max_connections` that the server accepts.
+const LIMIT_MAX: u32 = 100_000;
+/// The first increase per member: one for its receiver, and one that a faster client may take.
+const EXTRA_PER_MEMBER: u32 = 2;
+/// The limit rises to at most twice its usual value plus this, because connections cost memory.
+const HEADROOM: u32 = 100;
 
 /// Whether a receiver with this error (`Last_IO_Errno`) has found no free connection.
 pub fn finds_none_free(errno: u32) -> bool {
-    errno == TOO_MANY
+    errno == TOO_MANY_CONNECTIONS
 }
 
-/// What a server says of its connections.
+/// A server's connection usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Connections {
     /// `max_connections`.
@@ -28,34 +28,34 @@ pub struct Connections {
     pub used: u32,
 }
 
-/// What the agent makes of `max_connections`.
+/// The agent's temporary adjustment of `max_connections`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Room {
-    /// `max_connections` as an operator has set it, and as it is to be again.
+    /// The operator's value, which is restored later.
     pub usual: u32,
-    /// `max_connections` as it is to be now.
+    /// The value to set now.
     pub limit: u32,
-    /// `max_connections` as it was seen. It stays so when the agent itself finds no free connection to change it.
+    /// The observed value. It stays in force if the agent gets no connection to change it.
     #[serde(default)]
     pub was: u32,
 }
 
 impl Room {
-    /// What is right at this moment. `before`: what was made of it last. `kept_out`: so many of the `others`, the
-    /// members that replicate from here, find no free connection.
+    /// Computes the next adjustment from the previous one. Of the `others` that replicate from this server, `kept_out`
+    /// find no free connection.
     ///
-    /// Clients may take what was meant for replicas. So it is doubled while that goes on, up to a bound; with the
-    /// first replica that gets in, commits end and connections become free.
+    /// Clients may take the added connections, so the increase doubles, up to a limit. Once a replica connects, commits
+    /// finish and free their connections.
     pub fn of(before: Option<Room>, now: Connections, kept_out: usize, others: usize) -> Room {
-        // Somebody else has set it since: that is the usual one now.
+        // A value that the agent did not set becomes the new usual limit.
         let is_ours = |before: &Room| [before.limit, before.was].contains(&now.limit);
         let usual = before.filter(is_ours).map_or(now.limit, |before| before.usual);
-        let count = |members: usize| u32::try_from(members).unwrap_or(MOST);
-        let needed = count(others).saturating_mul(EACH);
+        let count = |members: usize| u32::try_from(members).unwrap_or(LIMIT_MAX);
+        let needed = count(others).saturating_mul(EXTRA_PER_MEMBER);
         let is_full = now.used.saturating_add(count(kept_out)) > now.limit;
         let limit = if kept_out > 0 && is_full {
             let more = now.limit.saturating_sub(usual).saturating_mul(2).max(needed);
-            let bound = usual.saturating_mul(2).saturating_add(MORE).min(MOST);
+            let bound = usual.saturating_mul(2).saturating_add(HEADROOM).min(LIMIT_MAX);
             usual.saturating_add(more).min(bound).max(now.limit)
         } else if kept_out == 0 && now.used.saturating_add(needed) <= usual {
             usual
@@ -65,12 +65,11 @@ impl Room {
         Room { usual, limit, was: now.limit }
     }
 
-    /// The server was seen with the usual limit, and is to keep it.
+    /// Returns whether the usual limit is restored and no increase is needed.
     pub fn is_over(&self) -> bool {
         !self.is_raised() && self.was == self.limit
     }
 
-    /// `max_connections` is above what an operator has set.
     fn is_raised(&self) -> bool {
         self.limit > self.usual
     }
@@ -97,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_are_quicker_do_not_keep_the_replicas_out_for_ever() {
+    fn doubles_increase_while_replicas_are_refused() {
         let mut room = Room::of(None, seen(20, 20), 2, 2);
         assert_eq!(room, Room { usual: 20, limit: 24, was: 20 });
         for limit in [28, 36, 52, 84, 140, 140] {
@@ -119,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_put_back_when_all_are_connected_and_places_are_free() {
+    fn restores_limit_when_connections_are_free() {
         let raised = Some(Room { usual: 20, limit: 28, was: 28 });
         let as_it_is = Room { usual: 20, limit: 28, was: 28 };
         assert_eq!(Room::of(raised, seen(28, 10), 1, 2), as_it_is, "one is yet to connect");
@@ -129,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_person_sets_stays() {
+    fn keeps_limit_set_by_operator() {
         let raised = Some(Room { usual: 20, limit: 28, was: 28 });
         assert_eq!(Room::of(raised, seen(500, 16), 0, 2), Room { usual: 500, limit: 500, was: 500 });
         assert_eq!(
@@ -138,6 +137,9 @@ mod tests {
             "nobody is kept out"
         );
         // Raised already to what the server can take, or beyond the bound by hand.
-        assert_eq!(Room::of(None, seen(MOST, MOST), 2, 2), Room { usual: MOST, limit: MOST, was: MOST });
+        assert_eq!(
+            Room::of(None, seen(LIMIT_MAX, LIMIT_MAX), 2, 2),
+            Room { usual: LIMIT_MAX, limit: LIMIT_MAX, was: LIMIT_MAX }
+        );
     }
 }

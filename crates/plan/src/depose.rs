@@ -7,11 +7,11 @@ use crate::role::{Address, Process, Seen};
 use crate::step::{Plan, Step};
 use crate::warning::Code;
 
-/// Steps that leave a server read-only with no application session. Returns the server when it takes further
-/// statements; `None` when nothing more can be asked of it now.
+/// Plans the steps that make a server read-only and end its application sessions. Returns the server if it can take
+/// further statements.
 pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<&'a ServerState> {
     if matches!(seen.address, Address::Here | Address::Unknown) {
-        // First, so that no new client comes while the others are sent away.
+        // The address goes first, so that no new clients arrive while the others are disconnected.
         plan.push(Step::AddressDown, format!("this node must not hold the address: {reason}"));
     }
     if seen.process != Process::Running {
@@ -32,8 +32,8 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     }
     if seen.health == Verdict::Dying {
         if may_be_open(seen) {
-            // An orderly shutdown acknowledges waiting commits to their clients when too few replicas are connected
-            // (seen on 9.7.4): D2's loss without anybody having switched anything off.
+            // A clean shutdown reports waiting commits as successful when too few replicas are connected (seen on
+            // 9.7.4). That loses data just as disabling semi-sync would (D2).
             plan.push(
                 Step::KillMysqld,
                 format!(
@@ -41,15 +41,15 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
                 ),
             );
         }
-        // It lets nobody in and takes no statements; what comes next depends on how it starts again.
+        // The server accepts no connections or statements, so planning resumes after its restart.
         return None;
     }
-    if let Some(why) = cannot_be_entered(seen)
+    if let Some(why) = lockout_reason(seen)
         && may_be_open(seen)
     {
         if seen.term_stands {
-            // An agent that was restarted and cannot observe its server does not know that it leads. Until another
-            // node campaigns, its clients may be served by right, and nobody else would serve them.
+            // A restarted agent that cannot observe its server does not know whether it leads. Until another node
+            // campaigns, this may be the legitimate and only primary.
             plan.warnings.push(Code::NotFenced.warning(format!(
                 "{why}, and it may be open: it is left to its clients until another node campaigns"
             )));
@@ -66,7 +66,7 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     }
     let server = server?;
     let sent_away = close(reason, server, plan);
-    // Readers of a server that was a replica all along are left in peace.
+    // A server that was always a replica keeps its read-only sessions.
     let may_wait = seen.sessions_may_wait && server.super_read_only;
     if !may_wait && (!seen.sessions_killed || !server.super_read_only) {
         plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
@@ -79,8 +79,8 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     Some(server)
 }
 
-/// D1. Closing waits behind commits, and its end by its bound would leave the server open again for a moment: so a
-/// primary's clients are sent away first, which waits for nothing. Says whether they are.
+/// D1: closes writes, and returns whether it sets `offline_mode` first. `super_read_only` waits for commits, and a
+/// timeout would briefly reopen the server. `offline_mode` disconnects a primary's clients without waiting.
 fn close(reason: &str, server: &ServerState, plan: &mut Plan) -> bool {
     if server.super_read_only {
         return false;
@@ -93,13 +93,14 @@ fn close(reason: &str, server: &ServerState, plan: &mut Plan) -> bool {
     goes_offline
 }
 
-/// The server's commits wait for replicas. One that somebody opened by hand has readers, which are left in peace.
+/// Returns whether the server is open with semi-sync enabled. A replica opened by hand does not match, so its readers
+/// are not taken offline.
 pub fn looks_like_primary(server: &ServerState) -> bool {
     !server.super_read_only && server.semi_sync_source.is_some_and(|source| source.enabled)
 }
 
-/// D4: as little as keeps clients from being served. The term may still stand, and then its waiting commits will be
-/// acknowledged; a server that is killed for them comes back with transactions that nobody else has.
+/// D4: plans the minimum that stops serving clients. If the term is still current, waiting commits will be acknowledged
+/// later. Killing the server would leave it with transactions that no other node has.
 pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
     if matches!(seen.address, Address::Here | Address::Unknown) {
         plan.push(Step::AddressDown, format!("this node must not hold the address: {reason}"));
@@ -132,7 +133,7 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
         return;
     }
     if seen.drain_timed_out {
-        // Its commits wait for acknowledgements, and the term may still stand: behind offline_mode they go on waiting.
+        // The term may still be current, so commits keep waiting behind offline_mode.
         if !server.offline_mode {
             plan.push(Step::GoOffline, format!("its commits do not drain: {reason}"));
         }
@@ -142,11 +143,11 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
     plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
 }
 
-/// Nothing can be asked of it.
-fn cannot_be_entered(seen: &Seen) -> Option<&'static str> {
+/// Returns why the agent cannot run statements on the server.
+fn lockout_reason(seen: &Seen) -> Option<&'static str> {
     match &seen.faults.locked_out {
         Some(LockedOut::Full) => Some("its clients have taken every connection"),
-        // While it is known how it was, closing is tried: a session from before may still do.
+        // With an observation at hand, closing is still tried, because an existing session may work.
         Some(LockedOut::Refused(_) | LockedOut::Unsupported(_)) if seen.server.is_none() => {
             Some("it does not let this agent in")
         }
@@ -155,8 +156,8 @@ fn cannot_be_entered(seen: &Seen) -> Option<&'static str> {
     }
 }
 
-/// What was last known does not rule out that clients write here.
+/// Returns whether the last known state leaves it possible that clients write here.
 fn may_be_open(seen: &Seen) -> bool {
-    // Sessions not yet ended: it was the primary a moment ago, and the observation may be older than its opening.
+    // Remaining sessions mean a recent primary, and the observation may predate its opening.
     !seen.sessions_killed || seen.server.as_ref().map_or(!seen.kept_closed, |server| !server.super_read_only)
 }

@@ -1,29 +1,28 @@
-//! L6: a disk that is full, read-only, failing, or answers nothing, distinguished from one that is merely busy.
+//! L6: distinguishes a full, read-only, failing or stalled disk from one that is merely busy.
 
-use crate::patience::Patience;
+use crate::stopwatch::Stopwatch;
 use std::fmt;
 
-/// Less than this is none: InnoDB makes a file longer by up to four extents of 1 MiB at a time, and refuses the
-/// statement when they are not to be had.
+/// A disk with less free space is full. InnoDB extends a file by up to four 1 MiB extents, and fails the statement if
+/// it cannot.
 pub const NONE_LEFT_BYTES: u64 = 4 << 20;
-/// One that was full has room again with this much free, or with an eighth of a small disk. A server that finds no
-/// room gives up temporary files and its unfinished binlog, a few MiB, which it needs again at once (seen on 9.7.4):
-/// that ends nothing.
+/// A full disk has recovered with this much free space, or an eighth of a small disk. A few MiB are not enough: the
+/// server frees temporary files and its unfinished binlog, and needs that space again at once (seen on 9.7.4).
 pub const ROOM_AGAIN_BYTES: u64 = 64 << 20;
-const ROOM_AGAIN_PART: u64 = 8;
-/// Little is left below both of these.
-const LITTLE_LEFT_BYTES: u64 = 1 << 30;
-const LITTLE_LEFT_PERCENT: u64 = 5;
-/// So many bad reports in a row make a verdict: a file that somebody removes again a moment later does not.
-const CONFIRMED: u32 = 2;
+const RECOVERED_FREE_DIVISOR: u64 = 8;
+/// Free space is low when it is below both limits.
+const LOW_SPACE_BYTES: u64 = 1 << 30;
+const LOW_SPACE_PERCENT: u64 = 5;
+/// The consecutive bad reports that confirm a fault, so that a short-lived large file does not.
+const REPORTS_TO_CONFIRM: u32 = 2;
 /// A write that takes longer is reported.
 const SLOW_MS: u64 = 2_000;
 /// A device that has finished nothing at all for so long is stalled.
 pub const STALLED_MS: u64 = 8_000;
-/// One that works on other things, or cannot be observed, gets so long: a huge transaction's flush is no stall.
+/// The stall limit for a busy or unobservable device, which may be flushing a huge transaction.
 pub const BUSY_STALLED_MS: u64 = 30_000;
 
-/// How an attempt to write a small file and make it durable ended.
+/// The result of a disk probe, which writes and syncs a small file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Written {
     /// The write is on the disk.
@@ -32,13 +31,13 @@ pub enum Written {
     NoSpace,
     /// EROFS.
     ReadOnly,
-    /// This agent may not write there, so it can only read what is free.
+    /// The agent lacks write permission, so it can only read the free space.
     NotAllowed,
-    /// The disk answered with an error; the system's own words.
+    /// Another I/O error, with the system's message.
     Failed(String),
 }
 
-/// What one attempt showed.
+/// The measurements of one disk probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskReport {
     /// How the attempt ended.
@@ -52,13 +51,13 @@ pub struct DiskReport {
 }
 
 impl DiskReport {
-    /// Nothing was free at that moment; one such report alone is no verdict yet.
+    /// Returns whether this probe found the disk full. A verdict needs more than one probe.
     pub fn is_full(&self) -> bool {
-        of_report(self) == Disk::Full
+        classify(self) == Disk::Full
     }
 }
 
-/// What is to be thought of a disk.
+/// The health of a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Disk {
     /// The disk was not observed yet.
@@ -90,7 +89,7 @@ pub enum Disk {
 }
 
 impl Disk {
-    /// Why a server whose files lie there cannot serve; `None` when it can.
+    /// Returns why a server cannot serve from this disk, or `None` if it can.
     pub fn cannot_serve(&self) -> Option<String> {
         match self {
             Disk::Unknown | Disk::Well | Disk::Low { .. } | Disk::Slow { .. } => None,
@@ -103,7 +102,7 @@ impl Disk {
         }
     }
 
-    /// What an operator can do about it; empty when there is nothing to do.
+    /// Returns advice for the operator, or an empty string.
     pub fn hint(&self) -> &'static str {
         match self {
             Disk::Unknown | Disk::Well | Disk::Slow { .. } => "",
@@ -120,12 +119,11 @@ impl Disk {
         }
     }
 
-    /// The disk answers as quickly as it should, so whatever waits does not wait for it.
+    /// Returns whether the disk is responsive, and so not the cause of any wait.
     pub fn is_quick(&self) -> bool {
         matches!(self, Disk::Well | Disk::Low { .. })
     }
 
-    /// How bad it is, for choosing what to show of several.
     fn severity(&self) -> u8 {
         match self {
             Disk::Unknown => 0,
@@ -153,32 +151,32 @@ impl fmt::Display for Disk {
     }
 }
 
-/// Folders and their disks: the worst of them, with its folder's name.
+/// Returns the directory whose disk is in the worst state, and that state.
 pub fn worst<'a>(disks: impl IntoIterator<Item = (&'a str, Disk)>) -> (String, Disk) {
     let worst = disks.into_iter().max_by_key(|(_, disk)| disk.severity());
     worst.map_or_else(Default::default, |(folder, disk)| (folder.to_owned(), disk))
 }
 
-/// One folder's reports, and the time without one.
+/// Tracks the disk probes of one directory.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DiskWatch {
     last: Option<DiskReport>,
     bad_in_a_row: u32,
-    /// The disk was found full, and has not had enough room since.
+    /// The disk was full and has not regained enough free space.
     full: bool,
-    since_report: Patience,
+    since_report: Stopwatch,
     /// As `since_report`, but only while the device has finished nothing.
-    still: Patience,
+    still: Stopwatch,
 }
 
 impl DiskWatch {
-    /// An attempt has ended.
+    /// Records a completed probe.
     pub fn on_report(&mut self, report: DiskReport) {
-        let disk = of_report(&report);
+        let disk = classify(&report);
         self.bad_in_a_row = if disk.cannot_serve().is_some() { self.bad_in_a_row + 1 } else { 0 };
         if disk == Disk::Full {
-            self.full |= self.bad_in_a_row >= CONFIRMED;
-        } else if disk.cannot_serve().is_none() && has_room(&report) {
+            self.full |= self.bad_in_a_row >= REPORTS_TO_CONFIRM;
+        } else if disk.cannot_serve().is_none() && has_free_space(&report) {
             self.full = false;
         }
         self.last = Some(report);
@@ -186,12 +184,11 @@ impl DiskWatch {
         self.still.reset();
     }
 
-    /// An attempt is under way at this moment. `still`: the device is known to have finished no write since the last
-    /// call.
+    /// Records that a probe is still running. `still` means that the device has finished no write since the last call.
     pub fn on_waiting(&mut self, now_ms: u64, still: bool) {
-        self.since_report.pass(now_ms);
+        self.since_report.tick(now_ms);
         if still {
-            self.still.pass(now_ms);
+            self.still.tick(now_ms);
         } else {
             self.still.reset();
         }
@@ -202,9 +199,9 @@ impl DiskWatch {
         self.since_report.waited_ms()
     }
 
-    /// The last report was bad, and another is wanted soon.
+    /// Returns whether a bad report awaits confirmation, so that the next probe should run soon.
     pub fn is_suspicious(&self) -> bool {
-        self.bad_in_a_row > 0 && self.bad_in_a_row < CONFIRMED
+        self.bad_in_a_row > 0 && self.bad_in_a_row < REPORTS_TO_CONFIRM
     }
 
     /// The state of the disk, by what was reported so far.
@@ -216,24 +213,24 @@ impl DiskWatch {
         let Some(last) = &self.last else {
             return if waited_ms >= SLOW_MS { Disk::Slow { waited_ms } } else { Disk::Unknown };
         };
-        let disk = of_report(last);
+        let disk = classify(last);
         if self.full && (disk == Disk::Full || disk.cannot_serve().is_none()) {
             return Disk::Full;
         }
         if disk.cannot_serve().is_some() {
             // A single bad report says nothing yet, in either direction.
-            return if self.bad_in_a_row >= CONFIRMED { disk } else { Disk::Unknown };
+            return if self.bad_in_a_row >= REPORTS_TO_CONFIRM { disk } else { Disk::Unknown };
         }
         if waited_ms >= SLOW_MS { Disk::Slow { waited_ms } } else { disk }
     }
 }
 
-fn has_room(report: &DiskReport) -> bool {
-    let wanted = ROOM_AGAIN_BYTES.min(report.total_bytes / ROOM_AGAIN_PART);
+fn has_free_space(report: &DiskReport) -> bool {
+    let wanted = ROOM_AGAIN_BYTES.min(report.total_bytes / RECOVERED_FREE_DIVISOR);
     report.free_bytes.is_none_or(|free| free >= wanted)
 }
 
-fn of_report(report: &DiskReport) -> Disk {
+fn classify(report: &DiskReport) -> Disk {
     match &report.written {
         Written::NoSpace => return Disk::Full,
         Written::ReadOnly => return Disk::ReadOnly,
@@ -245,7 +242,6 @@ fn of_report(report: &DiskReport) -> Disk {
     if free_bytes < NONE_LEFT_BYTES {
         return Disk::Full;
     }
-    let little =
-        free_bytes < LITTLE_LEFT_BYTES && free_bytes / LITTLE_LEFT_PERCENT < report.total_bytes / 100;
+    let little = free_bytes < LOW_SPACE_BYTES && free_bytes / LOW_SPACE_PERCENT < report.total_bytes / 100;
     if little { Disk::Low { free_bytes } } else { Disk::Well }
 }

@@ -1,18 +1,17 @@
-//! What a primary does beside taking writes, and its successor takes up: scheduled events, and streams from other
-//! systems and to them.
+//! Plans what a new primary inherits besides writes: scheduled events, external channels and binlog readers.
 
 use crate::readers::{LogSession, Reader, told_before};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use xenon_gtid::GtidSet;
 
-/// More events than this are not read.
+/// The most events that are read from a server.
 pub const EVENTS_MAX: usize = 5_000;
-/// More events than this are counted and not named.
-const NAMED: usize = 5;
+/// Further events are only counted.
+const LISTED_MAX: usize = 5;
 
-/// What the primary does, as its successor must know it: on a replica every event looks the same, whether it was
-/// enabled on the primary or somebody had disabled it there.
+/// The primary's activities, as its successor needs to know them. A replica cannot see by itself which events were
+/// enabled on the primary.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Duties {
     /// Schema and name of the events that are enabled.
@@ -25,14 +24,14 @@ pub struct Duties {
     /// Sources outside of the cluster that it replicates from.
     #[serde(default)]
     pub channels: Vec<Channel>,
-    /// Readers of its binary log that are no members.
+    /// Binlog readers that are not members.
     #[serde(default)]
     pub readers: Vec<Reader>,
 }
 
 impl Duties {
-    /// What a successor will not do by itself, reported before a planned switchover. `lacks`: what it has no binary
-    /// log of, and this primary has.
+    /// Returns switchover warnings about activities that do not move automatically. `lacks` has the transactions that
+    /// are in this primary's binary log but not in the successor's.
     pub fn left_behind(&self, successor: &str, lacks: &GtidSet) -> Vec<String> {
         let told = self.channels.iter().map(|Channel { name, source }| {
             format!(
@@ -60,7 +59,7 @@ pub struct ScheduledEvent {
     pub schema: String,
     /// Its name.
     pub name: String,
-    /// Who it runs as: `user@host`.
+    /// The account that runs the event: `user@host`.
     pub definer: String,
     /// Character set and collation that its body is read with.
     pub charset: (String, String),
@@ -77,16 +76,16 @@ impl ScheduledEvent {
 /// The state of a scheduled event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum EventState {
-    /// It runs here.
+    /// The event runs on this server.
     Enabled,
-    /// Somebody disabled it here.
+    /// The event was disabled on this server.
     #[default]
     Disabled,
-    /// It came by replication, and does not run here.
+    /// The event was replicated, and does not run on this server.
     ReplicaSide,
 }
 
-/// What a server says of itself.
+/// A server's scheduled events, external channels and binlog readers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Doings {
     /// All events, up to [`EVENTS_MAX`].
@@ -95,12 +94,12 @@ pub struct Doings {
     pub scheduler: String,
     /// Channels other than the cluster's own.
     pub channels: Vec<Channel>,
-    /// Sessions that are sent its binary log, those of members too.
+    /// The binlog dump sessions, including those of members.
     pub log_sessions: Vec<LogSession>,
 }
 
 impl Doings {
-    /// What a successor must know of it.
+    /// Returns the summary that a successor needs.
     pub fn duties(&self) -> Duties {
         let (enabled, disabled): (Vec<_>, Vec<_>) =
             self.events.iter().partition(|event| event.state == EventState::Enabled);
@@ -110,29 +109,29 @@ impl Doings {
             disabled: names(disabled),
             scheduler: self.scheduler == "ON",
             channels: self.channels.clone(),
-            // Who is a member must be known for that.
+            // Identifying outside readers needs the member list.
             readers: Vec::new(),
         }
     }
 }
 
-/// What a new primary takes up.
+/// The changes that a new primary needs to continue its predecessor's activities.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Succession {
     /// Events to enable.
     pub enable: Vec<ScheduledEvent>,
     /// `event_scheduler` to set.
     pub scheduler: Option<bool>,
-    /// What only an operator can do, a sentence each.
+    /// The tasks left to an operator, one sentence each.
     pub by_hand: Vec<String>,
 }
 
-/// What the new primary, which does `here`, lacks of what the `former` one did.
+/// Compares the new primary (`here`) with the `former` one, and plans the changes.
 pub fn take_over(former: &Duties, here: &Doings) -> Succession {
     let asleep = here.events.iter().filter(|event| event.state == EventState::ReplicaSide).cloned();
     let (ran, others): (Vec<_>, Vec<_>) = asleep.partition(|event| former.events.contains(&event.key()));
-    // Its name in another character set would be another name, and its body would be read wrongly.
-    let (enable, foreign): (Vec<_>, Vec<_>) = ran.into_iter().partition(is_named_as_it_is_read);
+    // A different character set would garble either the event's name or its body.
+    let (enable, foreign): (Vec<_>, Vec<_>) = ran.into_iter().partition(name_fits_charset);
     let unknown: Vec<_> =
         others.into_iter().filter(|event| !former.disabled.contains(&event.key())).collect();
     let scheduler = (here.scheduler == "ON") != former.scheduler && here.scheduler != "DISABLED";
@@ -170,16 +169,15 @@ pub fn take_over(former: &Duties, here: &Doings) -> Succession {
     Succession { enable, scheduler: scheduler.then_some(former.scheduler), by_hand }
 }
 
-/// The statement that enables it is sent in UTF-8, and the server notes the session's character set for the event's
-/// body.
-fn is_named_as_it_is_read(event: &ScheduledEvent) -> bool {
+/// ALTER EVENT is sent in UTF-8, but the server also stores the session's character set for the event's body.
+fn name_fits_charset(event: &ScheduledEvent) -> bool {
     event.charset.0.starts_with("utf8") || (event.schema.is_ascii() && event.name.is_ascii())
 }
 
 fn names(events: &[ScheduledEvent]) -> String {
     let named: Vec<String> =
-        events.iter().take(NAMED).map(|event| format!("{}.{}", event.schema, event.name)).collect();
-    match events.len().saturating_sub(NAMED) {
+        events.iter().take(LISTED_MAX).map(|event| format!("{}.{}", event.schema, event.name)).collect();
+    match events.len().saturating_sub(LISTED_MAX) {
         0 => named.join(", "),
         more => format!("{} and {more} more", named.join(", ")),
     }
@@ -205,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_enabled_is_enabled_and_what_was_disabled_stays_so() {
+    fn enables_only_previously_enabled_events() {
         let former =
             doings(vec![event("tick", EventState::Enabled), event("off", EventState::Disabled)]).duties();
         let here = doings(vec![
@@ -221,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_scheduler_is_as_it_was() {
+    fn inherits_scheduler_setting() {
         for (was, is, set) in
             [(true, "OFF", Some(true)), (false, "ON", Some(false)), (true, "DISABLED", None)]
         {
@@ -232,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_person_must_do_is_said() {
+    fn reports_manual_steps() {
         let channel = Channel { name: "legacy".to_owned(), source: "old.example:3306".to_owned() };
         let mut former = doings(vec![event("größe", EventState::Enabled)]).duties();
         former.channels.push(channel.clone());

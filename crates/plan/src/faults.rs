@@ -1,4 +1,4 @@
-//! L6: what is wrong with a server that answers its probes: where its files lie, and whether its commits end.
+//! L6: faults that health probes miss, such as a lost data directory, a bad disk or stalled commits.
 
 use crate::commit_groups::released_warning;
 use crate::commits::Standstill;
@@ -7,30 +7,30 @@ use crate::step::brief;
 use crate::warning::{Code, Warning};
 use xenon_gtid::GtidSet;
 
-/// Where the process works, compared with where its data folder should be.
+/// The state of the data directory, judged by the working directory of mysqld.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Folder {
-    /// Not known (no such right, or no process).
+    /// There is no process, or no permission to inspect it.
     #[default]
     Unknown,
-    /// The data folder is where it should be.
+    /// The directory is in place.
     Right,
-    /// Somebody has moved the data folder under the running server, to here.
+    /// The directory was moved to this path while the server ran.
     Moved(String),
-    /// Somebody has deleted the data folder under the running server.
+    /// The directory was deleted while the server ran.
     Deleted,
-    /// No server runs, and there is nothing there that one could be started with.
+    /// No server runs, and the directory has no data to start from.
     Missing,
 }
 
 impl Folder {
-    /// A restart would find nothing, so what is received now may be gone then.
+    /// Returns whether a restart would find no data, so that received transactions are not durable.
     pub fn is_lost(&self) -> bool {
         matches!(self, Folder::Moved(_) | Folder::Deleted | Folder::Missing)
     }
 }
 
-/// Why a server that runs has not let the agent in for some time.
+/// The reason why the agent has been unable to log in to a running server for some time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockedOut {
     /// The server has no connection left.
@@ -43,20 +43,20 @@ pub enum LockedOut {
     Unsupported(String),
 }
 
-/// What is wrong, of what probes do not show.
+/// The server's current faults, apart from those that probes detect.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Faults {
-    /// The data folder, as the server names it.
+    /// The data directory, as the server reports it.
     pub data_folder: String,
-    /// Whether the data folder is where it should be.
+    /// The state of the data directory.
     pub folder: Folder,
-    /// The folder whose disk is the worst.
+    /// The directory whose disk is in the worst state.
     pub disk_folder: String,
     /// The state of that disk.
     pub disk: Disk,
     /// Commits that do not end.
     pub standstill: Option<Standstill>,
-    /// Transactions that enough voters have, and whose commits wait all the same.
+    /// Transactions whose commits wait although enough voters have them.
     pub unreleased: Option<GtidSet>,
     /// See [`crate::Commits::wait_for_receivers`].
     pub slow_receivers: bool,
@@ -64,11 +64,11 @@ pub struct Faults {
     pub commits_stranded: bool,
     /// MariaDB: the number of commits that recently ended without an acknowledgement.
     pub released_commits: Option<u64>,
-    /// The error that the applier has stopped with, between two attempts at it, too.
+    /// The applier's last error, which is kept during retries.
     pub applier: Option<String>,
     /// See [`crate::ApplierWatch::is_unproven`].
     pub applier_unproven: bool,
-    /// Why the agent has not been let in for some time.
+    /// The reason why the agent cannot log in.
     pub locked_out: Option<LockedOut>,
 }
 
@@ -106,7 +106,7 @@ impl Faults {
         }
     }
 
-    /// What an operator should know, and do.
+    /// Returns a warning with advice for each fault.
     pub fn warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::from_iter(self.released_commits.map(released_warning));
         match &self.folder {

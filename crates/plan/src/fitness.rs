@@ -1,4 +1,4 @@
-//! Whether this node may campaign at all, whatever its position.
+//! Decides whether the local server's state and settings allow it to be a primary, regardless of its position.
 
 use crate::faults::LockedOut;
 use crate::health::Verdict;
@@ -55,9 +55,9 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     if let Some(replication) = server.replication.as_ref().filter(|replication| replication.delay_s > 0) {
         return Some(format!("it is a delayed replica: SOURCE_DELAY is {} s", replication.delay_s));
     }
-    // What stands in its way is forgotten when it is to lead.
+    // A promotion removes harmless transactions that block the applier.
     broken_applier(seen)
-        .filter(|_| seen.in_the_way().is_empty() && !seen.may_repair_data)
+        .filter(|_| seen.blocking_gtids().is_empty() && !seen.may_repair_data)
         .map(|error| format!("its applier has stopped: {error}"))
 }
 
@@ -66,7 +66,7 @@ pub fn cannot_apply(seen: &Seen) -> bool {
     let replication = seen.server.as_ref().and_then(|server| server.replication.as_ref());
     replication.is_some_and(|replication| replication.delay_s > 0)
         || seen.server.as_ref().is_some_and(|server| !server.undecided_xa.is_empty())
-        || broken_applier(seen).is_some() && seen.in_the_way().is_empty()
+        || broken_applier(seen).is_some() && seen.blocking_gtids().is_empty()
 }
 
 /// Why this server could not even be a replica; `None` when it could.
@@ -87,14 +87,14 @@ pub fn never_follows(server: &ServerState) -> Option<String> {
     (server.server_id == 0).then(|| "server_id is 0: give every server its own".to_owned())
 }
 
-/// Something that costs acknowledged rows, and that only an operator can end.
+/// A setting that can lose acknowledged rows, and that only an operator can correct.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Danger {
     /// Its name among the checks of `doctor`.
     pub check: &'static str,
-    /// What is so.
+    /// The problem.
     pub what: String,
-    /// What to do.
+    /// The remedy.
     pub hint: &'static str,
 }
 
@@ -109,8 +109,8 @@ pub fn dangers(server: &ServerState) -> impl Iterator<Item = Danger> {
     writes_unlogged(server).into_iter().chain(lacks_rows(server))
 }
 
-/// As the primary it would keep from the others what clients write; `None` when it would not. One that leads already
-/// leads on: what only it has would be gone for its clients with a handover.
+/// Detects binlog filters, which would hide a primary's writes from replicas. A current leader stays, because its
+/// clients would lose the unreplicated rows in a handover.
 fn writes_unlogged(server: &ServerState) -> Option<Danger> {
     (!server.unlogged.is_empty()).then(|| Danger {
         check: "binlog-filters",
@@ -121,7 +121,7 @@ fn writes_unlogged(server: &ServerState) -> Option<Danger> {
     })
 }
 
-/// GTIDs say nothing of rows that were filtered out or passed over: it would be elected as one that has everything.
+/// Detects replication filters and skipped errors. GTIDs do not show the missing rows, so the node could be elected.
 pub fn lacks_rows(server: &ServerState) -> Option<Danger> {
     let filters =
         server.replication.as_ref().map(|replication| replication.left_out.as_str()).unwrap_or_default();
@@ -155,8 +155,8 @@ pub fn logs_statements(server: &ServerState) -> Option<Danger> {
     })
 }
 
-/// Whatever this node is to be: at the next failover it is too late to hear of it.
-pub(crate) fn tell_settings(seen: &Seen, plan: &mut Plan) {
+/// Warns about unsafe settings in every role, because a warning at the next failover would be too late.
+pub(crate) fn warn_unsafe_settings(seen: &Seen, plan: &mut Plan) {
     let Some(server) = &seen.server else { return };
     plan.warnings.extend(crate::xa::unchecked_warning(&server.unchecked_xa));
     plan.warnings.extend(dangers(server).chain(logs_statements(server)).map(|why| {
@@ -164,7 +164,7 @@ pub(crate) fn tell_settings(seen: &Seen, plan: &mut Plan) {
     }));
 }
 
-/// What the applier has stopped with, now or at its last attempt.
+/// Returns the applier's current error, or that of its last attempt.
 pub(crate) fn broken_applier(seen: &Seen) -> Option<&str> {
     let replication = seen.server.as_ref().and_then(|server| server.replication.as_ref());
     match replication {

@@ -1,4 +1,4 @@
-//! F1–F3 and S3: following a leader without losing what was received.
+//! Plans the steps that make a server a replica without losing received transactions (F1–F3, S3).
 
 use crate::depose;
 use crate::fitness::{broken_applier, cannot_apply};
@@ -31,12 +31,12 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
             Step::ForgetOwn { gtids: own },
             "they change no rows, and the source gives out the same numbers (FLUSH and the like)",
         );
-        // Replication has stopped, and goes on from what is to be seen then.
+        // This step stops replication, so planning continues from the next observation.
         return;
     }
     let restart_receiver = semi_sync_replica(acknowledge, server, seen, plan);
     let settled = match &server.replication {
-        Some(replication) if has_lost_its_place(replication) && server.unapplied().is_empty() => {
+        Some(replication) if lost_relay_log_position(replication) && server.unapplied().is_empty() => {
             plan.push(
                 Step::ForgetSource,
                 "the server has lost its position in its relay logs (it was killed while it removed them), and starts \
@@ -52,15 +52,15 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
         other => reset_source(source, other.as_ref(), server, seen, plan),
     };
     if seen.sessions_may_wait && !seen.sessions_killed && !plan.has(&Step::KillSessions) {
-        // T1: it followed at once, and the new primary is open by now.
+        // T1: the old primary followed without ending its sessions, and the new primary is open by now.
         plan.push(Step::KillSessions, format!("clients must look for the new primary: {why}"));
     }
     if !settled {
         return;
     }
     if !seen.account_checked && seen.history_applied {
-        // After all that makes it follow: an account that cannot be made right must not keep a voter from
-        // acknowledging. The history comes first, because a CREATE USER in it fails on an account that exists.
+        // This comes last, so that a failed repair cannot keep a voter from acknowledging. The history must be applied
+        // first, because a CREATE USER in it fails if the account exists.
         let members = seen.members.clone();
         let why = "the others need it on this server when it becomes the primary";
         plan.push(Step::EnsureAccount { members }, why);
@@ -70,12 +70,12 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
     }
 }
 
-/// L4. Says whether the receiver must be restarted for it to take effect.
+/// L4: sets the replica side of semi-sync, and returns whether the receiver needs a restart.
 fn semi_sync_replica(acknowledge: bool, server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
     match server.semi_sync_replica {
         Some(replica) if replica.enabled == acknowledge => {
-            // Switched, but the running receiver has yet to take it up. It cannot while its source has semi-sync off
-            // or not loaded, so it is not restarted again and again.
+            // The setting may not be in effect yet. It cannot be while the source has semi-sync off or not loaded, so
+            // restarts are rate-limited.
             replica.enabled != replica.operational && is_running(server) && seen.retry_due
         }
         None if !acknowledge => false,
@@ -108,39 +108,42 @@ fn source_decides_tls(seen: &Seen) -> bool {
     seen.replication_ssl && seen.ssl_fallback && is_57
 }
 
-/// What a server says (1872 to a client, 13124 in its status) that remembers a place in relay logs which are not
-/// there. Another CHANGE REPLICATION SOURCE does not help it (seen on 9.7.4).
-fn has_lost_its_place(replication: &Replication) -> bool {
+/// Detects a saved position in missing relay logs (error 1872 for clients, 13124 in the status). CHANGE REPLICATION
+/// SOURCE does not repair that (seen on 9.7.4).
+fn lost_relay_log_position(replication: &Replication) -> bool {
     !replication.applier_running
         && replication.receiver == ReceiverState::Stopped
         && ["error 13124:", "error 1872:"].iter().any(|number| replication.applier_error.starts_with(number))
 }
 
-/// The replica has that source, by name or by an address that it was given because nobody knew the name.
+/// Returns whether the replica uses `source`, by name or by an address that replaced an unresolvable name.
 fn has_source(source: &SourceAddress, replication: &Replication, seen: &Seen) -> bool {
     source.is_also(&replication.source, &seen.source_addresses)
 }
 
-/// Errors of a client that does not get as far as a server's answer. Another way may lead there.
-const NO_WAY: std::ops::Range<u32> = 2000..3000;
+/// Client-side errors, without an answer from the server. Another address may work.
+const CLIENT_ERRORS: std::ops::Range<u32> = 2000..3000;
 /// `Unknown MySQL server host`: the name of the source has no address.
 const UNKNOWN_HOST: u32 = 2005;
 /// `SSL connection error`.
 const TLS_FAILED: u32 = 2026;
 
-/// The replica has the right source and cannot reach it: the name has no address now, or the address is no longer that
-/// host's. Re-pointing it takes the address that works now, and notices a source without a certificate.
-fn looks_in_vain(source: &SourceAddress, replication: &Replication, seen: &Seen) -> bool {
+/// Returns whether the right source is unreachable in a way that re-pointing may fix: its name does not resolve, its
+/// address has changed, or it has no certificate.
+fn needs_reconnect(source: &SourceAddress, replication: &Replication, seen: &Seen) -> bool {
     let errno = replication.receiver_errno;
-    let is_lost =
-        if replication.source.host == source.host { errno == UNKNOWN_HOST } else { NO_WAY.contains(&errno) };
+    let is_lost = if replication.source.host == source.host {
+        errno == UNKNOWN_HOST
+    } else {
+        CLIENT_ERRORS.contains(&errno)
+    };
     (is_lost && !seen.source_addresses.is_empty() || errno == TLS_FAILED && source_decides_tls(seen))
         && replication.receiver != ReceiverState::Running
         && seen.retry_due
 }
 
-/// The relay logs may hold what is not applied yet, or need not be thrown away at all. When they hold nothing and both
-/// threads have stopped, a full change is as safe (S3) and does not wait for the applier.
+/// Returns whether to re-point with the relay logs kept. If they are fully applied and both threads are stopped, a full
+/// reset is equally safe (S3) and does not wait for the applier.
 fn keeps_relay_logs(
     source: &SourceAddress,
     replication: &Replication,
@@ -153,7 +156,7 @@ fn keeps_relay_logs(
             && replication.receiver == ReceiverState::Stopped
             && !server.unapplied().is_empty();
         return has_source(source, replication, seen)
-            && !looks_in_vain(source, replication, seen)
+            && !needs_reconnect(source, replication, seen)
             && !starts_anew;
     }
     has_source(source, replication, seen)
@@ -174,10 +177,10 @@ pub fn relay_logs_block_following(source: &SourceAddress, seen: &Seen) -> bool {
     if replication.applier_running || replication.applier_error.is_empty() {
         return needs_reset && replication.delay_s > 0;
     }
-    needs_reset || !has_source(source, replication, seen) || looks_in_vain(source, replication, seen)
+    needs_reset || !has_source(source, replication, seen) || needs_reconnect(source, replication, seen)
 }
 
-/// Says whether the plan leads all the way; not when an observation is needed first.
+/// Re-points the replica and keeps its relay logs. Returns `false` if another observation is needed first.
 fn repoint(
     source: &SourceAddress,
     replication: &Replication,
@@ -186,22 +189,22 @@ fn repoint(
     seen: &Seen,
     plan: &mut Plan,
 ) -> bool {
-    let in_vain = looks_in_vain(source, replication, seen);
-    let elsewhere = in_vain || !has_source(source, replication, seen);
+    let reconnect = needs_reconnect(source, replication, seen);
+    let elsewhere = reconnect || !has_source(source, replication, seen);
     if elsewhere && (!replication.applier_running || seen.faults.applier_unproven) {
         if !replication.applier_running && !start_applier(replication, server, seen, plan) {
             plan.warnings
                 .push(Code::NotReplicating.warning("this node follows no one until its applier runs again"));
         }
-        // S3: relay logs survive a change of source only while the applier runs, and one that has just been
-        // started may stop at once again, on the transaction on which it stopped before.
+        // S3: relay logs survive a change of source only while the applier runs, and a restarted applier may fail again
+        // at once.
         return false;
     }
     if elsewhere || restart {
         if replication.receiver != ReceiverState::Stopped {
             plan.push(
                 Step::StopReceiver,
-                if in_vain {
+                if reconnect {
                     format!("it cannot reach {source}: {}", replication.receiver_error)
                 } else if elsewhere {
                     format!("it follows {}, but {source} is the primary", replication.source)
@@ -219,13 +222,13 @@ fn repoint(
             plan.push(Step::StartReceiver, "the receiver does not run");
         }
         if !replication.receiver_error.is_empty() {
-            plan.warnings.push(told_receiver_error(&replication.receiver_error));
+            plan.warnings.push(receiver_warning(&replication.receiver_error));
         }
     } else if replication.receiver == ReceiverState::Connecting && !replication.receiver_error.is_empty() {
         plan.warnings.push(connection_warning(replication));
     }
-    // The receiver first: the new primary's marker waits for somebody's acknowledgement, and switching the
-    // source side off takes up to a second.
+    // This follows the receiver's start, because the new primary's marker waits for an acknowledgement and disabling
+    // the source side takes up to a second.
     if replication.applier_running {
         semi_sync_source_off(server, seen, plan);
     } else {
@@ -248,7 +251,7 @@ fn connection_warning(replication: &Replication) -> Warning {
     Code::SourceUnreachable.warning(format!("the receiver cannot connect: {error}{cause}"))
 }
 
-fn told_receiver_error(error: &str) -> Warning {
+fn receiver_warning(error: &str) -> Warning {
     if lacks_purged(error) {
         let message = format!(
             "this node needs a rebuild: the primary has purged binlogs that this node has not received (it was gone \
@@ -259,17 +262,17 @@ fn told_receiver_error(error: &str) -> Warning {
     Code::ReceiverStopped.warning(format!("the receiver has stopped: {error}"))
 }
 
-/// The source says that it does not have any more what this server would get next.
+/// Returns whether the source has purged transactions that this replica needs.
 pub fn lacks_purged(receiver_error: &str) -> bool {
     receiver_error.contains("1236") && receiver_error.contains("purged")
 }
 
-/// MariaDB: the source's binary log went another way before the last transaction that this server has.
+/// MariaDB: returns whether the source's history diverged before this replica's last transaction.
 pub(crate) fn has_diverged(receiver_error: &str) -> bool {
     receiver_error.contains("1236") && receiver_error.contains("the slave has diverged")
 }
 
-/// MariaDB: a source that has yet to apply the last transaction of this server turns it away.
+/// MariaDB: returns whether the source rejects this replica because it has yet to apply the replica's last transaction.
 pub fn is_ahead_of_source(receiver_error: &str) -> bool {
     receiver_error.contains("which is not in the master's binlog") && !has_diverged(receiver_error)
 }
@@ -284,7 +287,7 @@ fn reset_source(
     if let Some(replication) = replication {
         if replication.receiver != ReceiverState::Stopped {
             plan.push(Step::StopReceiver, "its replication is configured differently");
-            // S3: what it has received until it stopped only the next observation shows.
+            // S3: only the next observation shows the final retrieved set.
             return false;
         }
         if !server.unapplied().is_empty() {
@@ -308,7 +311,7 @@ fn reset_source(
     true
 }
 
-/// Says whether it is to be started: one that has stopped with an error is tried again now and then only.
+/// Plans the applier's start, and returns whether it did. A failed applier is retried only at intervals.
 fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
     if !replication.applier_error.is_empty()
         && (!seen.retry_due || seen.binlog_reset == BinlogReset::Postponed)
@@ -337,8 +340,8 @@ pub(crate) fn retry_applier_without_leader(seen: &Seen, plan: &mut Plan) {
     }
 }
 
-/// Whatever this node is to be: with a broken applier it falls behind, and cannot lead.
-pub(crate) fn tell_broken_applier(seen: &Seen, plan: &mut Plan) {
+/// Warns about a broken applier in every role, because the node falls behind and cannot lead.
+pub(crate) fn warn_broken_applier(seen: &Seen, plan: &mut Plan) {
     if seen.binlog_reset == BinlogReset::Postponed {
         plan.warnings.push(Code::BinlogsHeld.warning(
             "a FLUSH or a similar statement on this replica blocks its applier until the binary log is reset. The reset \

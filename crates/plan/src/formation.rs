@@ -1,25 +1,24 @@
-//! C4: with whose data a cluster begins, when the servers that it is formed of bring data of their own.
+//! C4: chooses the initial data of a cluster that is formed from existing servers.
 //!
-//! Servers that were each initialised by themselves, or given accounts each by itself, have transactions that the
-//! others lack: nobody would vote for anybody. So one of them begins the cluster alone, and the others join it as any
-//! new node does.
+//! Servers that were initialised or given accounts separately each have transactions that the others lack, so none
+//! could win a vote. One of them then starts the cluster alone, and the others join as new nodes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// Replicas with more transactions of their own have more than accounts and the like.
+/// The most local transactions on replicas that can pass for setup work, such as creating accounts.
 pub(crate) const ACCEPTED_MAX: u64 = 1_000;
 
-/// A server that a cluster is to be formed of.
+/// A prospective member's server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Server {
     /// The endpoint of its agent.
     pub id: String,
-    /// `gtid_executed` and what it has received besides.
+    /// The executed and retrieved GTIDs.
     pub received: GtidSet,
-    /// The databases that hold something, without the server's own; `None` = not known.
+    /// The non-empty user databases, if known.
     pub databases: Option<BTreeSet<String>>,
     /// Their tables and views, as `database.table`; `None` = not known.
     pub tables: Option<BTreeSet<String>>,
@@ -38,19 +37,18 @@ pub struct Server {
 /// How a cluster begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Beginning {
-    /// All vote from the start, and elect one that has what the others have.
+    /// All nodes vote from the start, and elect one that has all transactions.
     Together {
-        /// The endpoint of one that has everything.
+        /// The endpoint of such a node.
         best: String,
     },
     /// One node leads from the start, and the others join it.
     Around {
         /// The endpoint of that node.
         keep: String,
-        /// Transactions that its replicas have of their own. It takes them over as empty ones, and they stay as they
-        /// are there.
+        /// The replicas' local transactions. They stay there, and the leader commits their GTIDs as empty transactions.
         accepted: GtidSet,
-        /// Those whose own transactions are given up: they are rebuilt from it.
+        /// The nodes that lose their own transactions and are rebuilt from the leader.
         rebuilt: Vec<String>,
     },
 }
@@ -58,9 +56,9 @@ pub enum Beginning {
 /// An operator must say whose data is to be kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Undecided {
-    /// These have data, and each lacks some of the others'.
+    /// These nodes have data, and their histories have diverged.
     Parted(Vec<String>),
-    /// The node that was named is none of these, or follows for ever.
+    /// The named node is unknown or idle.
     CannotBeKept(String),
 }
 
@@ -79,13 +77,13 @@ impl fmt::Display for Undecided {
     }
 }
 
-/// Decides it. `keep`: an operator has named the node whose data is kept.
+/// Decides how the cluster starts. `keep` is the node whose data an operator has chosen.
 ///
 /// # Errors
-/// When an operator has to.
+/// An operator must choose a node, or has chosen an unsuitable one.
 pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<Beginning, Undecided> {
     if let Some((primary, accepted)) =
-        running(servers).filter(|(primary, _)| keep.is_none_or(|keep| keep == primary.id))
+        existing_topology(servers).filter(|(primary, _)| keep.is_none_or(|keep| keep == primary.id))
     {
         return Ok(Beginning::Around { keep: primary.id.clone(), accepted, rebuilt: Vec::new() });
     }
@@ -95,16 +93,15 @@ pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<Beginning, Undeci
     }
     let may_lead = || servers.iter().filter(|server| server.may_lead);
     let writable: Vec<&Server> = servers.iter().filter(|server| server.writable).collect();
-    // A server that alone takes writes, and has databases, is what clients use: only an operator can say that another
-    // is right.
+    // The only writable server is presumed in use if it has databases. Only an operator may choose another.
     let in_use = writable.first().filter(|server| writable.len() == 1 && server.holds_data() == Some(true));
     let may_be = |kept: &&Server| in_use.is_none_or(|used| used.id == kept.id);
     let complete = may_lead().filter(|one| servers.iter().all(|other| one.has_all_of(other)));
     if let Some(best) = complete.max_by_key(|server| server.preference()).filter(may_be) {
-        // A primary that clients use keeps its role. And where others would first have to be given all of its data, a
-        // majority of them would keep it from serving until then, or elect one without data that no GTID tells of.
+        // A primary in use keeps its role. A server also starts alone if others lack its data: they would block its
+        // commits until they have a copy, or elect a node without the data that has no GTIDs.
         let lacks = |other: &Server| other.lacks_databases_of(best) || other.lacks_tables_of(best);
-        // A majority that is behind could elect one of its own, and the rest of the data would be given up.
+        // A lagging majority could elect one of its own, which would discard the remaining data.
         let behind = servers.iter().filter(|other| !other.lacks(best).is_empty()).count();
         let is_outvoted = best.holds_data() == Some(true) && 2 * behind > servers.len();
         let begins_alone = in_use.is_some() || is_outvoted || servers.iter().any(lacks);
@@ -114,7 +111,7 @@ pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<Beginning, Undeci
             Beginning::Together { best: best.id.clone() }
         });
     }
-    // Histories have parted. Where nobody has databases, only accounts and the like are given up.
+    // The histories have diverged. A server without databases loses only accounts and similar setup.
     let holders: Vec<&Server> = servers.iter().filter(|server| server.holds_data() != Some(false)).collect();
     let has_all_data = |one: &&Server| holders.iter().all(|holder| one.has_all_of(holder));
     match may_lead().filter(has_all_data).max_by_key(|server| server.preference()).filter(may_be) {
@@ -127,15 +124,15 @@ pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<Beginning, Undeci
     }
 }
 
-/// A primary from which all others replicate, perhaps through each other, and what those have of their own: nothing is
-/// copied.
-fn running(servers: &[Server]) -> Option<(&Server, GtidSet)> {
+/// Detects an existing topology in which all servers replicate, directly or not, from one primary. Returns that primary
+/// and the replicas' local transactions. No data needs to be copied.
+fn existing_topology(servers: &[Server]) -> Option<(&Server, GtidSet)> {
     let source_of = |server: &Server| servers.iter().find(|other| Some(other.uuid) == server.source);
     let mut sources = servers.iter().filter(|server| !server.is_replica && server.may_lead);
     let primary = sources.next().filter(|_| sources.next().is_none() && servers.len() > 1)?;
     let replicates = |server: &Server| {
         let mut at = source_of(server);
-        // No chain is longer, and a circle has no end.
+        // The bound ends replication cycles.
         for _ in 0..servers.len() {
             match at {
                 Some(source) if source.id == primary.id => return true,
@@ -152,22 +149,22 @@ fn running(servers: &[Server]) -> Option<(&Server, GtidSet)> {
         }
         own.union_with(&primary.lacks(replica));
     }
-    // What the primary has written since it was observed may be at a replica's replica already.
+    // Even an indirect replica may have transactions that the primary wrote after it was observed.
     let own = own.without_uuid(&primary.uuid);
     (own.count() <= ACCEPTED_MAX).then_some((primary, own))
 }
 
 fn around(kept: &Server, servers: &[Server]) -> Beginning {
-    let parted = |server: &&Server| !kept.lacks(server).is_empty();
+    let has_diverged = |server: &&Server| !kept.lacks(server).is_empty();
     Beginning::Around {
         keep: kept.id.clone(),
         accepted: GtidSet::new(),
-        rebuilt: servers.iter().filter(parted).map(|server| server.id.clone()).collect(),
+        rebuilt: servers.iter().filter(has_diverged).map(|server| server.id.clone()).collect(),
     }
 }
 
-/// What of the primary's databases and tables a server lacks that has all of its GTIDs; of a database that is missing as a
-/// whole, its name alone. How names are written may differ between file systems.
+/// Returns the primary's databases and tables that a server lacks despite having all GTIDs. A missing database is
+/// listed without its tables. Case is ignored, because file systems differ in it.
 pub fn lacked(own: &DataNames, primary: &DataNames) -> BTreeSet<String> {
     let lower = |names: &BTreeSet<String>| names.iter().map(|name| name.to_lowercase()).collect();
     let databases: BTreeSet<String> = lower(&own.databases);
@@ -190,35 +187,35 @@ pub fn lacked(own: &DataNames, primary: &DataNames) -> BTreeSet<String> {
     lacked
 }
 
-/// What a server holds, by name.
+/// The names of a server's databases and tables.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DataNames {
-    /// The databases that hold something, without the server's own.
+    /// The non-empty user databases.
     pub databases: BTreeSet<String>,
     /// Their tables and views, as `database.table`; `None` = not known.
     pub tables: Option<BTreeSet<String>>,
 }
 
 impl Server {
-    /// Clients write to it. Those that do not answer when a cluster is formed could elect one that lacks its rows, so it
-    /// begins alone.
+    /// Returns whether this is a writable primary with data. It starts the cluster alone, because nodes that are
+    /// unreachable during formation could otherwise elect one without its rows.
     pub fn is_in_use(&self) -> bool {
         self.writable && !self.is_replica && self.holds_data() == Some(true)
     }
 
-    /// The same order whichever node is asked, so that two who are asked at once begin one cluster.
+    /// Returns a sort key that is the same on every node, so that concurrent requests form one cluster.
     fn preference(&self) -> (bool, u64, usize, Reverse<&str>) {
         let tables = self.tables.as_ref().map_or(0, BTreeSet::len);
         (self.writable, self.received.count(), tables, Reverse(&self.id))
     }
 
-    /// What a source has written since it was observed may be at its replicas already.
+    /// Ignores this server's own GTIDs on its replica, which may have been observed later.
     fn lacks(&self, other: &Server) -> GtidSet {
         let more = other.received.subtract(&self.received);
         if other.source == Some(self.uuid) { more.without_uuid(&self.uuid) } else { more }
     }
 
-    /// GTIDs say nothing of what was imported without them.
+    /// Also compares databases, because data may have been imported without GTIDs.
     fn has_all_of(&self, other: &Server) -> bool {
         self.lacks(other).is_empty() && !self.lacks_databases_of(other)
     }
@@ -230,7 +227,7 @@ impl Server {
         }
     }
 
-    /// A table may be there on purpose, for monitoring perhaps: one that lacks it may still have everything else.
+    /// Kept apart from `has_all_of`, because an extra table may be deliberate, as for monitoring.
     fn lacks_tables_of(&self, other: &Server) -> bool {
         match (&self.tables, &other.tables) {
             (Some(own), Some(theirs)) => !theirs.is_subset(own),

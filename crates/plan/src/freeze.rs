@@ -1,13 +1,13 @@
-//! V2, V3, V5: the promise that comes before a position is read.
+//! V2, V3, V5: the precondition for freezing a server, which fixes its position for an election.
 
 use crate::health::Verdict;
 use crate::role::{Process, Seen};
 
-/// Whether the local server can be asked to accept and acknowledge nothing more; or why not.
+/// Checks that the local server can be made to stop receiving and acknowledging transactions.
 ///
-/// The way is always the same: `super_read_only=1` (V5; half a millisecond on a server that is closed already), stop
-/// the receiver, see it stopped, read. It must not be shortened for a server that was *observed* closed: the
-/// observation may be older than its opening.
+/// A freeze always sets `super_read_only=1` (V5; half a millisecond if already set), stops the receiver, confirms that,
+/// and reads the position. No step may be skipped for a server that was *observed* read-only, because it may have been
+/// opened since.
 pub fn freezable(seen: &Seen) -> Result<(), String> {
     if seen.process != Process::Running {
         return Err("mysqld does not run".to_owned());

@@ -1,21 +1,20 @@
-//! L6: dead, hung, or merely slow. Probes have their own connections and deadlines; the process is watched
-//! beside them.
+//! L6: classifies mysqld as dead, hung or merely slow, from its process state and from probes that have their own
+//! connections and deadlines.
 
 /// The state of the local server, by its process and its probes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Verdict {
     /// The process does not run.
     Dead,
-    /// The process runs and has not answered yet: recovery may take long, and is no hang.
+    /// The process has not answered yet. A long crash recovery is not a hang.
     Starting,
     /// The server answers.
     Serving,
-    /// The server answered before, and the last probes (so many) got nothing.
+    /// The server answered before, but missed this many probes in a row.
     Missing(u32),
-    /// No probe got anything for the bounded number of times, though the server answered once, or is long past its
-    /// start.
+    /// The server missed too many probes, although it answered before or should have started long ago.
     Hung,
-    /// The server refuses new connections and sends old ones away: a shutdown is under way.
+    /// The server refuses or closes connections, because it is shutting down.
     Dying,
 }
 
@@ -28,18 +27,17 @@ pub enum Probe {
     TimedOut,
     /// The server (or the kernel) refused the connection, or said that it shuts down.
     Refused,
-    /// The server answered that it has no connection left, or does not let us in: alive, by its own word.
+    /// The server is alive, but has no free connection or refuses the login.
     TurnedAway,
 }
 
-/// Keeps count of probes; restarted with every process.
+/// Derives a verdict from the probes of the current process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Health {
     verdict: Verdict,
-    /// Misses that make a hang.
     misses_to_hang: u32,
-    /// So many connections that were taken and never greeted, in a row, make one of a process that has not answered
-    /// yet; `None` when nothing does.
+    /// The consecutive connections without a greeting after which a starting process counts as hung; `None` for no
+    /// limit.
     silences_to_hang: Option<u32>,
     silences: u32,
 }
@@ -60,9 +58,8 @@ impl Health {
         self.verdict
     }
 
-    /// A process was found that somebody else has started, perhaps long ago: it may have hung before anybody could see
-    /// it answer. A server that starts, or recovers, refuses connections until it is done; one that takes them and
-    /// greets nobody for so many probes in a row hangs.
+    /// Records a process that this agent did not start, which may already be hung. A starting or recovering server
+    /// refuses connections. A server that accepts `silences_to_hang` in a row without a greeting is hung.
     pub fn on_found(&mut self, silences_to_hang: u32) {
         self.on_start();
         self.silences_to_hang = Some(silences_to_hang.max(1));
@@ -86,15 +83,15 @@ impl Health {
     pub fn on_probe(&mut self, probe: Probe) {
         self.silences = if probe == Probe::TimedOut { self.silences.saturating_add(1) } else { 0 };
         self.verdict = match (probe, self.verdict) {
-            // What a probe heard of a process that is gone by now says nothing.
+            // Ignore late results for a process that has exited.
             (_, Verdict::Dead) => Verdict::Dead,
             (Probe::Answered | Probe::TurnedAway, _) => Verdict::Serving,
             (_, Verdict::Starting) if self.silences_to_hang.is_some_and(|bound| self.silences >= bound) => {
                 Verdict::Hung
             }
             (_, Verdict::Starting) => Verdict::Starting,
-            // A server that stopped taking connections soon refuses them too, when its queue of new ones is full. It
-            // is no shutdown for that: only a server that hangs may be killed for hanging (D3).
+            // A hung server refuses connections once its listen queue is full. That is not a shutdown, and the verdict
+            // must remain for D3 to apply.
             (Probe::Refused | Probe::TimedOut, Verdict::Hung) => Verdict::Hung,
             (Probe::Refused, _) => Verdict::Dying,
             (Probe::TimedOut, Verdict::Dying) => Verdict::Dying,

@@ -1,20 +1,20 @@
-//! What to do to a mysqld: observed state and wanted role become steps, each with its reason.
+//! Plans the steps, each with its reason, that take a mysqld from its observed state to its desired role.
 //!
-//! Pure: no clock, no IO, no randomness. Level-triggered: [`plan`] goes by what *is*, not by what was done before, so
-//! it may be asked again at any point, and an agent that crashed half-way goes on from what it observes. Rule numbers
-//! in comments (L2, D1 …) are those of the protocol document.
+//! The crate uses no clock, IO or randomness. [`plan`] is level-triggered: it depends on the current state, not on
+//! earlier steps, so it can be called at any time and an agent resumes correctly after a crash. Rule numbers (L2, D1 …)
+//! refer to `docs/internals/protocol.md`.
 
 pub mod account;
-mod answers;
 mod applier;
 mod blockers;
 mod commit_groups;
 mod commits;
 mod connections;
+mod crash_loss;
 mod depose;
 pub mod disk;
+mod duplicate_uuid;
 pub mod duties;
-mod ended;
 mod faults;
 mod fitness;
 pub mod flow;
@@ -26,10 +26,10 @@ mod locks;
 mod logins;
 mod non_members;
 pub mod observation;
-mod opened;
-mod patience;
 mod promote;
 pub mod purge;
+mod query_results;
+mod read_only_watch;
 pub mod readers;
 pub mod rebuild;
 mod restart;
@@ -39,19 +39,19 @@ mod sql_error;
 mod start_command;
 mod startup;
 mod step;
+mod stopwatch;
 pub mod takeover;
-mod twin;
 mod warning;
 pub mod xa;
 
-pub use answers::{BinlogPlace, Committing, Ensured, Judged, LogPaths, Purged, Search, ServerPaths};
 pub use applier::{ApplierWatch, HistoryWatch, relay_log_is_torn};
 pub use blockers::{Blocker, Work, blockers};
 pub use commit_groups::CommitGroupWatch;
 pub use commits::{Commits, DEAF_MS, LOST_MS, Standstill, WEDGED_MS, WEDGED_UNSURE_MS};
 pub use connections::{Connections, Room, finds_none_free};
+pub use crash_loss::{forgot_numbers, lost_rows, numbers_given_out_twice};
 pub use depose::looks_like_primary;
-pub use ended::{forgot_numbers, lost_rows, numbers_given_out_twice};
+pub use duplicate_uuid::Twin;
 pub use faults::{Faults, Folder, LockedOut};
 pub use fitness::{Danger, cannot_apply, dangers, lacks_rows, logs_statements, never_follows, unfit};
 pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
@@ -59,15 +59,15 @@ pub use freeze::freezable;
 pub use locks::{HeldUp, InTheWay, LockWait, holds_all_writes};
 pub use logins::Logins;
 pub use non_members::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, HANGS_MS, NonMembers};
-pub use opened::ClosedWatch;
 pub use promote::{NO_TIMEOUT_MS, is_promoted};
+pub use query_results::{BinlogPlace, Committing, Ensured, Judged, LogPaths, Purged, Search, ServerPaths};
+pub use read_only_watch::ClosedWatch;
 pub use restart::{RestartDecision, RestartPolicy};
 pub use role::{Address, BinlogReset, DesiredRole, Process, Seen, Variables};
 pub use sql_error::SqlError;
 pub use start_command::{AfterFailure, StartCommand};
 pub use startup::{ToPersist, is_switched, startup_names, startup_value, to_persist};
 pub use step::{Plan, Planned, Step, brief, named};
-pub use twin::Twin;
 pub use warning::{Code, Command, Severity, Warning};
 
 /// The next steps towards `role`, given what was observed.
@@ -81,7 +81,7 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
         return plan;
     }
     match role {
-        // L5: it has yet to be compared with the leader's, and something else may have started it open.
+        // L5: something else may have started the server writable. Close it before comparing it with the leader's.
         DesiredRole::Hold
             if seen.led_by_another && seen.server.as_ref().is_some_and(|server| !server.super_read_only) =>
         {
@@ -96,7 +96,7 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
             closed,
             handed_over,
         } => {
-            // L4: as many acknowledgements as there are non-members may all be theirs.
+            // L4: each non-member may supply one acknowledgement, which must not replace a voter's.
             let non_members = if *acknowledgements > 0 { seen.non_members } else { 0 };
             let wait = promote::Wait {
                 acknowledgements: acknowledgements + non_members,
@@ -109,7 +109,7 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
             depose::plan(reason, seen, &mut plan);
         }
         DesiredRole::Replica { source, acknowledge } => {
-            // What it acknowledges must outlive its process, or a majority is no majority.
+            // A replica may acknowledge only transactions that survive its restart.
             let acknowledge = *acknowledge && !seen.faults.folder.is_lost();
             follow::plan(source, acknowledge, seen, &mut plan);
         }
@@ -120,7 +120,7 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
     if matches!(role, DesiredRole::Hold | DesiredRole::Fenced { .. }) {
         follow::retry_applier_without_leader(seen, &mut plan);
     }
-    follow::tell_broken_applier(seen, &mut plan);
-    fitness::tell_settings(seen, &mut plan);
+    follow::warn_broken_applier(seen, &mut plan);
+    fitness::warn_unsafe_settings(seen, &mut plan);
     plan
 }

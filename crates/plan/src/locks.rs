@@ -1,26 +1,26 @@
-//! L2: locks of clients that a promotion waits for.
+//! L2: finds the client sessions whose locks block a promotion.
 //!
-//! On a replica, clients may lock what its applier needs: for a backup, by a long query before an ALTER, by SELECT …
-//! FOR SHARE. Such a session is ended only when a promotion waits for that replica. On the primary, a session that keeps
-//! all writes waiting is named and left alone.
+//! Clients can block a replica's applier with a backup, a long query before an ALTER, or SELECT … FOR SHARE. Such a
+//! session is killed only when a promotion waits for that replica. On the primary, a session that blocks all writes is
+//! only reported.
 
 use crate::warning::{Code, Warning};
 use std::collections::BTreeSet;
 
-/// Somebody waits for a lock, and a client's session has it, or stands before it in the queue.
+/// A wait for a lock that a client session holds, or has queued for earlier.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LockWait {
-    /// The applier waits, or the agent.
+    /// The waiter is the applier or the agent.
     pub ours: bool,
-    /// What is locked, as `metadata_locks.OBJECT_TYPE` says it, or `ROW`.
+    /// The object type, as in `metadata_locks.OBJECT_TYPE`, or `ROW`.
     pub object: String,
-    /// The name of what is locked; empty where it is the whole server.
+    /// The object's name; empty for a global lock.
     pub name: String,
     /// The kind of lock that is waited for, as `LOCK_TYPE` says it, or `ROW`, `FLUSH`, `STOP`.
     pub wanted: String,
     /// The kind of lock that the client has.
     pub held: String,
-    /// The client has the lock; else it waits for it, too.
+    /// The client holds the lock, rather than waiting for it too.
     pub granted: bool,
     /// The client's session.
     pub session: u64,
@@ -28,24 +28,24 @@ pub struct LockWait {
     pub client: String,
 }
 
-/// A lock of InnoDB's.
+/// An InnoDB row lock.
 const ROW: &str = "ROW";
-/// FLUSH TABLES waits until a table's old definition is used no more, and whoever wants the table waits behind it.
+/// FLUSH TABLES waits for the users of a table's old definition, and new users queue behind it.
 const FLUSH: &str = "FLUSH";
 /// An applier is to be stopped.
 const STOP: &str = "STOP";
 
-/// Kinds that go before ordinary statements, which came later.
-const GO_FIRST: [&str; 4] = ["SHARED", "SHARED_NO_WRITE", "SHARED_NO_READ_WRITE", "EXCLUSIVE"];
+/// Lock types whose pending requests take priority over later ordinary statements.
+const HIGH_PRIORITY_LOCKS: [&str; 4] = ["SHARED", "SHARED_NO_WRITE", "SHARED_NO_READ_WRITE", "EXCLUSIVE"];
 
 /// Whether a lock of one kind keeps one of another kind waiting (`m_granted_incompatible` in MySQL's `sql/mdl.cc`).
-fn keeps_waiting(held: &str, wanted: &str) -> bool {
+fn conflicts(held: &str, wanted: &str) -> bool {
     let is_strong = ["SHARED_NO_WRITE", "SHARED_NO_READ_WRITE", "EXCLUSIVE"].contains(&held);
     let is_writing = ["SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"].contains(&held);
     match wanted {
-        // Of the whole server.
+        // Global locks.
         "INTENTION_EXCLUSIVE" => ["SHARED", "EXCLUSIVE"].contains(&held),
-        // Of a table.
+        // Table locks.
         "SHARED" | "SHARED_HIGH_PRIO" => held == "EXCLUSIVE",
         "SHARED_READ" => is_strong && held != "SHARED_NO_WRITE",
         "SHARED_WRITE" | "SHARED_WRITE_LOW_PRIO" => is_strong || held == "SHARED_READ_ONLY",
@@ -58,17 +58,18 @@ fn keeps_waiting(held: &str, wanted: &str) -> bool {
 }
 
 impl LockWait {
-    /// Without that session it would not be waited for, or not for this.
-    fn is_in_the_way(&self) -> bool {
+    /// Returns whether the client's session causes this wait.
+    fn is_blocking(&self) -> bool {
         if [ROW, FLUSH, STOP].contains(&self.wanted.as_str()) {
             return self.granted;
         }
-        let is_ordinary = !GO_FIRST.contains(&self.wanted.as_str()) && self.wanted != "SHARED_UPGRADABLE";
-        let goes_first = is_ordinary && GO_FIRST.contains(&self.held.as_str());
-        (self.granted || goes_first) && keeps_waiting(&self.held, &self.wanted)
+        let is_ordinary =
+            !HIGH_PRIORITY_LOCKS.contains(&self.wanted.as_str()) && self.wanted != "SHARED_UPGRADABLE";
+        let goes_first = is_ordinary && HIGH_PRIORITY_LOCKS.contains(&self.held.as_str());
+        (self.granted || goes_first) && conflicts(&self.held, &self.wanted)
     }
 
-    fn is_of_all_writes(&self) -> bool {
+    fn is_global(&self) -> bool {
         ["GLOBAL", "COMMIT"].contains(&self.object.as_str())
     }
 
@@ -85,13 +86,13 @@ impl LockWait {
 /// A session that a promotion waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InTheWay {
-    /// The session's number on the server.
+    /// The session ID.
     pub session: u64,
     /// The sentence for the log; empty when it was reported before.
     pub told: String,
 }
 
-/// What was in the way of one promotion.
+/// Tracks the sessions that block one promotion.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HeldUp {
     last: BTreeSet<u64>,
@@ -99,14 +100,13 @@ pub struct HeldUp {
 }
 
 impl HeldUp {
-    /// Who waits for what now. Gives the sessions to be ended: those that were in the way the last time, too, for most
-    /// locks are gone in a moment.
+    /// Returns the sessions to kill: those that blocked in the previous observation too, because most locks are brief.
     pub fn on_observation(&mut self, waits: &[LockWait]) -> Vec<InTheWay> {
-        let found: Vec<&LockWait> = waits.iter().filter(|wait| wait.ours && wait.is_in_the_way()).collect();
+        let found: Vec<&LockWait> = waits.iter().filter(|wait| wait.ours && wait.is_blocking()).collect();
         let now: BTreeSet<u64> = found.iter().map(|wait| wait.session).collect();
         let stay: Vec<u64> = now.intersection(&self.last).copied().collect();
         self.last = now;
-        let in_the_way = |session: u64| {
+        let blocker = |session: u64| {
             let wait =
                 found.iter().find(|wait| wait.session == session).filter(|_| self.told.insert(session));
             let told = wait.map(|wait| {
@@ -118,13 +118,13 @@ impl HeldUp {
             });
             InTheWay { session, told: told.unwrap_or_default() }
         };
-        stay.into_iter().map(in_the_way).collect()
+        stay.into_iter().map(blocker).collect()
     }
 }
 
-/// Who keeps all writes of an open primary waiting, for an operator.
+/// Returns a warning that names the session which blocks all writes on an open primary.
 pub fn holds_all_writes(waits: &[LockWait]) -> Option<Warning> {
-    let wait = waits.iter().find(|wait| wait.is_of_all_writes() && wait.is_in_the_way())?;
+    let wait = waits.iter().find(|wait| wait.is_global() && wait.is_blocking())?;
     let LockWait { session, client, .. } = wait;
     let message = format!(
         "all writes wait for session {session} of {client}, which holds {}, for a backup perhaps. They go on when it \
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_holds_a_promotion_up_is_ended_at_the_second_look_and_told_once() {
+    fn kills_blocker_at_second_observation_and_logs_once() {
         let mut held_up = HeldUp::default();
         let lock = wait("GLOBAL", "INTENTION_EXCLUSIVE", "SHARED");
         assert_eq!(held_up.on_observation(std::slice::from_ref(&lock)), []);
@@ -164,7 +164,7 @@ mod tests {
         );
         let again = held_up.on_observation(std::slice::from_ref(&lock));
         assert_eq!(again, [InTheWay { session: 7, told: String::new() }], "KILL takes a moment");
-        // A client that waits for another one is not the promotion's business.
+        // A wait between two clients does not affect the promotion.
         let theirs = LockWait { ours: false, ..lock };
         assert_eq!(
             (held_up.on_observation(std::slice::from_ref(&theirs)), held_up.on_observation(&[theirs])),
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn only_those_that_are_in_the_way() {
+    fn only_conflicting_locks_block() {
         for (object, wanted, held, granted, expected) in [
             ("GLOBAL", "INTENTION_EXCLUSIVE", "SHARED", true, true),
             ("GLOBAL", "INTENTION_EXCLUSIVE", "SHARED", false, true),
@@ -191,7 +191,7 @@ mod tests {
             ("BACKUP LOCK", STOP, "SHARED", true, true),
         ] {
             let wait = LockWait { granted, ..wait(object, wanted, held) };
-            assert_eq!(wait.is_in_the_way(), expected, "{wait:?}");
+            assert_eq!(wait.is_blocking(), expected, "{wait:?}");
         }
     }
 

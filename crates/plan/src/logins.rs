@@ -1,8 +1,8 @@
-//! L3: replicas that are on their way while a new primary waits for them.
+//! L3: recognizes replicas that are still logging in while a new primary waits for them.
 
 use crate::account::Members;
 
-/// Clients that are connected to a server and have yet to say who they are.
+/// The connections that have not authenticated yet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Logins {
     /// The addresses of these clients.
@@ -12,13 +12,13 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// Some of these clients are members. At another node the same replicas would have to log in as well, and take as
-    /// long: this one waits for them.
+    /// Returns whether any is a member's. The leader then keeps waiting, because logins at another node would be as
+    /// slow.
     pub fn include_members(&self, members: &Members) -> bool {
         self.from.iter().any(|from| members.hosts.iter().flatten().any(|host| host == from))
     }
 
-    /// The warning when replicas have been logging in for so long.
+    /// Returns the warning about slow logins.
     pub fn told(&self, waited_ms: u64) -> String {
         let seconds = waited_ms / 1000;
         let what = format!(

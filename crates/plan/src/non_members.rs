@@ -1,23 +1,21 @@
-//! L4: MySQL counts whoever acknowledges. A replica that is no voter of the cluster would release commits that no
-//! voter has.
+//! L4: handles semi-sync replicas that are not voters, and could release commits that no voter has.
 //!
-//! Its acknowledgements cannot be refused, so commits wait for as many more as there are such replicas: whichever
-//! come, enough of them are voters'. They are ended only where they keep commits waiting that the voters have: most
-//! connect again within a minute.
+//! MySQL cannot refuse their acknowledgements, so commits wait for one more per such replica. Their sessions are killed
+//! only if they delay commits that the voters have, because most reconnect within a minute.
 
 use crate::observation::ServerState;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// Commits that the voters have wait for so long before those that hold them up are ended, milliseconds.
+/// The time for which non-members may delay commits that the voters have, before their sessions are killed.
 pub const HANGS_MS: u64 = 1_500;
-/// A list as old as this is asked for again though nobody seems to have come, milliseconds.
-const LIST_EVERY_MS: u64 = 10_000;
+/// The replica list is refreshed at this interval, even if the client count is unchanged.
+const LIST_INTERVAL_MS: u64 = 10_000;
 /// An idle source notices a dead replica within two heartbeats of 30 s, milliseconds.
 const DEAD_CONNECTION_MS: u64 = 90_000;
-/// Named in a sentence.
-const NAMED: usize = 3;
+/// Further replicas are only counted in warnings.
+const LISTED_MAX: usize = 3;
 
 /// A replica that acknowledges to this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,16 +31,16 @@ pub struct AcknowledgingReplica {
 /// Members whose acknowledgements count.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Acknowledgers {
-    /// The servers that are known to be theirs.
+    /// Their known server UUIDs.
     pub known: BTreeSet<Uuid>,
     /// How many more members have not reported their `server_uuid` yet.
     pub unknown: usize,
 }
 
-/// Who acknowledges at one moment.
+/// A snapshot of the semi-sync replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AcknowledgingList {
-    /// Milliseconds of a clock that only goes forward.
+    /// The monotonic time, in milliseconds.
     pub now_ms: u64,
     /// All replicas that acknowledge.
     pub replicas: Vec<AcknowledgingReplica>,
@@ -50,11 +48,11 @@ pub struct AcknowledgingList {
     pub under_way: GtidSet,
 }
 
-/// Replicas that acknowledge and are no voters.
+/// Tracks the semi-sync replicas that are not voters.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NonMembers {
     found: Vec<AcknowledgingReplica>,
-    /// Seen, while it was not certain that they are no members.
+    /// The unrecognized servers of the last list, which may yet turn out to be members.
     suspects: BTreeSet<Uuid>,
     /// The members at the last list.
     members: Acknowledgers,
@@ -64,7 +62,7 @@ pub struct NonMembers {
     /// How many replicas MySQL counted at the last list.
     clients: u32,
     listed_ms: Option<u64>,
-    /// These same commits have waited since then, though the voters have them.
+    /// The start of the delay, and the commits that have waited since although the voters have them.
     held_up: Option<(u64, GtidSet)>,
 }
 
@@ -74,14 +72,14 @@ impl NonMembers {
         self.extra
     }
 
-    /// Whether it is to be asked who acknowledges, after an observation of this server.
+    /// Returns whether the replica list should be read after this observation.
     pub fn wants_list(&self, now_ms: u64, server: &ServerState) -> bool {
         let clients = server.semi_sync_source.map_or(0, |source| source.clients);
-        let is_old = self.listed_ms.is_none_or(|at| now_ms.saturating_sub(at) >= LIST_EVERY_MS);
+        let is_old = self.listed_ms.is_none_or(|at| now_ms.saturating_sub(at) >= LIST_INTERVAL_MS);
         self.extra > 0 || !self.suspects.is_empty() || clients != self.clients || clients > 0 && is_old
     }
 
-    /// Who acknowledges now. `held`: what enough voters have. Returns the sessions to be ended.
+    /// Processes a replica list and returns the sessions to kill. `held` has the transactions that enough voters have.
     pub fn on_list(
         &mut self,
         list: &AcknowledgingList,
@@ -94,18 +92,18 @@ impl NonMembers {
         let is_non_member = |replica: &&AcknowledgingReplica| !members.known.contains(&replica.server_uuid);
         let unknown: Vec<_> = list.replicas.iter().filter(is_non_member).cloned().collect();
         let servers: BTreeSet<Uuid> = unknown.iter().map(|replica| replica.server_uuid).collect();
-        // A rebuilt member reports which server is its own a moment after that has connected.
+        // A rebuilt member reports its new UUID shortly after its server connects.
         let connected = |uuid: &Uuid| list.replicas.iter().any(|replica| replica.server_uuid == *uuid);
         let is_certain = members.unknown == 0 && members.known.iter().all(connected);
         let certain = |uuid: &Uuid| is_certain || self.suspects.contains(uuid);
         let mut counted: Vec<Uuid> = servers.iter().filter(|uuid| certain(uuid)).copied().collect();
-        // Those that have not said it may be among them.
+        // Members that have not reported a UUID may be among these servers.
         counted.truncate(servers.len().saturating_sub(members.unknown));
         self.suspects = servers;
         self.found = unknown.into_iter().filter(|replica| counted.contains(&replica.server_uuid)).collect();
         let count = u32::try_from(counted.len()).unwrap_or(u32::MAX);
         let voters_have_all = held.contains_set(&list.under_way);
-        // When fewer are wanted MySQL counts those again that it has, of replicas that are gone, too.
+        // Lowering the count makes MySQL recount old acknowledgements, even those of disconnected replicas.
         if count > self.extra || voters_have_all {
             self.extra = count;
         }
@@ -113,7 +111,7 @@ impl NonMembers {
             self.held_up = None;
             return Vec::new();
         }
-        // On a busy server there are always some under way, and others each time.
+        // A busy server always has pending commits, so only those that stay pending count.
         let before = self.held_up.take().map(|(since, waited)| (since, waited.intersect(&list.under_way)));
         let (since, waiting) = before
             .filter(|(_, waiting)| !waiting.is_empty())
@@ -144,7 +142,7 @@ impl NonMembers {
         ))
     }
 
-    /// The same where commits wait for one acknowledgement, whoever gives it (MariaDB).
+    /// Returns the warning for MariaDB, where any one acknowledgement releases a commit.
     pub fn danger_of_one(&self) -> Option<crate::Danger> {
         let found = self.named()?;
         Some(crate::Danger {
@@ -166,13 +164,13 @@ impl NonMembers {
         }
         let named: Vec<String> = found
             .iter()
-            .take(NAMED)
+            .take(LISTED_MAX)
             .map(|it| match server_of(&it.server_uuid) {
                 Some((_, server_id)) => format!("{} (server_id {server_id})", it.host),
                 None => format!("{} (server_uuid {})", it.host, it.server_uuid),
             })
             .collect();
-        let more = match found.len().saturating_sub(NAMED) {
+        let more = match found.len().saturating_sub(LISTED_MAX) {
             0 => String::new(),
             more => format!(" and {more} more"),
         };

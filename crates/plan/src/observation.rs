@@ -1,16 +1,16 @@
-//! What was observed of a mysqld, as plain values.
+//! The observed state of a mysqld, as plain values.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use xenon_gtid::mariadb::applicable;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// A server that answered, as it described itself in one observation.
+/// One observation of a responsive server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerState {
     /// `@@server_uuid`.
     pub server_uuid: Uuid,
-    /// The agent's mark in the data folder, where `server_uuid` does not tell folders apart (MariaDB).
+    /// MariaDB: the ID that the agent keeps in the data directory, which `server_uuid` does not identify.
     #[serde(default)]
     pub folder: Option<Uuid>,
     /// `@@gtid_domain_id` (MariaDB).
@@ -34,7 +34,7 @@ pub struct ServerState {
     pub semi_sync_source: Option<SemiSyncSource>,
     /// The replica side of semi-sync; `None` when its plugin is not loaded.
     pub semi_sync_replica: Option<SemiSyncReplica>,
-    /// `@@pid_file`, absolute or relative to the data folder.
+    /// `@@pid_file`, absolute or relative to the data directory.
     pub pid_file: String,
     /// `@@datadir`.
     pub data_dir: String,
@@ -44,14 +44,12 @@ pub struct ServerState {
     pub log_bin: bool,
     /// `@@log_replica_updates` is on; without it a replica cannot become a source.
     pub log_replica_updates: bool,
-    /// `@@offline_mode`: clients without a special right are turned away.
+    /// `@@offline_mode`: the server refuses unprivileged clients.
     pub offline_mode: bool,
-    /// Its relay logs are gone when its source changes, and when replication starts with both threads stopped
-    /// (MariaDB).
+    /// MariaDB: relay logs are deleted when the source changes, or replication starts with both threads stopped.
     #[serde(default)]
     pub relay_logs_end_with_source: bool,
-    /// Its binary log takes a transaction only behind the last one, so that whatever it writes itself stands in the way
-    /// of its source's (MariaDB).
+    /// MariaDB: the binary log requires increasing sequence numbers, so a local write blocks replication.
     #[serde(default)]
     pub takes_in_order: bool,
     /// Its commits wait for one acknowledgement, and cannot wait for more (MariaDB).
@@ -60,22 +58,20 @@ pub struct ServerState {
     /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).
     #[serde(default)]
     pub unacknowledged_commits: u64,
-    /// The term whose marker this server has written, and nobody is known to have acknowledged. MariaDB shows it as
-    /// executed all the same.
+    /// The term of a written marker that is not known to be acknowledged. MariaDB already shows it as executed.
     #[serde(default)]
     pub unacknowledged_marker: Option<u64>,
-    /// The start threw away what was received and not applied (S3): `@@relay_log_recovery` is on, or the relay logs of
-    /// a MariaDB server are unreadable.
+    /// S3: the last start discarded unapplied relay logs, because of `@@relay_log_recovery` or, on MariaDB, because
+    /// they were unreadable.
     pub relay_log_recovery: bool,
     /// Binlog, redo log and relay log are synced with every transaction (`sync_binlog=1`,
     /// `innodb_flush_log_at_trx_commit=1`, `sync_relay_log=1`): a loss of power takes nothing back (S3).
     pub synced: bool,
-    /// What of a commit is synced.
+    /// The durability settings for commits.
     pub commits: CommitSync,
-    /// Databases that its binary log leaves out, as `SHOW BINARY LOG STATUS` names them; empty when none of an
-    /// application's.
+    /// The binlog filters from `SHOW BINARY LOG STATUS`; empty if they exclude no application database.
     pub unlogged: String,
-    /// Errors that its applier passes over, as `name=value`; empty when none.
+    /// The settings that make the applier skip errors, as `name=value`; empty if none.
     pub passes_over: String,
     /// `@@binlog_format` is STATEMENT.
     #[serde(default)]
@@ -85,21 +81,21 @@ pub struct ServerState {
     pub undecided_xa: BTreeSet<String>,
     /// MariaDB: prepared branches that could not be compared with the binary log after the last start.
     pub unchecked_xa: BTreeSet<String>,
-    /// `Threads_connected`: sessions of whomever, the agent's own among them; `None` = not known.
+    /// `Threads_connected`, including the agent's sessions, if known.
     #[serde(default)]
     pub connections: Option<u32>,
-    /// Current binlog file and position, for the tables that Xenon's users know.
+    /// The current binlog file, for the status tables.
     pub binlog_file: String,
     /// Position in [`ServerState::binlog_file`], bytes.
     pub binlog_position: u64,
 }
 
-/// What MariaDB says of a transaction that comes too late for its binary log (error 1950).
+/// The text of MariaDB's error 1950, for a transaction that is older than the binary log's last.
 const OUT_OF_ORDER: &str = "out-of-order sequence number";
 
 impl ServerState {
-    /// MariaDB: what is in the relay logs and refused for ever was not received, and nothing is wrong when only that is
-    /// left.
+    /// MariaDB: removes permanently rejected transactions from the retrieved set. Clears the applier's error if nothing
+    /// else is left to apply.
     pub fn leave_out_refused(&mut self) {
         let Some(replication) = &mut self.replication else { return };
         replication.retrieved = applicable(&replication.retrieved, &self.executed);
@@ -117,7 +113,7 @@ impl ServerState {
         }
     }
 
-    /// What was received and not yet applied.
+    /// Returns the received transactions that are not applied yet.
     pub fn unapplied(&self) -> GtidSet {
         match &self.replication {
             Some(replication) => replication.retrieved.subtract(&self.executed),
@@ -131,12 +127,12 @@ impl ServerState {
     }
 }
 
-/// What of a commit is on disk when its client hears of it.
+/// The durability of a commit when its client sees it succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CommitSync {
     /// Its binary log is on disk (`sync_binlog=1`).
     pub binlog: bool,
-    /// Where its redo log is.
+    /// The durability of the redo log.
     pub redo: RedoSync,
 }
 
@@ -146,7 +142,7 @@ pub enum RedoSync {
     /// 1: on disk.
     #[default]
     Synced,
-    /// 2: with the operating system, for up to a second; a crash of mysqld takes nothing.
+    /// 2: in the page cache for up to a second, which survives a crash of mysqld.
     Written,
     /// 0: in mysqld's own memory, for up to a second.
     Buffered,
@@ -162,7 +158,7 @@ pub struct SourceAddress {
 }
 
 impl SourceAddress {
-    /// The other one names the same server: by the same host, or by one of its addresses.
+    /// Returns whether `other` is the same server, by host name or by one of `addresses`.
     pub fn is_also(&self, other: &SourceAddress, addresses: &[String]) -> bool {
         other.port == self.port && (other.host == self.host || addresses.contains(&other.host))
     }
@@ -194,7 +190,7 @@ pub struct Replication {
     pub verified_ca: Option<String>,
     /// `SOURCE_CONNECT_RETRY`, seconds.
     pub connect_retry_s: u64,
-    /// `Source_UUID`: the `server_uuid` of who the receiver was connected to last.
+    /// `Source_UUID`: the server that the receiver last connected to.
     pub source_uuid: Option<Uuid>,
     /// The receiver (IO) thread.
     pub receiver: ReceiverState,
@@ -213,10 +209,10 @@ pub struct Replication {
     pub applier_errno: u32,
     /// `Seconds_Behind_Source`, seconds; `None` when the server says NULL.
     pub seconds_behind: Option<u64>,
-    /// How far it is behind, microseconds: the age of the oldest transaction that was received and is not applied, by
-    /// the clocks of both hosts; 0 when there is none. `None` while receiver or applier does not run.
+    /// The replication lag in microseconds: the age of the oldest unapplied transaction by both hosts' clocks, or 0.
+    /// `None` while the receiver or applier is stopped.
     pub lag_us: Option<u64>,
-    /// What its filters leave out of applications' data, as `SHOW REPLICA STATUS` names them; empty when nothing.
+    /// The replication filters from `SHOW REPLICA STATUS`; empty if they exclude no application data.
     pub left_out: String,
     /// `SOURCE_DELAY`: how long the applier waits with every transaction, seconds.
     pub delay_s: u64,
@@ -245,7 +241,7 @@ pub struct SemiSyncSource {
     pub enabled: bool,
     /// Acknowledgements a commit waits for (W of rule L4).
     pub wait_for_replicas: u32,
-    /// How long a commit waits before it goes on without, milliseconds.
+    /// The timeout before the fallback to asynchronous replication, in milliseconds.
     pub timeout_ms: u64,
     /// The wait point is AFTER_SYNC.
     pub after_sync: bool,
@@ -255,14 +251,14 @@ pub struct SemiSyncSource {
     pub clients: u32,
     /// Sessions that wait for an acknowledgement now.
     pub waiting_sessions: u32,
-    /// The server's own word on whether it is semi-synchronous now.
+    /// `Rpl_semi_sync_source_status`: semi-sync is in effect.
     pub operational: bool,
 }
 
 /// The replica side of semi-synchronous replication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SemiSyncReplica {
-    /// It is switched on (takes effect when the receiver starts).
+    /// Semi-sync is enabled. The setting takes effect when the receiver starts.
     pub enabled: bool,
     /// The running receiver acknowledges.
     pub operational: bool,

@@ -27,13 +27,13 @@ pub(crate) struct Wait {
     pub(crate) only_while_connected: bool,
 }
 
-/// The server waits for W acknowledgements and never goes on without, but as C5 allows.
+/// Returns whether the server waits for W acknowledgements, with no fallback except the one that C5 allows.
 pub(crate) fn semi_sync_is_right(source: &SemiSyncSource, wait: Wait) -> bool {
     let Wait { acknowledgements, only_while_connected } = wait;
     let count_is_right = source.wait_for_replicas == acknowledgements.max(1);
     // W = 0: a cluster of one voter has nobody to wait for.
     let on_is_right = source.enabled == (acknowledgements > 0);
-    // After the commit (AFTER_COMMIT) others read a row before a majority has it, and no rewind (W1) gets rid of it.
+    // With AFTER_COMMIT, clients could read a row before a majority has it, and a rewind (W1) could not undo it.
     let waits = count_is_right
         && source.timeout_ms >= NO_TIMEOUT_MS
         && source.wait_no_replica != only_while_connected
@@ -42,15 +42,15 @@ pub(crate) fn semi_sync_is_right(source: &SemiSyncSource, wait: Wait) -> bool {
     on_is_right && (acknowledgements == 0 || waits)
 }
 
-/// Enabled, and off all the same: after a commit that ran into a timeout, or for want of memory.
-fn has_given_up(source: SemiSyncSource) -> bool {
+/// Detects a fallback to asynchronous replication, after a commit timeout or a failed memory allocation.
+fn fell_back_to_async(source: SemiSyncSource) -> bool {
     source.enabled && !source.operational
 }
 
 /// A timeout of this many milliseconds (about 30 years) or more counts as none.
 pub const NO_TIMEOUT_MS: u64 = 1_000_000_000_000;
 
-/// T1, from both sides.
+/// T1: this server's part in a handover.
 #[derive(Clone, Copy)]
 pub(crate) struct Handover {
     /// Writes are closed for a handover.
@@ -72,19 +72,18 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         return;
     }
     let marked = has_marker(server, term, markers);
-    // T1: nothing more can come in, and all that did is applied. Stopping replication takes longer than all the rest,
-    // so it comes after opening.
-    let nothing_before = handover.handed_over && server.super_read_only;
+    // T1: everything is applied and nothing more can arrive. Stopping replication is slower than all other steps
+    // together, so it follows the opening.
+    let is_caught_up = handover.handed_over && server.super_read_only;
     // T1: the marker's syncs would take as long as all the rest.
     let marks_later =
-        seen.opens_at_once && !marked && if seen.has_opened { server.is_writable() } else { nothing_before };
-    if !marked && !marks_later && !nothing_before && !before_the_marker(term, server, seen, plan) {
+        seen.opens_at_once && !marked && if seen.has_opened { server.is_writable() } else { is_caught_up };
+    if !marked && !marks_later && !is_caught_up && !before_the_marker(term, server, seen, plan) {
         return;
     }
-    // Or closed by a step above.
+    // An earlier step of this plan may close the server.
     let is_closed = server.super_read_only || plan.has(&Step::CloseWrites);
-    // An open one must not be without semi-sync for a moment longer. With a marker of before there are accounts that
-    // replicas can log in with.
+    // Only a closed server can afford to delay semi-sync. An earlier marker shows that the replicas' accounts exist.
     if is_closed && !marked && server.executed.last_number(markers).is_some() {
         await_replicas(wait, server, plan);
     }
@@ -92,7 +91,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     if is_closed && !marks_later {
         plan.push(Step::AllowOwnWrites, "the marker must be written before clients write");
     }
-    // Before the marker: replicas cannot log in either, and it waits for them.
+    // offline_mode also locks out replicas, and the marker waits for them.
     if !keep_clients_away(server, seen, plan) && server.offline_mode {
         let why = match seen.offline_is_ours {
             true => "this node is still the leader, and clients may come back",
@@ -100,13 +99,13 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         };
         plan.push(Step::GoOnline, why);
     }
-    // Voters have just logged in with the account.
-    let is_put_off = marks_later && (is_closed || seen.clients_first);
-    if !seen.account_checked && !is_put_off {
+    // The account check can wait, because voters have just logged in.
+    let is_deferred = marks_later && (is_closed || seen.clients_first);
+    if !seen.account_checked && !is_deferred {
         let members = seen.members.clone();
         plan.push(Step::EnsureAccount { members }, "replicas log in with it, and the marker waits for them");
     }
-    if !marked && !is_put_off {
+    if !marked && !is_deferred {
         let has_marker = |set: &GtidSet| set.contains(&Gtid::untagged(*markers, term));
         if seen.faults.unreleased.as_ref().is_some_and(has_marker) {
             release(server, seen, plan);
@@ -135,26 +134,24 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         release(server, seen, plan);
         take_over_harmless(server, seen, plan);
     }
-    // A plan of its own, after opening: its writes to the disk would be in the way of the first commits.
+    // This is left to a later plan, because its disk writes would slow the first commits.
     if !plan.has(&Step::Open) && !seen.clients_first {
-        follow_nobody(server, plan);
+        remove_source(server, plan);
     }
 }
 
-/// The number is so far ahead of all that are known that it is no commit's under way; those in between are given out
-/// later.
-const AHEAD: u64 = 1_000;
+/// The distance from the last known GTID that avoids pending commits. The server fills the gap later.
+const RELEASE_GTID_GAP: u64 = 1_000;
 
-/// Semi-sync acknowledges positions, so that of a later transaction releases whatever waits before it. One is
-/// acknowledged only by a replica that has all before it, so no commit is acknowledged to its client that is not with
-/// a voter (D2).
+/// Writes an empty transaction to release commits whose acknowledgements were lost.
 ///
-/// It is a GTID of the server's own, as those of clients: no follower takes it for errant while it waits (F2).
+/// Semi-sync acknowledges positions, so a later acknowledgement covers all earlier commits, and its sender has them all
+/// (D2). The GTID has the server's own UUID, so no follower considers it errant while it waits (F2).
 fn release(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     let Some(unreleased) = &seen.faults.unreleased else { return };
     let uuid = server.server_uuid;
     let last = [&server.executed, unreleased].into_iter().filter_map(|set| set.last_number(&uuid)).max();
-    let gtid = Gtid::untagged(uuid, last.unwrap_or(0).saturating_add(AHEAD));
+    let gtid = Gtid::untagged(uuid, last.unwrap_or(0).saturating_add(RELEASE_GTID_GAP));
     let why = format!(
         "the voters have {}, whose acknowledgements were lost: a later one releases them",
         brief(unreleased)
@@ -162,13 +159,13 @@ fn release(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     plan.push(Step::ReleaseCommits { gtid }, why);
 }
 
-/// So many are written before the next observation, a second's work at most.
-const EMPTIES_AT_ONCE: u64 = 1_000;
+/// The most empty transactions between two observations, at most a second's work.
+const EMPTY_BATCH_MAX: u64 = 1_000;
 
-/// F2: what a replica wrote of its own and changed nothing by (FLUSH) becomes everybody's as an empty transaction, and
-/// the histories are one again. Not while commits wait: this one would wait with them, and the agent behind it.
+/// F2: commits empty transactions for replicas' harmless GTIDs (such as FLUSH), so that the histories match again. This
+/// is skipped while commits wait, because it would block the agent too.
 fn take_over_harmless(server: &ServerState, seen: &Seen, plan: &mut Plan) {
-    // Numbers of its own are the server's to give out (I4).
+    // Only the server assigns GTIDs with its own UUID (I4).
     let lacked = seen.harmless_elsewhere.subtract(&server.executed).without_uuid(&server.server_uuid);
     let acknowledged = server.semi_sync_source.is_none_or(|source| {
         !source.enabled || source.waiting_sessions == 0 && source.clients >= source.wait_for_replicas
@@ -176,7 +173,7 @@ fn take_over_harmless(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     if lacked.is_empty() || !acknowledged || seen.clients_first || server.takes_in_order {
         return;
     }
-    let (mut gtids, mut left) = (GtidSet::new(), EMPTIES_AT_ONCE);
+    let (mut gtids, mut left) = (GtidSet::new(), EMPTY_BATCH_MAX);
     for SourceInterval { uuid, tag, first, last } in lacked.intervals() {
         let last = last.min(first.saturating_add(left).saturating_sub(1));
         if left > 0 {
@@ -190,10 +187,9 @@ fn take_over_harmless(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     );
 }
 
-/// A server that has semi-sync on listens for acknowledgements of those replicas that it knows, and takes up another
-/// one only when it has heard something or a second has passed (seen on 9.7.4: the marker of a cluster of five took
-/// 1,010 ms, and 12 to 30 ms when the second replica was there before). It knows those at once that were connected
-/// when it was switched on.
+/// Waits for replicas before enabling semi-sync. The server listens at once to those already connected, but adds a
+/// later one only after an acknowledgement or a second. On 9.7.4 with five nodes, the marker took 1,010 ms instead of
+/// 12 to 30 ms.
 fn await_replicas(wait: Wait, server: &ServerState, plan: &mut Plan) {
     let Some(source) = &server.semi_sync_source else { return };
     if wait.acknowledgements < 2 || source.enabled || source.clients >= wait.acknowledgements {
@@ -210,7 +206,7 @@ fn semi_sync(wait: Wait, server: &ServerState, plan: &mut Plan) {
     if acknowledgements > 0
         && !only_while_connected
         && server.is_writable()
-        && server.semi_sync_source.is_some_and(has_given_up)
+        && server.semi_sync_source.is_some_and(fell_back_to_async)
     {
         plan.warnings.push(Code::SemiSyncOff.warning("commits succeed here without an acknowledgement: semi-sync is enabled, and MySQL has switched it off by \
              itself (Rpl_semi_sync_source_status). It is switched on again; mysqld's error log says why it went off"));
@@ -229,9 +225,8 @@ fn semi_sync(wait: Wait, server: &ServerState, plan: &mut Plan) {
         }
         Some(_) if switched_off => {}
         Some(source) if source.enabled && !server.super_read_only => {
-            // D2 asks that it is never switched off where the server may be deposed: then waiting commits would be
-            // acknowledged to their clients though no voter has them. Here every majority has this node in it, and its
-            // vote compares what it has.
+            // D2 forbids this on a server that may be deposed, because waiting commits would succeed without a voter
+            // having them. It is safe here: every majority includes this node, and its vote compares positions.
             plan.push(
                 Step::StopWaiting,
                 "nobody is elected without this node, so nothing is lost by not waiting",
@@ -250,8 +245,7 @@ fn semi_sync(wait: Wait, server: &ServerState, plan: &mut Plan) {
     }
 }
 
-/// What comes before any write. Says whether the plan may go on to the marker; not when an observation is needed
-/// first.
+/// Plans the steps before the first write. Returns `false` if the marker must wait for another observation.
 fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
     if seen.may_repair_data && !server.undecided_xa.is_empty() {
         plan.push(Step::RepairData, "an operator has chosen this node despite its undecided XA branches");
@@ -268,15 +262,15 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
             plan.push(Step::KillMysqld, "it is open before its term's marker, and its commits do not drain");
             return false;
         }
-        // A follower that somebody opened: what its clients write now is acknowledged by nobody (L2, F3).
+        // This replica was made writable by hand, and no voter acknowledges its clients' writes (L2, F3).
         plan.push(Step::CloseWrites, "it is open before its term's marker is written");
     }
     if receiving {
         plan.push(Step::StopReceiver, format!("nothing of an older leader is accepted in term {term}"));
-        // What it has received until it stopped, and must apply, only the next observation shows.
+        // Only the next observation shows the final set to apply.
         return false;
     }
-    let own = seen.in_the_way();
+    let own = seen.blocking_gtids();
     if !own.is_empty() {
         if seen.binlog_reset == BinlogReset::Postponed {
             plan.warnings.push(Code::PromotionWaiting.warning(
@@ -285,13 +279,13 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
             ));
             return false;
         }
-        // Replication has stopped then, and goes on from what is to be seen.
+        // This step stops replication, so planning continues from the next observation.
         let why = "they change no rows, and stand in the way of what was received";
         plan.push(Step::ForgetOwn { gtids: own }, why);
         return false;
     }
     if unapplied {
-        to_wait_for_nobody(server, plan);
+        disable_semi_sync_source(server, plan);
         if seen.may_repair_data {
             plan.push(Step::RepairData, "an operator has chosen this node despite its stopped applier");
             return false;
@@ -311,15 +305,15 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
     true
 }
 
-/// A server may have its source side on from before; then its applier's commits wait too, for replicas that have those
-/// transactions already. Nothing is released by it (D2): the server is read-only and drained before this step.
-fn to_wait_for_nobody(server: &ServerState, plan: &mut Plan) {
+/// Disables a leftover semi-sync source side, or the applier would wait for replicas that already have its
+/// transactions. The server is read-only and drained, so no client commit is released (D2).
+fn disable_semi_sync_source(server: &ServerState, plan: &mut Plan) {
     if server.semi_sync_source.is_some_and(|source| source.enabled) && !plan.has(&Step::SemiSyncSourceOff) {
         plan.push(Step::SemiSyncSourceOff, "the applier must not wait for acknowledgements");
     }
 }
 
-fn follow_nobody(server: &ServerState, plan: &mut Plan) {
+fn remove_source(server: &ServerState, plan: &mut Plan) {
     let Some(replication) = &server.replication else { return };
     let why = "a primary replicates from nobody";
     let receiving = replication.receiver != ReceiverState::Stopped;
@@ -327,7 +321,7 @@ fn follow_nobody(server: &ServerState, plan: &mut Plan) {
         plan.push(Step::StopReplication, why);
     }
     if receiving {
-        // What came in until then only the next observation shows.
+        // Only the next observation shows the final retrieved set.
         return;
     }
     if !server.unapplied().is_empty() {

@@ -1,23 +1,21 @@
-//! Which binary logs may go. Every node decides for its own server, from what every member said of its server just
-//! now.
+//! W6: decides which binary logs the local server may purge, from fresh reports of all members.
 //!
-//! A file goes when all that is in it is held safely by everyone who might ask for it. *Executed* counts, and not
-//! received: what is only in a relay log may be lost with it (S3), and the receiver then asks for it again. And it
-//! must have been executed for a whole round: what a crash of a host may take back (a binlog that is not synced with
-//! every transaction) is by then on the disk.
+//! A file may be purged when every member that might need it has *executed* its transactions. Receiving is not enough,
+//! because a lost relay log is fetched again (S3). They must have been executed for a whole round, so that even an
+//! unsynced binlog has reached the disk.
 //!
-//! Nobody is asked through somebody else, and nothing is remembered across a restart of the agent, so a new leader
-//! changes nothing: a node that knows less holds more.
+//! Members are asked directly and nothing survives an agent restart, so a change of leader does not matter. A node that
+//! knows less keeps more.
 
 use crate::step::brief;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::GtidSet;
 
-/// So many of the newest files always stay: the one in use, and the one before it, since a server that dies while it
-/// begins a file leaves one that says nothing (V4), and a dead primary's tail is looked for in the last ones (W1, W2).
+/// The current and the previous file always stay. A crash during rotation leaves an empty file (V4), and a dead
+/// primary's tail is read from the last files (W1, W2).
 pub const FILES_KEPT: usize = 2;
 
-/// What a member said when it was asked.
+/// A member's report for one purge round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PurgeAnswer {
     /// The member knows the same members, of the same cluster.
@@ -30,18 +28,18 @@ pub struct PurgeAnswer {
     pub hold: Option<String>,
 }
 
-/// By what right this node's binlog is the cluster's.
+/// This node's relation to the leader, which shows that its binlog is the cluster's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Standpoint {
     /// This node leads, and its server is open.
     Leads,
-    /// This node follows.
+    /// This node follows the named leader.
     Follows(String),
-    /// Neither: nothing may go.
+    /// This node neither leads nor follows, so it purges nothing.
     Neither,
 }
 
-/// One round of asking.
+/// The inputs of one purge round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PurgeRound {
     /// A monotonic clock, milliseconds.
@@ -50,7 +48,7 @@ pub struct PurgeRound {
     pub standpoint: Standpoint,
     /// The other members that have data.
     pub members: BTreeSet<String>,
-    /// What the members answered; one that is missing did not answer.
+    /// The reports of the members that answered.
     pub answers: BTreeMap<String, PurgeAnswer>,
     /// Why this node itself wants all binlogs kept.
     pub own_hold: Option<String>,
@@ -60,16 +58,16 @@ pub struct PurgeRound {
     pub purged: GtidSet,
 }
 
-/// What may go.
+/// The binary logs that may be purged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PurgeVerdict {
     /// Nothing, for this reason.
     Nothing(String),
-    /// Files in which there is nothing but this.
+    /// Files that contain only these transactions.
     Within(GtidSet),
 }
 
-/// Who keeps binlogs from being purged.
+/// A member that keeps binlogs from being purged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PurgeHolder {
     /// The member that holds them.
@@ -102,39 +100,38 @@ pub enum PurgeStage {
     Lost,
 }
 
-/// What is known of the members, round by round.
+/// Tracks the members' progress across purge rounds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PurgeWatch {
     interval_ms: u64,
     limit_ms: u64,
     last_round_ms: Option<u64>,
-    members: BTreeMap<String, Known>,
-    /// Since when which member has held binlogs, as of the last round.
+    members: BTreeMap<String, MemberProgress>,
+    /// The members that held binlogs in the last round, and since when.
     holding: BTreeMap<String, u64>,
 }
 
 const OTHER_MEMBERS: &str = "it knows other members than this node";
 
-/// What is known of one member.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Known {
+struct MemberProgress {
     last: Option<GtidSet>,
-    /// The same, one round earlier.
+    /// The executed GTID set one round before `last`.
     before: Option<GtidSet>,
     hold: Option<String>,
-    /// The member has not reported its GTID set for so long, counted by rounds.
+    /// The time without a reported GTID set, counted by rounds.
     silent_ms: u64,
-    /// The member has held all binlogs for so long.
+    /// The time for which the member has held all binlogs.
     hold_ms: u64,
-    /// The member has known other members than this node for so long.
+    /// The time for which its member list has differed from this node's.
     disagrees_ms: Option<u64>,
-    /// The member answers, lacks something, and neither applies nor has executed anything new for so long.
-    stands_ms: u64,
-    /// The member lacks what the local server has purged: there is nothing here that could help it.
+    /// The time for which it has been reachable and behind, without applying or executing anything.
+    stalled_ms: u64,
+    /// The member lacks transactions already purged here, so keeping files does not help it.
     lost: bool,
 }
 
-impl Known {
+impl MemberProgress {
     fn holds(&self, limit_ms: u64) -> Holds {
         if self.silent_ms > limit_ms {
             return Holds::Nothing;
@@ -145,7 +142,7 @@ impl Known {
         if self.disagrees_ms.is_some_and(|ms| ms <= limit_ms) {
             return Holds::Everything(OTHER_MEMBERS.to_owned());
         }
-        if self.lost || self.stands_ms > limit_ms {
+        if self.lost || self.stalled_ms > limit_ms {
             return Holds::Nothing;
         }
         match (&self.last, &self.before) {
@@ -176,7 +173,7 @@ impl Known {
         let (waits, what) = [
             (self.silent_ms, format!("{id} has not reported its GTID set")),
             (self.hold_ms, format!("{id} holds the binlogs ({hold})")),
-            (self.stands_ms, format!("{id} answers, lacks transactions, and has executed nothing new")),
+            (self.stalled_ms, format!("{id} answers, lacks transactions, and has executed nothing new")),
         ]
         .into_iter()
         .max_by_key(|(waits, _)| *waits)?;
@@ -225,8 +222,8 @@ impl Known {
         Some(PurgeWarning { node: id.to_owned(), stage, text })
     }
 
-    /// Takes in what it said, or that it said nothing, after so much time.
-    fn hear(
+    /// Processes the member's report, or its absence, `passed_ms` after the previous round.
+    fn update(
         &mut self,
         answer: Option<&PurgeAnswer>,
         passed_ms: u64,
@@ -234,10 +231,10 @@ impl Known {
         own: &GtidSet,
         purged: &GtidSet,
     ) {
-        let (mut stands, mut applies) = (false, false);
+        let (mut is_stalled, mut applies) = (false, false);
         if let Some(answer) = answer.filter(|answer| answer.executed.is_some() || answer.hold.is_some()) {
             if self.silent_ms > limit_ms {
-                // What it wanted before that is long over.
+                // A hold from before the long absence no longer counts.
                 self.hold_ms = 0;
             }
             self.silent_ms = 0;
@@ -245,23 +242,22 @@ impl Known {
             let disagreed = self.disagrees_ms.unwrap_or(0).saturating_add(passed_ms);
             self.disagrees_ms = (!answer.agrees).then_some(disagreed);
             if let Some(executed) = &answer.executed {
-                stands = self.last.as_ref() == Some(executed) && !executed.contains_set(own);
+                is_stalled = self.last.as_ref() == Some(executed) && !executed.contains_set(own);
                 applies = answer.applies;
                 self.before = self.last.replace(executed.clone());
                 self.lost = !executed.contains_set(purged);
             }
         } else {
-            // What it wanted last it wants still: a rebuild goes on when its agent is back.
+            // The last hold remains, because a rebuild resumes when the agent returns.
             self.silent_ms = self.silent_ms.saturating_add(passed_ms);
         }
         self.hold_ms = if self.hold.is_some() { self.hold_ms.saturating_add(passed_ms) } else { 0 };
-        // What holds for a reason of its own has its own time.
+        // An explicit hold has its own time limit.
         let holds = self.hold.is_some() && self.hold_ms <= limit_ms;
-        self.stands_ms = match stands && !holds {
-            // It does not count, and changes nothing: an applier that meets its error again is started again and
-            // again.
-            true if applies => self.stands_ms,
-            true => self.stands_ms.saturating_add(passed_ms),
+        self.stalled_ms = match is_stalled && !holds {
+            // Pause the timer without resetting it, because a failing applier is restarted repeatedly.
+            true if applies => self.stalled_ms,
+            true => self.stalled_ms.saturating_add(passed_ms),
             false => 0,
         };
     }
@@ -285,7 +281,7 @@ impl PurgeWatch {
         }
     }
 
-    /// Takes in what was said in a round, and says what may go.
+    /// Processes one round, and returns what may be purged.
     pub fn round(&mut self, round: PurgeRound) -> PurgeVerdict {
         self.members.retain(|id, _| round.members.contains(id));
         for id in &round.members {
@@ -295,8 +291,8 @@ impl PurgeWatch {
             Standpoint::Leads => {}
             Standpoint::Follows(leader)
                 if round.answers.get(leader).is_some_and(|answer| answer.executed.is_some()) => {}
-            // Cut off from the leader, this node knows neither whether it is a member still, nor whether what it has
-            // is the cluster's: the silence of the others is its own, and is not counted either.
+            // Without the leader, this node cannot confirm its membership or its history. It may be the isolated one,
+            // so the others' silence is not counted.
             Standpoint::Follows(leader) => {
                 self.last_round_ms = None;
                 return PurgeVerdict::Nothing(format!("the leader, {leader}, does not answer"));
@@ -306,18 +302,18 @@ impl PurgeWatch {
                 return PurgeVerdict::Nothing("no leader is known, or it is not open yet".to_owned());
             }
         }
-        // An agent that was itself stopped for a day has seen nothing of that day.
+        // Do not count time during which this agent was suspended.
         let longest = self.interval_ms.saturating_mul(2);
         let passed = self.last_round_ms.map_or(0, |last| round.now_ms.saturating_sub(last).min(longest));
         self.last_round_ms = Some(round.now_ms);
         for (id, known) in &mut self.members {
-            known.hear(round.answers.get(id), passed, self.limit_ms, &round.executed, &round.purged);
+            known.update(round.answers.get(id), passed, self.limit_ms, &round.executed, &round.purged);
         }
         if let Some(why) = round.own_hold {
             return PurgeVerdict::Nothing(format!("this node holds them: {why}"));
         }
-        // Somebody may be a member of whom this node has not heard yet. Any other that disagrees is behind itself, as
-        // one is that was disabled: it is waited for as long as one that is gone.
+        // The leader may know a member that this node does not. Any other node that disagrees is outdated itself, as
+        // after being disabled, and gets the same time limit as an absent one.
         if let Standpoint::Follows(leader) = &round.standpoint
             && round.answers.get(leader).is_some_and(|answer| !answer.agrees)
         {
@@ -327,7 +323,7 @@ impl PurgeWatch {
         for (id, known) in &self.members {
             match known.holds(self.limit_ms) {
                 Holds::Everything(why) => return PurgeVerdict::Nothing(format!("{id} holds them: {why}")),
-                // What the leader lacks is for an operator to judge, and kept until then (W3).
+                // Transactions that the leader lacks are kept for an operator to review (W3).
                 Holds::Nothing if round.standpoint == Standpoint::Follows(id.clone()) => {
                     return PurgeVerdict::Nothing(format!("{id}, the leader, lacks what is purged here"));
                 }
@@ -338,8 +334,7 @@ impl PurgeWatch {
         PurgeVerdict::Within(within)
     }
 
-    /// Who holds what, for operators. `blocked`: what kept the oldest file that had to stay, the newest ones
-    /// aside.
+    /// Lists the members that hold binlogs. `blocked` has the transactions that kept the oldest purge candidate.
     pub fn holders(&mut self, now_ms: u64, blocked: Option<&GtidSet>) -> Vec<PurgeHolder> {
         let mut holders = Vec::new();
         for (id, known) in &self.members {
@@ -364,14 +359,14 @@ impl PurgeWatch {
         holders
     }
 
-    /// What an operator should know: who is about to be waited for no longer, and who is not.
+    /// Warns about members whose time limit is near or has passed.
     pub fn warnings(&self) -> Vec<PurgeWarning> {
         let warnings = self.members.iter().filter_map(|(id, known)| known.warning(id, self.limit_ms));
         warnings.collect()
     }
 }
 
-/// A time span as sentences have it.
+/// Formats a duration for messages.
 fn duration(ms: u64) -> String {
     match ms / 1000 {
         0..120 => format!("{} s", ms / 1000),
@@ -380,8 +375,8 @@ fn duration(ms: u64) -> String {
     }
 }
 
-/// Looks for the last file before which everything may go, with few questions: what is before a file grows from file
-/// to file, and a server may have thousands.
+/// A binary search for the first binlog to keep. Previous_gtids grows from file to file, and a server may have
+/// thousands of files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileSearch {
     /// All transactions before this file may be purged.
@@ -391,18 +386,18 @@ pub struct FileSearch {
 }
 
 impl FileSearch {
-    /// Among so many files, oldest first. `None` when all of them stay.
+    /// Starts a search over `files` files, oldest first. Returns `None` if all must stay.
     pub fn new(files: usize) -> Option<FileSearch> {
         let bad = files.checked_sub(FILES_KEPT)? + 1;
         (bad > 1).then_some(FileSearch { good: 0, bad })
     }
 
-    /// The file whose Previous_gtids are wanted next; `None` when it is found.
+    /// Returns the file whose Previous_gtids is needed next, or `None` when the search is complete.
     pub fn wants(&self) -> Option<usize> {
         (self.bad - self.good > 1).then(|| self.good + (self.bad - self.good) / 2)
     }
 
-    /// Whether everything before the wanted file may go.
+    /// Records whether everything before that file may be purged.
     pub fn tell(&mut self, may_go: bool) {
         match self.wants() {
             Some(file) if may_go => self.good = file,
@@ -411,7 +406,7 @@ impl FileSearch {
         }
     }
 
-    /// How many files may go, counted from the oldest.
+    /// Returns the number of oldest files that may be purged.
     pub fn found(&self) -> usize {
         self.good
     }

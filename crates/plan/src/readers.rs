@@ -1,5 +1,5 @@
-//! Who reads the primary's binary log and is no member: change data capture (Debezium), outside replicas, archives of
-//! the log. Nobody points them at the next primary, so they are named.
+//! Tracks binlog readers that are not members: change data capture (Debezium), external replicas and log archivers. The
+//! agent cannot point them at a new primary, so it reports them.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -8,15 +8,14 @@ use xenon_gtid::{GtidSet, Uuid};
 
 use crate::step::brief;
 
-/// They look for the new primary by themselves where they connect by the service address, and have so long for it,
-/// milliseconds.
-const COMES_MS: u64 = 20_000;
-/// One that has not come for so long is wanted no more, or operators were warned often enough, milliseconds.
-const WAITED_MS: u64 = 86_400_000;
-/// More readers than this are counted and not named.
-const NAMED: usize = 5;
+/// The time for readers that use the service address to reconnect by themselves.
+const RECONNECT_GRACE_MS: u64 = 20_000;
+/// After this long, a missing reader is presumed retired or sufficiently reported.
+const WARNING_EXPIRY_MS: u64 = 86_400_000;
+/// Further readers are only counted.
+const LISTED_MAX: usize = 5;
 
-/// Who reads: an account, and where it connects from.
+/// A binlog reader's account and host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Reader {
     /// The account's name.
@@ -31,19 +30,19 @@ impl fmt::Display for Reader {
     }
 }
 
-/// A session that is sent the binary log.
+/// A binlog dump session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogSession {
     /// The reader that the session belongs to.
     pub reader: Reader,
-    /// The `server_uuid` that it names: replicas do.
+    /// The `server_uuid` that a replica announces.
     pub server_uuid: Option<Uuid>,
 }
 
 /// The other members' servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MemberServers {
-    /// The servers that are known to be theirs.
+    /// Their known server UUIDs.
     pub known: BTreeSet<Uuid>,
     /// How many members have not reported their `server_uuid` yet.
     pub unknown: usize,
@@ -61,24 +60,24 @@ impl MemberServers {
     }
 }
 
-/// What a primary knows of the readers.
+/// A primary's current readers and those of its predecessor.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Readers {
     /// The readers in the last observation.
     here: BTreeSet<Reader>,
-    /// The readers of the primary before this one, which leads since `since_ms`.
+    /// The previous primary's readers. This node took over at `since_ms`.
     former: BTreeSet<Reader>,
     since_ms: u64,
 }
 
 impl Readers {
-    /// This node has become the primary; the one before had these readers.
+    /// Records the previous primary's readers after a promotion.
     pub fn take_over(&mut self, former: &[Reader], now_ms: u64) {
         (self.former, self.since_ms) = (former.iter().cloned().collect(), now_ms);
     }
 
-    /// Who is sent the binary log now. Returns those that were there in the observation before, too: a rebuilt member
-    /// reports a moment later which server is its own.
+    /// Returns the outside readers seen in this observation and the previous one. One sighting is not enough, because a
+    /// rebuilt member reports its new UUID shortly after it connects.
     pub fn on_observation(&mut self, sessions: &[LogSession], members: &MemberServers) -> Vec<Reader> {
         let outside = sessions.iter().filter(|session| !members.may_have(session));
         let now: BTreeSet<Reader> = outside.map(|session| session.reader.clone()).collect();
@@ -86,7 +85,7 @@ impl Readers {
         self.here.intersection(&before).cloned().collect()
     }
 
-    /// Those of the former primary that do not read here. One that has moved to another host is taken for itself.
+    /// Returns the former readers that have not reconnected. The same account on a new host counts as reconnected.
     fn missing(&self) -> Vec<&Reader> {
         let mut moved: Vec<&str> =
             self.here.difference(&self.former).map(|reader| reader.user.as_str()).collect();
@@ -102,7 +101,7 @@ impl Readers {
     pub fn warning(&self, now_ms: u64) -> Option<String> {
         let missing = self.missing();
         let since = now_ms.saturating_sub(self.since_ms);
-        if missing.is_empty() || !(COMES_MS..WAITED_MS).contains(&since) {
+        if missing.is_empty() || !(RECONNECT_GRACE_MS..WARNING_EXPIRY_MS).contains(&since) {
             return None;
         }
         Some(format!(
@@ -113,7 +112,8 @@ impl Readers {
     }
 }
 
-/// Said before a planned switchover. `lacks`: what the successor has no binary log of, and this primary has.
+/// Returns the warning before a planned switchover. `lacks` has the transactions that are in this primary's binary log
+/// but not in the successor's.
 pub fn told_before(readers: &[Reader], successor: &str, lacks: &GtidSet) -> Option<String> {
     if readers.is_empty() {
         return None;
@@ -132,7 +132,7 @@ pub fn told_before(readers: &[Reader], successor: &str, lacks: &GtidSet) -> Opti
     ))
 }
 
-/// Said in the report of a failover.
+/// Returns the note for a failover report.
 pub fn told_after(readers: &[Reader]) -> Option<String> {
     (!readers.is_empty()).then(|| {
         format!("{} read the binary log of the former primary, and must find the new one", named(readers))
@@ -141,8 +141,8 @@ pub fn told_after(readers: &[Reader]) -> Option<String> {
 
 fn named<'a>(readers: impl IntoIterator<Item = &'a Reader>) -> String {
     let all: Vec<String> = readers.into_iter().map(ToString::to_string).collect();
-    let first = all.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-    match all.len().saturating_sub(NAMED) {
+    let first = all.iter().take(LISTED_MAX).cloned().collect::<Vec<_>>().join(", ");
+    match all.len().saturating_sub(LISTED_MAX) {
         0 => first,
         more => format!("{first} and {more} more"),
     }
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_left_out_and_others_named_at_the_second_look() {
+    fn reports_non_members_at_second_observation() {
         let sessions =
             [session("repl", "b", Some(1)), session("cdc", "x", None), session("repl", "far", Some(9))];
         let mut readers = Readers::default();
@@ -190,22 +190,22 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_not_come_is_named_for_a_day() {
+    fn reports_missing_readers_for_a_day() {
         let mut readers = Readers::default();
         readers.take_over(&[reader("cdc", "x"), reader("cdc", "y"), reader("far", "z")], 1_000);
         let at = |ms: u64| 1_000 + ms;
-        assert_eq!(readers.warning(at(COMES_MS - 1)), None, "they have yet to notice");
-        let told = readers.warning(at(COMES_MS)).expect("a trouble");
+        assert_eq!(readers.warning(at(RECONNECT_GRACE_MS - 1)), None, "they have yet to notice");
+        let told = readers.warning(at(RECONNECT_GRACE_MS)).expect("a trouble");
         assert!(told.starts_with("cdc@x, cdc@y, far@z read"), "{told}");
         // A container that was started elsewhere.
         readers.on_observation(&[session("cdc", "new", None), session("far", "z", Some(9))], &members(0));
-        let told = readers.warning(at(COMES_MS)).expect("a trouble");
+        let told = readers.warning(at(RECONNECT_GRACE_MS)).expect("a trouble");
         assert!(told.starts_with("cdc@y read"), "{told}");
-        assert_eq!(readers.warning(at(WAITED_MS)), None);
+        assert_eq!(readers.warning(at(WARNING_EXPIRY_MS)), None);
     }
 
     #[test]
-    fn a_successor_without_history_is_told() {
+    fn warns_when_successor_lacks_binlogs() {
         let readers = [reader("cdc", "x")];
         assert_eq!(told_before(&[], "b:1", &GtidSet::new()), None);
         let all_there = told_before(&readers, "b:1", &GtidSet::new()).expect("a note");

@@ -1,10 +1,8 @@
-//! W4: rebuilding a node from another member's data, as data: which phase is next, who is the donor, who may be
-//! rebuilt.
+//! W4: the phases of rebuilding a node from another member, and the choice of donor, method and time.
 //!
-//! The order is the rule: nothing of this node's own data is touched before the copy is there and looks right; then
-//! the old data is moved aside, not removed; it is removed when the node follows again, and put back when the copy
-//! does not start. [`resume`] goes by what *is* on the disk beside what the journal says, so an agent that was killed
-//! at any step goes on from there or begins cleanly.
+//! The old data is untouched until the copy is verified, and is then only moved aside. It is removed when the node
+//! follows again, or restored if the copy does not start. [`resume`] compares the journal with the disk, so an agent
+//! that was killed at any step continues or restarts cleanly.
 
 mod donor;
 mod method;
@@ -24,18 +22,18 @@ use xenon_gtid::GtidSet;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// Check this node, the donor, the room on the disk, and whether the cluster allows it now.
+    /// Check this node, the donor, the free space, and whether the cluster allows a rebuild now.
     #[default]
     Check,
-    /// Copy the donor's data into a folder beside this node's own.
+    /// Copy the donor's data into a directory next to the data directory.
     Copy,
-    /// Check the copy: is it whole, whose is it, does it have the right owner?
+    /// Check the copy's completeness, origin and file ownership.
     Verify,
-    /// End this node's own mysqld.
+    /// Stop the local mysqld.
     Stop,
     /// Move the old data aside, and the copy into its place.
     Swap,
-    /// Start mysqld on the copy, and compare what it has with what the donor had.
+    /// Start mysqld on the copy, and compare its GTID set with the donor's.
     Start,
     /// Follow the leader and catch up.
     Follow,
@@ -46,7 +44,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// The word that status shows.
+    /// Returns the name shown in the status.
     pub fn word(self) -> &'static str {
         match self {
             Phase::Check => "check",
@@ -61,18 +59,18 @@ impl Phase {
         }
     }
 
-    /// Nothing of this node's own has been touched yet, or all of it is aside and a server runs on the copy: either
-    /// way it can be given up at once.
+    /// Returns whether the rebuild can be cancelled at once: the old data is untouched, or mysqld already runs on the
+    /// copy.
     pub fn may_be_cancelled(self) -> bool {
         self < Phase::Stop || self == Phase::Follow
     }
 
-    /// The data folder is between two contents: nobody else may start mysqld.
+    /// Returns whether the data directory is being exchanged, so that only the rebuild may start mysqld.
     pub fn holds_mysqld(self) -> bool {
         matches!(self, Phase::Stop | Phase::Swap | Phase::PutBack)
     }
 
-    /// The server's role waits: it is about to be ended, or what it has is not proved yet.
+    /// Returns whether role changes must wait, because the server is about to stop or its data is unverified.
     pub fn holds_role(self) -> bool {
         self.holds_mysqld() || self == Phase::Start
     }
@@ -90,7 +88,7 @@ impl fmt::Display for Phase {
 pub enum Ended {
     /// The node follows with its new data.
     Done,
-    /// Given up after the last try.
+    /// The last attempt failed.
     Failed,
     /// Cancelled by an operator.
     Cancelled,
@@ -107,109 +105,108 @@ pub struct Donor {
     pub port: u16,
     /// The size of its data, bytes.
     pub data_bytes: u64,
-    /// What the donor had executed before the copy began: the copy has at least that.
+    /// The donor's executed set before the copy began, which the copy must contain.
     pub executed: GtidSet,
 }
 
-/// All that is durable of a rebuild.
+/// The durable state of a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Journal {
     /// Who asked for the rebuild.
     pub by: String,
     /// Why the node is rebuilt.
     pub reason: String,
-    /// The node has begun it by itself ([`Need`]).
+    /// The agent started the rebuild by itself ([`Need`]).
     pub automatic: bool,
     /// The donor that the operator wants.
     pub from: Option<String>,
-    /// It is a restore: the data comes from the backup in this folder, and from no donor.
+    /// For a restore, the backup directory that replaces the donor.
     #[serde(default)]
     pub backup: Option<String>,
-    /// The way to copy that the operator wants; `None` = the first that is possible.
+    /// The requested copy method; `None` selects the first possible one.
     #[serde(default)]
     pub wanted: Option<CopyMethod>,
-    /// The way that was chosen.
+    /// The chosen copy method.
     #[serde(default)]
     pub way: CopyMethod,
-    /// At most so many MiB a second.
+    /// The rate limit, in MiB per second.
     pub throttle_mib_s: Option<u32>,
-    /// Though this node was well.
+    /// Rebuild even if the node is healthy.
     pub force: bool,
-    /// The phase that it is in.
+    /// The current phase.
     pub phase: Phase,
     /// The member that the data is copied from.
     pub donor: Option<Donor>,
-    /// The copy is there and was found whole.
+    /// The copy is complete and verified.
     pub copied: bool,
     /// Transactions of the old data that the leader lacks (W3): without a quarantine the old data is kept.
     pub errant: GtidSet,
-    /// The old data was never part of this cluster: all of it is kept, since GTIDs may not tell of everything in it.
+    /// The old data was never part of this cluster. It is kept whole, because GTIDs may not cover all of it.
     #[serde(default)]
     pub foreign: bool,
     /// How many attempts have begun.
     pub tries: u32,
     /// Why the last attempt failed.
     pub last_error: String,
-    /// When the first began, milliseconds since 1970.
+    /// The start of the first attempt, in Unix milliseconds.
     pub started_unix_ms: u64,
     /// How the rebuild ended; `None` while it goes on.
     pub ended: Option<Ended>,
-    /// The node has followed since: how this one ended says nothing of the next need.
+    /// The node has followed a leader since, so this outcome does not affect the next rebuild.
     #[serde(default)]
     pub outlived: bool,
 }
 
 impl Journal {
-    /// The word that operators know it by.
+    /// Returns the operation's name for messages.
     pub fn word(&self) -> &'static str {
         if self.backup.is_some() { "restore" } else { "rebuild" }
     }
 }
 
-/// What is on the disk of the folders that take each other's place.
+/// The state of the directory swap, as found on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OnDisk {
-    /// No such exchange is known, or its parts are gone.
+    /// No swap is known, or its directories are gone.
     #[default]
     Unknown,
-    /// The data folder is the old one, the copy lies beside it.
+    /// The old data is in place, with the copy next to it.
     Before,
     /// Half done: no server may start.
     Between,
-    /// The data folder is the copy.
+    /// The copy is in place.
     After,
 }
 
-/// What an agent that has just started does with a journal that it finds.
+/// The action for a journal that an agent finds at startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resume {
-    /// Nothing: it is over.
+    /// The rebuild has ended.
     Nothing,
-    /// The next try, from the start; a half copy is removed first.
+    /// Remove any partial copy and start a new attempt.
     Restart,
     /// The rebuild goes on with this phase.
     At(Phase),
 }
 
-/// Goes by what is on the disk; the journal only says what was meant.
+/// Decides how to resume. The disk takes precedence, because the journal records only intentions.
 pub fn resume(journal: &Journal, disk: OnDisk) -> Resume {
     if journal.ended.is_some() {
         return Resume::Nothing;
     }
     match (journal.phase, disk) {
         (Phase::Check | Phase::Copy | Phase::Verify, _) => Resume::Restart,
-        // Proved, and nothing has been touched: the possible loss is not even on disk, perhaps, so it begins with that
-        // again.
+        // The copy is verified and nothing was swapped. The possible loss (S3) may be unsaved, so repeat that phase.
         (Phase::Stop | Phase::Swap, OnDisk::Before) if journal.copied => Resume::At(Phase::Stop),
         (Phase::Swap, OnDisk::Between) => Resume::At(Phase::Swap),
         (Phase::Swap, OnDisk::After) => Resume::At(Phase::Start),
         (Phase::PutBack, OnDisk::Between | OnDisk::After) => Resume::At(Phase::PutBack),
         (Phase::Stop | Phase::Swap | Phase::PutBack, _) => Resume::Restart,
-        // Whatever ended the agent may have hit the copy, too: the old data goes when the node follows once more.
+        // The crash may have damaged the copy too, so keep the old data until the node follows again.
         (Phase::Clean, OnDisk::After) => Resume::At(Phase::Follow),
         (phase, OnDisk::After) => Resume::At(phase),
         (_, OnDisk::Between) => Resume::At(Phase::PutBack),
-        // Somebody has put the old data back by hand: another copy is made beside it.
+        // The old data was restored by hand, so a new copy is needed.
         (_, OnDisk::Before | OnDisk::Unknown) => Resume::Restart,
     }
 }

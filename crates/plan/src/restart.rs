@@ -1,27 +1,27 @@
-//! When to start a dead mysqld again: at once, then later and later, and when to say that it will not come up.
+//! Restarts a dead mysqld with exponential backoff, and detects crash loops.
 
 use std::collections::VecDeque;
 
-/// What to do about one exit.
+/// The response to one exit of mysqld.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestartDecision {
-    /// Start it again after so many milliseconds.
+    /// Restart after this many milliseconds.
     After(u64),
-    /// mysqld dies again and again: warn the operator, and try again rarely.
+    /// mysqld crashes repeatedly: warn the operator and retry rarely.
     CrashLoop {
         /// Exits within the window.
         exits: usize,
         /// Milliseconds between the first and the last of them.
         within_ms: u64,
-        /// Try again after so many milliseconds.
+        /// The delay before the next start, in milliseconds.
         retry_after_ms: u64,
     },
 }
 
-/// Back-off and verdict. Pure: the uptimes are passed in.
+/// The backoff settings and state. The caller supplies the uptimes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestartPolicy {
-    /// An uptime from which the server counts as well again, milliseconds.
+    /// The uptime that resets the backoff, in milliseconds.
     pub well_after_ms: u64,
     /// The second delay (the first is none), milliseconds; doubles from there.
     pub first_delay_ms: u64,
@@ -31,8 +31,8 @@ pub struct RestartPolicy {
     pub exits: usize,
     /// The window, milliseconds.
     pub window_ms: u64,
-    /// How often a server that never answers is tried again, milliseconds. One that answers for a while is worth more: the
-    /// commits of a whole cluster may wait for it.
+    /// The crash-loop retry interval for a server that never answers, in milliseconds. A server that answers for a
+    /// while is retried sooner, because the cluster's commits may depend on it.
     pub rarely_ms: u64,
     /// Delay that the last decision gave, milliseconds.
     delay_ms: u64,
@@ -59,7 +59,7 @@ impl Default for RestartPolicy {
 }
 
 impl RestartPolicy {
-    /// The process has ended after `uptime_ms`, in which it has answered or has not.
+    /// Records an exit after `uptime_ms`. `answered` says whether the server ever responded.
     pub fn next(&mut self, uptime_ms: u64, answered: bool) -> RestartDecision {
         let retry_after_ms = if answered { self.longest_delay_ms } else { self.rarely_ms };
         if uptime_ms >= self.well_after_ms {
@@ -80,7 +80,7 @@ impl RestartPolicy {
             self.delay_ms = retry_after_ms;
             return RestartDecision::CrashLoop { exits: self.exits, within_ms, retry_after_ms };
         }
-        // Tried rarely and dead again at once: still the same loop, though the exits are far apart now.
+        // A crash after a delayed retry continues the loop, although the exits are now far apart.
         if in_a_row > self.exits {
             self.delay_ms = retry_after_ms;
             return RestartDecision::CrashLoop { exits: in_a_row, within_ms, retry_after_ms };
@@ -88,7 +88,7 @@ impl RestartPolicy {
         RestartDecision::After(self.delay_ms)
     }
 
-    /// Forgets what was: an operator has started it by hand.
+    /// Clears the history after a manual start.
     pub fn reset(&mut self) {
         self.delay_ms = 0;
         self.in_a_row = 0;
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loop_stays_one_however_rarely_it_is_tried() {
+    fn crash_loop_persists_across_rare_retries() {
         let mut policy = RestartPolicy::default();
         let last = (0..40).map(|_| policy.next(0, false)).last();
         assert!(matches!(last, Some(CrashLoop { retry_after_ms: 300_000, .. })), "{last:?}");

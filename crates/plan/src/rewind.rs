@@ -1,39 +1,39 @@
-//! W1: what becomes of a dead primary before it is started again.
+//! W1: decides whether to truncate a crashed primary's binary log before it restarts.
 //!
-//! Started at once, its recovery would commit what its binary log ends with, acknowledged or not. So it waits, within
-//! bounds, until it is known what a newer leader has; then its log is cut where that leader's set ends, or it is
-//! started as it is, and the reason is reported.
+//! Crash recovery would commit the log's tail, acknowledged or not. The agent therefore waits, for a limited time, for
+//! a newer leader's GTID set. It then cuts off the tail that this leader lacks, or starts the server unchanged and
+//! reports why.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
-use crate::ended::lost_rows;
+use crate::crash_loss::lost_rows;
 use crate::observation::CommitSync;
 
-/// Nobody is elected without this node: it is started after the others have had this long to elect all the same, since
-/// recovery takes CPU from a promotion on the same machine and can bring nothing that the promotion waits for.
+/// The start delay if an election seems to need this node. The others may still elect a leader, and crash recovery
+/// would only take CPU from a promotion on the same machine.
 pub const NEEDED_MS: u64 = 300;
-/// An election takes as many T at most, until the next one is due.
-const ELECTIONS: u64 = 3;
-/// A leader may take so long to open (a backlog to apply, a tail to fetch: W2), or to observe its server again, before
-/// its set counts all the same, or this server starts all the same.
+/// The longest wait for an election, in election timeouts.
+const ELECTION_TIMEOUTS_MAX: u64 = 3;
+/// The time for a new leader to open (apply a backlog, or fetch a tail: W2) and observe its server. Afterwards its
+/// current GTID set counts as final, or this server starts without it.
 pub const OPENS_MS: u64 = 60_000;
 
-/// What was noted of a mysqld while it lived: its files do not tell.
+/// Facts recorded while mysqld ran, which its files do not show.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RunHistory {
-    /// The last term in which it was made the primary, and not followed another since.
+    /// The last term in which the server was promoted, unless it has followed another since.
     pub primary_in: Option<u64>,
     /// Why some commit since may have succeeded without an acknowledgement, so that recovery does not undo it.
     pub degraded: Option<String>,
     /// The server synced binary log, redo log and relay log with every transaction.
     pub synced: bool,
-    /// What the server had synced of a commit when the client heard of it; `None` when that was never observed.
+    /// The durability settings for commits, if they were observed.
     #[serde(default)]
     pub commits: Option<CommitSync>,
-    /// The boot of the host in which it lived.
+    /// The host's boot ID during the run.
     pub boot: Option<String>,
     /// The `server_uuid` of that server.
     #[serde(default)]
@@ -43,19 +43,18 @@ pub struct RunHistory {
     pub binlog_file: String,
 }
 
-/// While a dead primary is not started yet.
+/// The state of the wait before a crashed primary restarts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Waiting {
-    /// Since its death, or the agent's start, milliseconds.
+    /// Milliseconds since the crash or the agent's start.
     pub waited_ms: u64,
     /// The election timeout T, milliseconds.
     pub election_ms: u64,
-    /// The term in which the server died as the primary; only then it may hold a tail at all.
+    /// The term in which the server died as the primary. Only a primary can have a tail.
     pub primary_in: Option<u64>,
     /// This node leads: nobody has anything newer.
     pub leads: bool,
-    /// Fewer voters than a majority are heard but for this node; or a leader is, and gets no acknowledgements without
-    /// it.
+    /// The other reachable voters are no majority, or the leader needs this node's acknowledgements.
     pub needed: bool,
     /// The leader that is heard, if its term is newer.
     pub leader: Option<NewLeader>,
@@ -68,45 +67,44 @@ pub struct Waiting {
 pub struct NewLeader {
     /// The leader accepts writes.
     pub open: bool,
-    /// The leader has observed its server since it was first heard to be open: the set that it reports has all that it
-    /// had then.
+    /// The leader has observed its server since it opened, so its reported set is complete up to then.
     pub observed: bool,
     /// Milliseconds since the leader was first heard.
     pub heard_ms: u64,
 }
 
-/// A comparison of the files with what the leader had.
+/// The result of comparing the binary log with the leader's GTID set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compared {
-    /// With all that an open leader has.
+    /// The comparison used the leader's final set.
     pub finally: bool,
-    /// Something was outside.
+    /// The log has transactions that the leader lacks.
     pub outside: bool,
 }
 
-/// What to do about a dead primary now.
+/// The next action for a crashed primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
-    /// Start it as it is.
+    /// Start the server unchanged.
     Start {
-        /// Why nothing is waited for.
+        /// The reason for not waiting.
         why: String,
     },
-    /// Compare its files with what the leader has.
+    /// Compare the binary log with the leader's GTID set.
     Compare {
-        /// The outcome counts: the leader is open, or has had its time.
+        /// The result will be final, because the leader is open or the wait is over.
         finally: bool,
     },
     /// Go on waiting.
     Wait {
-        /// What is waited for.
+        /// The reason for waiting.
         what: String,
     },
-    /// The comparison that counts is there.
+    /// The final comparison is available: call [`decide`].
     Decide,
 }
 
-/// The next thing to do about a dead primary. Asked again whenever something has changed.
+/// Returns the next action for a crashed primary. The caller repeats this after every change.
 pub fn next(waiting: &Waiting) -> Next {
     let start = |why: &str| Next::Start { why: why.to_owned() };
     let Some(term) = waiting.primary_in else {
@@ -118,7 +116,7 @@ pub fn next(waiting: &Waiting) -> Next {
     let Some(leader) = waiting.leader else {
         let (bound_ms, why) = match waiting.needed {
             true => (NEEDED_MS, "too few others are heard to elect anyone without it"),
-            false => (ELECTIONS * waiting.election_ms, "no other leader was elected"),
+            false => (ELECTION_TIMEOUTS_MAX * waiting.election_ms, "no other leader was elected"),
         };
         if waiting.waited_ms >= bound_ms {
             return start(why);
@@ -133,9 +131,9 @@ pub fn next(waiting: &Waiting) -> Next {
     if leader.heard_ms >= 2 * OPENS_MS && waiting.compared.is_none() {
         return start("the leader does not report its GTID set");
     }
-    let had_its_time = leader.heard_ms >= OPENS_MS;
-    // What a leader lacks that is not open yet, it lacks for good; and it opens only when this server is back.
-    let finally = (leader.open && leader.observed) || had_its_time || waiting.needed;
+    let timed_out = leader.heard_ms >= OPENS_MS;
+    // An elected leader receives nothing more, so its set is also final if it needs this server in order to open.
+    let finally = (leader.open && leader.observed) || timed_out || waiting.needed;
     match waiting.compared {
         Some(compared) if !compared.outside => start("its binlog ends with nothing that the leader lacks"),
         Some(Compared { finally: true, .. }) => Next::Decide,
@@ -153,29 +151,28 @@ pub fn next(waiting: &Waiting) -> Next {
 pub struct Tail {
     /// The GTIDs of the tail.
     pub gtids: GtidSet,
-    /// Those that are empty: a leader writes such for what others have flushed (F2), under GTIDs of theirs.
+    /// The empty transactions, which a leader writes under other members' harmless GTIDs (F2).
     pub empty: GtidSet,
     /// How many transactions the tail has.
     pub count: u64,
-    /// A transaction behind its beginning that the leader has.
+    /// A transaction that the leader has, although it follows the start of the tail.
     pub inside_after: Option<Gtid>,
     /// The log's last file was open when the server ended.
     pub in_use: bool,
-    /// A transaction that changes something in a file before the last: the server begins a new file only when those of
-    /// the one before are committed.
+    /// A data change in a file before the last. It is committed, because the server rotates only after all commits.
     pub in_earlier_file: Option<Named>,
-    /// The first that recovery does not undo.
+    /// The first transaction that crash recovery would not roll back.
     pub not_undone: Option<Named>,
-    /// The server's version, when it does not show afterwards what recovery has undone.
+    /// The server's version, if that version cannot show what recovery has rolled back.
     pub unverified: Option<String>,
 }
 
-/// One transaction, in words.
+/// A transaction's description for messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Named {
-    /// `None` when it has none.
+    /// The GTID, if any.
     pub gtid: Option<Gtid>,
-    /// What it is, in words: "a statement such as DDL".
+    /// The kind of transaction, such as "a statement such as DDL".
     pub what: String,
 }
 
@@ -188,7 +185,7 @@ impl fmt::Display for Named {
     }
 }
 
-/// All that the decision depends on.
+/// The inputs of the rewind decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
     /// The end of the log; the error when it cannot be read.
@@ -201,13 +198,13 @@ pub struct Facts {
     pub leader_uuid: Uuid,
     /// The leader's term.
     pub leader_term: u64,
-    /// What was recorded while the server ran; `None` when nothing is known.
+    /// The facts recorded while the server ran, if any.
     pub history: Option<RunHistory>,
-    /// This boot of the host.
+    /// The host's current boot ID.
     pub boot: Option<String>,
 }
 
-/// What becomes of the tail.
+/// The outcome of the rewind decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     /// Start the server as it is.
@@ -215,7 +212,7 @@ pub enum Decision {
         /// Why the server may start as it is.
         why: String,
     },
-    /// Keep the tail aside, cut it off, start the server under a new `server_uuid`.
+    /// Quarantine the tail, truncate the log, and start the server with a new `server_uuid`.
     Rewind {
         /// Why the tail may be cut off.
         why: String,
@@ -224,16 +221,16 @@ pub enum Decision {
     Refuse {
         /// The condition that is not met.
         condition: String,
-        /// What an operator can do.
+        /// The advice for the operator.
         hint: String,
     },
 }
 
-/// What an operator does about a node that cannot be rewound.
+/// The advice for a node that cannot be rewound.
 pub const HINT: &str = "read the transactions (mysqlbinlog), write those that are wanted on the primary, then rebuild \
                         this node: xenoncli mysql rebuildme";
 
-/// W1's conditions, one by one.
+/// Checks each condition of W1 for a safe rewind.
 pub fn decide(facts: &Facts) -> Decision {
     let refuse = |condition: String| Decision::Refuse { condition, hint: HINT.to_owned() };
     let tail = match &facts.tail {
@@ -243,7 +240,7 @@ pub fn decide(facts: &Facts) -> Decision {
     if tail.count == 0 {
         return Decision::Start { why: "its binlog ends with nothing that the leader lacks".to_owned() };
     }
-    // F2: the leader has written it, and not yet marked it executed; this server got it from there.
+    // F2: these transactions came from the leader, which has not marked them executed yet.
     if !tail.gtids.only_uuid(&facts.leader_uuid).is_empty()
         || tail.gtids.last_number(&facts.markers).is_some_and(|term| term >= facts.leader_term)
     {
@@ -297,7 +294,7 @@ pub fn decide(facts: &Facts) -> Decision {
             "commits did not always wait for acknowledgements, so the tail may be committed: {why}"
         ));
     }
-    // Noted by an agent that knew no more.
+    // An older agent recorded only `synced`.
     let unsure = history.commits.is_none() && !history.synced && history.boot != facts.boot;
     let unsure =
         unsure.then(|| "the host was restarted, and mysqld did not sync with every transaction".to_owned());

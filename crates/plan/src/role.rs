@@ -1,4 +1,4 @@
-//! What a mysqld is to be, and what is known about it.
+//! The planner's inputs: the desired role of the local mysqld, and its known state.
 
 use crate::account::Members;
 use crate::faults::Faults;
@@ -9,7 +9,7 @@ use xenon_gtid::{GtidSet, Uuid};
 /// The role wanted of the local mysqld.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DesiredRole {
-    /// No member of any cluster: leave it alone.
+    /// The node belongs to no cluster: leave mysqld alone.
     Unmanaged,
     /// Change nothing now, except that a failed applier is retried.
     Hold,
@@ -21,7 +21,7 @@ pub enum DesiredRole {
         markers: Uuid,
         /// W: replicas a commit waits for (L4).
         acknowledgements: u32,
-        /// C5: a commit goes on without them while no replica is connected.
+        /// C5: commits do not wait while no replica is connected.
         only_while_connected: bool,
         /// T1: writes closed for a handover.
         closed: bool,
@@ -33,7 +33,7 @@ pub enum DesiredRole {
         /// Why the server is fenced.
         reason: String,
     },
-    /// D4: the lease is lost, the term is not: no client is served, and mysqld is kept with what waits in it.
+    /// D4: the lease is lost but the term may be current. Serve no clients, and keep mysqld with its waiting commits.
     Suspended {
         /// Why the leader is suspended.
         reason: String,
@@ -47,10 +47,10 @@ pub enum DesiredRole {
     },
     /// F2: errant; read-only, not following.
     Invalid {
-        /// What the leader lacks.
+        /// The transactions that the leader lacks.
         errant: GtidSet,
     },
-    /// Let go by the cluster: read-only, following nobody, acknowledging nothing.
+    /// Removed from the cluster: read-only, no replication, no acknowledgements.
     Removed,
     /// The agent takes no part (raft disable): leave it alone.
     Stopped,
@@ -75,7 +75,7 @@ pub struct Seen {
     pub ssl_fallback: bool,
     /// The CA file against which replication must verify its source.
     pub replication_ca: Option<String>,
-    /// Who logs in as the replication account.
+    /// The members that log in with the replication account.
     pub members: Members,
     /// The replication account was checked for them lately (see [`crate::account::AccountWatch`]).
     pub account_checked: bool,
@@ -85,40 +85,38 @@ pub struct Seen {
     pub variables: Option<Variables>,
     /// No application session is left from when the server was the primary: they were killed, or it never was.
     pub sessions_killed: bool,
-    /// An agent has started it, or has seen it read-only since its start (L5): it is open only if it was the primary
-    /// after that.
+    /// L5: an agent started the server or has seen it read-only, so only a later promotion can have opened it.
     pub kept_closed: bool,
-    /// It was the primary last in the newest term that is known, or its cluster has yet to elect a first leader:
-    /// nobody else has campaigned since, and it may serve by right.
+    /// The server may be the legitimate primary: it was so in the newest known term, or the cluster has had no leader
+    /// yet.
     pub term_stands: bool,
     /// Another node leads.
     pub led_by_another: bool,
-    /// T1: its writes were closed for a handover a moment ago: nobody can write, and its clients go when there is a
-    /// new primary to go to.
+    /// T1: a handover has just closed writes. Clients stay connected until the new primary is available.
     pub sessions_may_wait: bool,
-    /// A primary opened this moment, here or after a handover from here: what its first clients need not wait for
-    /// comes later. Servers often share disks and processors.
+    /// A primary has just opened, here or by a handover from here. Steps that are not urgent wait for its first
+    /// clients, because servers often share disks and CPUs.
     pub clients_first: bool,
-    /// T1: it leads by a handover, and may write on behind the old primary's marker.
+    /// T1: the node leads by a handover, and may open before writing its marker.
     pub opens_at_once: bool,
     /// This agent has opened it as the primary of this term.
     pub has_opened: bool,
-    /// Writes could not be closed within their bound (D1): D3 is due.
+    /// Closing writes timed out (D1), so mysqld must be killed (D3).
     pub drain_timed_out: bool,
-    /// The server's `offline_mode`, if on, is this agent's doing (D4) and not an operator's.
+    /// If `offline_mode` is on, this agent set it (D4), not an operator.
     pub offline_is_ours: bool,
     /// A stopped receiver or applier that reported an error may be tried again now.
     pub retry_due: bool,
-    /// Nobody else of the cluster has data, so that nobody can lack any.
+    /// No other member has data.
     pub alone: bool,
-    /// Addresses of the host that it is to replicate from, where that has a name: for when nobody knows the name.
+    /// The source's IP addresses, as a fallback when its name does not resolve.
     pub source_addresses: Vec<String>,
-    /// Replicas that acknowledge its commits and are no voters.
+    /// The number of semi-sync replicas that are not voters.
     pub non_members: u32,
     /// On the leader: transactions that other members have written, that change no rows, and that this server lacks.
     pub harmless_elsewhere: GtidSet,
-    /// Transactions of its own that change no rows: on a follower those that the leader lacks, on a leader those that
-    /// stand in the way of what it has received.
+    /// Local transactions that change no rows: on a follower those that the leader lacks, and on a leader those that
+    /// block its applier.
     pub harmless_here: GtidSet,
     /// MariaDB: whether the binary log may be reset to remove harmless transactions.
     pub binlog_reset: BinlogReset,
@@ -129,8 +127,8 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// Where no leader is followed: what changes no rows, and keeps the server from applying what it has received.
-    pub(crate) fn in_the_way(&self) -> GtidSet {
+    /// Returns the harmless local transactions that block the applier of a server that follows no leader.
+    pub(crate) fn blocking_gtids(&self) -> GtidSet {
         let waits = |server: &&Arc<ServerState>| server.takes_in_order && !server.unapplied().is_empty();
         self.server
             .as_ref()

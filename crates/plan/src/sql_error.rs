@@ -1,4 +1,4 @@
-//! What can go wrong with a call to the server, sorted by what the caller can do about it.
+//! Errors of calls to the server, classified by how the caller can respond.
 
 /// A failed call. Says what was being done, what happened, and what to try; never holds a password.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -8,39 +8,39 @@ pub enum SqlError {
         "{what}: no server answers at {address} ({cause}); is mysqld running, and do mysql.host and mysql.port fit?"
     )]
     Unreachable {
-        /// What was being done.
+        /// The attempted operation.
         what: String,
         /// `host:port` or socket.
         address: String,
-        /// The system's own words.
+        /// The operating system's message.
         cause: String,
     },
-    /// The deadline passed. The statement may still run in the server: see [`crate::MysqlClient::kill_abandoned`].
+    /// The deadline passed. The statement may still be running on the server.
     #[error("{what}: no answer within {after_ms} ms; mysqld may hang, be overloaded, or wait for a lock")]
     Timeout {
-        /// What was being done.
+        /// The attempted operation.
         what: String,
         /// The deadline, milliseconds.
         after_ms: u64,
     },
-    /// The account or its rights do not suffice.
+    /// The login failed, or the account lacks a privilege.
     #[error(
         "{what}: access denied (error {code}: {message}); check mysql.admin and mysql.passwd and the account's rights"
     )]
     AccessDenied {
-        /// What was being done.
+        /// The attempted operation.
         what: String,
         /// MySQL error number.
         code: u16,
-        /// The server's own words.
+        /// The server's message.
         message: String,
     },
-    /// The server has no connection left for us. It may be well otherwise.
+    /// The server has no free connection, but may otherwise be healthy.
     #[error(
         "{what}: mysqld has no free connection (error {code}); raise max_connections or close some clients"
     )]
     TooManyConnections {
-        /// What was being done.
+        /// The attempted operation.
         what: String,
         /// MySQL error number.
         code: u16,
@@ -48,27 +48,27 @@ pub enum SqlError {
     /// The server refused the statement.
     #[error("{what}: mysqld answered error {code} ({state}): {message}")]
     Server {
-        /// What was being done.
+        /// The attempted operation.
         what: String,
         /// MySQL error number.
         code: u16,
         /// SQLSTATE.
         state: String,
-        /// The server's own words.
+        /// The server's message.
         message: String,
     },
     /// The connection ended in the middle; whether the statement took effect is unknown.
     #[error("{what}: the connection to mysqld was lost ({cause}); check before repeating it")]
     Lost {
-        /// What was being done.
+        /// The attempted operation.
         what: String,
-        /// What is known of the cause.
+        /// The cause, as far as known.
         cause: String,
     },
-    /// This server, or this crate on purpose, does not do it.
+    /// The server or the client does not support the operation.
     #[error("{what}: not done: {why}")]
     Unsupported {
-        /// What was asked for.
+        /// The requested operation.
         what: String,
         /// Why not, and what to do instead.
         why: String,
@@ -78,7 +78,7 @@ pub enum SqlError {
         "{what}: cannot read the server's answer: {detail}; please report this with the server's version"
     )]
     Decode {
-        /// What was being done.
+        /// The attempted operation.
         what: String,
         /// The part of the answer that was not understood.
         detail: String,
@@ -96,7 +96,7 @@ impl SqlError {
         }
     }
 
-    /// The number and the server's own words, when it has refused a statement.
+    /// Returns the error number and message, if the server rejected a statement.
     pub fn answer(&self) -> Option<(u16, String)> {
         match self {
             Self::AccessDenied { code, message, .. } | Self::Server { code, message, .. } => {
@@ -111,7 +111,7 @@ impl SqlError {
         self.code() == Some(wanted)
     }
 
-    /// The session lives on after this error.
+    /// Returns whether the session is still usable.
     pub fn leaves_session_usable(&self) -> bool {
         matches!(
             self,
@@ -119,17 +119,17 @@ impl SqlError {
         )
     }
 
-    /// The server's answer is not understood.
+    /// Creates a [`SqlError::Decode`].
     pub fn decode(what: &str, detail: impl Into<String>) -> Self {
         Self::Decode { what: what.to_owned(), detail: detail.into() }
     }
 
-    /// It is not done.
+    /// Creates a [`SqlError::Unsupported`].
     pub fn unsupported(what: &str, why: impl Into<String>) -> Self {
         Self::Unsupported { what: what.to_owned(), why: why.into() }
     }
 
-    /// The connection has ended.
+    /// Creates a [`SqlError::Lost`].
     pub fn lost(what: &str, cause: impl Into<String>) -> Self {
         Self::Lost { what: what.to_owned(), cause: cause.into() }
     }

@@ -1,13 +1,13 @@
-//! A start command that fails: when it runs again, and when no more.
+//! The retry policy for a failed `leader-start-command`.
 //!
-//! What it should have done may be done by half. Most of them add an address, and adding it a second time fails
-//! whatever the first failure was: run for ever, they would only hide what was wrong at first.
+//! The command may have partly succeeded. Most commands add an IP address, which fails the second time, so unlimited
+//! retries would only hide the first error.
 
-/// Pauses before it runs again, milliseconds. What it asks (a cloud's interface, say) may be away for minutes.
-const PAUSES_MS: [u64; 5] = [5_000, 10_000, 20_000, 40_000, 80_000];
+/// A service that the command calls, such as a cloud API, may be down for minutes.
+const RETRY_DELAYS_MS: [u64; 5] = [5_000, 10_000, 20_000, 40_000, 80_000];
 
-/// What `ip address add` prints where the address is there, by its own versions and the kernel's.
-const IS_HERE: [&str; 3] =
+/// The errors of `ip address add` for an existing address, which vary by iproute2 and kernel version.
+const ADDRESS_EXISTS_ERRORS: [&str; 3] =
     ["RTNETLINK answers: File exists", "Address already assigned", "address already assigned"];
 
 /// The start command of one leadership.
@@ -26,7 +26,7 @@ enum End {
     GivenUp,
 }
 
-/// What follows a failure.
+/// The response to a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterFailure {
     /// The command runs again.
@@ -34,16 +34,16 @@ pub enum AfterFailure {
         /// The pause before that, milliseconds.
         pause_ms: u64,
     },
-    /// The address is here, by what the command printed: there is no more to gain.
+    /// The output shows that the address is already assigned, so a retry cannot help.
     AddressHere,
-    /// The command has failed often enough.
+    /// No retries are left.
     GivenUp,
 }
 
 impl StartCommand {
-    /// The command has failed. `why`: how it ended, and what it printed.
+    /// Records a failure. `why` has the command's exit status and output.
     pub fn on_failure(&mut self, why: &str) -> AfterFailure {
-        if IS_HERE.iter().any(|words| why.contains(words)) {
+        if ADDRESS_EXISTS_ERRORS.iter().any(|words| why.contains(words)) {
             self.end = Some(End::AddressHere);
             return AfterFailure::AddressHere;
         }
@@ -51,7 +51,7 @@ impl StartCommand {
             why.clone_into(&mut self.first);
         }
         self.failures += 1;
-        match PAUSES_MS.get(self.failures - 1) {
+        match RETRY_DELAYS_MS.get(self.failures - 1) {
             Some(pause_ms) => AfterFailure::Again { pause_ms: *pause_ms },
             None => {
                 self.end = Some(End::GivenUp);
@@ -60,7 +60,7 @@ impl StartCommand {
         }
     }
 
-    /// The command was given up, so nobody knows what of it is done.
+    /// Returns whether the retries are exhausted, which leaves the command's effect unknown.
     pub fn is_given_up(&self) -> bool {
         self.end == Some(End::GivenUp)
     }

@@ -1,11 +1,11 @@
-//! L5: whoever starts a member's server, it comes up closed, following nobody, and keeps its relay logs.
+//! L5: ensures that a member's server always starts read-only, without replication, and with its relay logs.
 //!
-//! What `SET PERSIST` has kept prevails over the option file and the command line alike. So the agent keeps these
-//! variables there itself, for the starts that are not its own; and before one of its own it corrects what is there.
+//! `SET PERSIST` overrides both the option file and the command line. The agent therefore persists these variables for
+//! starts by other programs, and corrects the persisted values before its own.
 
 use std::collections::BTreeMap;
 
-/// A variable under its names, newest first, with the value that a start must find.
+/// A variable's names, newest first, and its required value at startup.
 struct Startup {
     names: &'static [&'static str],
     value: &'static str,
@@ -16,41 +16,41 @@ const STARTUP: [Startup; 5] = [
     Startup { names: &["read_only"], value: ON },
     Startup { names: &["skip_replica_start", "skip_slave_start"], value: ON },
     Startup { names: &["relay_log_recovery"], value: OFF },
-    // A group that starts beside the agent opens its primary by itself. ON is the plugin's default.
+    // Group Replication would open its own primary. The plugin's default is ON.
     Startup { names: &["group_replication_start_on_boot"], value: OFF },
 ];
 const ON: &str = "ON";
 const OFF: &str = "OFF";
 
-/// What is to be persisted.
+/// A variable that must be persisted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ToPersist {
     /// The name of the variable.
     pub name: &'static str,
-    /// The value that a start must find.
+    /// The required value.
     pub value: &'static str,
-    /// The opposite is persisted: a restart would have brought it back.
+    /// The opposite value is persisted now, and would take effect at a restart.
     pub contradicted: bool,
 }
 
-/// All names of variables that matter here.
+/// Returns all names of the variables with a required startup value.
 pub fn startup_names() -> impl Iterator<Item = &'static str> {
     STARTUP.iter().flat_map(|startup| startup.names).copied()
 }
 
-/// The value that a start must find of this variable; `None` when any will do.
+/// Returns a variable's required startup value, if it has one.
 pub fn startup_value(name: &str) -> Option<&'static str> {
     STARTUP.iter().find(|startup| startup.names.contains(&name)).map(|startup| startup.value)
 }
 
-/// Whether MySQL reads this value of a switch as `to`.
+/// Returns whether MySQL reads the boolean `value` as `to`.
 pub fn is_switched(value: &str, to: &str) -> bool {
     let on = ["1", "ON", "TRUE", "YES"].iter().any(|word| value.eq_ignore_ascii_case(word));
     on == (to == ON)
 }
 
-/// What a server has yet to persist. `persisted`: those of [`startup_names`] that it knows, with what is persisted of
-/// each.
+/// Returns the variables to persist. `persisted` maps the [`startup_names`] that the server knows to their persisted
+/// values.
 pub fn to_persist(persisted: &BTreeMap<String, Option<String>>) -> Vec<ToPersist> {
     let missing = |startup: &Startup| {
         let known: Vec<_> =
@@ -58,7 +58,7 @@ pub fn to_persist(persisted: &BTreeMap<String, Option<String>>) -> Vec<ToPersist
         let (name, _) = known.first()?;
         let contradicted =
             known.iter().any(|(_, value)| value.is_some_and(|value| !is_switched(value, startup.value)));
-        // Two names of one variable: the server does not always keep both.
+        // The server does not always persist both names of a variable.
         let is_there = known.iter().any(|(_, value)| value.is_some());
         (contradicted || !is_there).then_some(ToPersist { name, value: startup.value, contradicted })
     };
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_persisted_or_otherwise_is_to_be() {
+    fn persists_missing_or_wrong_values() {
         assert_eq!(
             missing(&[
                 ("super_read_only", None),
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_of_two_names_is_persisted_once_under_the_newer_one_that_the_server_has() {
+    fn persists_newest_supported_alias() {
         assert_eq!(missing(&[("skip_slave_start", None)]), [("skip_slave_start", false)]);
         let both = |new, old| missing(&[("skip_replica_start", new), ("skip_slave_start", old)]);
         assert_eq!(both(None, None), [("skip_replica_start", false)]);

@@ -22,7 +22,7 @@ pub enum Step {
     CloseWrites,
     /// End application sessions (D1), so that clients look for the new primary.
     KillSessions,
-    /// Make the replication account right, outside the binlog.
+    /// Create or repair the replication account, without binary logging.
     EnsureAccount {
         /// The members that log in with it.
         members: Members,
@@ -37,9 +37,9 @@ pub enum Step {
     StopReplication,
     /// Forget the source (`RESET REPLICA ALL`).
     ForgetSource,
-    /// Wait until this much is applied.
+    /// Wait until a GTID set is applied.
     WaitApplied {
-        /// What must be applied.
+        /// The transactions to wait for.
         set: GtidSet,
     },
     /// Configure the source from nothing; needs both threads stopped and nothing unapplied.
@@ -52,7 +52,7 @@ pub enum Step {
         /// The source.
         source: SourceAddress,
     },
-    /// Wait until so many replicas that acknowledge are connected; a second at most.
+    /// Wait up to a second for semi-sync replicas to connect.
     AwaitReplicas {
         /// How many replicas are waited for (W).
         count: u32,
@@ -61,14 +61,14 @@ pub enum Step {
     SemiSyncSourceOn {
         /// How many acknowledgements a commit waits for (W).
         acknowledgements: u32,
-        /// C5: go on without, while no replica is connected.
+        /// C5: do not wait while no replica is connected.
         only_while_connected: bool,
     },
     /// Semi-sync source side off, on a drained read-only server only (D2).
     SemiSyncSourceOff,
     /// C5: semi-sync source side off on an open server, which lets waiting commits go on.
     StopWaiting,
-    /// D4: `offline_mode=1`: clients are sent away, commits that wait go on waiting.
+    /// D4: `offline_mode=1`, which disconnects clients while waiting commits keep waiting.
     GoOffline,
     /// `offline_mode=0`.
     GoOnline,
@@ -91,13 +91,12 @@ pub enum Step {
         /// The GTID of that transaction.
         gtid: Gtid,
     },
-    /// Write empty transactions with the GTIDs of what changed no rows on other members.
+    /// Write empty transactions with the GTIDs of other members' harmless transactions.
     WriteEmpties {
         /// The GTIDs of these transactions.
         gtids: GtidSet,
     },
-    /// Take transactions that this replica has written itself, and that change no rows, out of what its binary log is
-    /// said to have.
+    /// Remove this replica's harmless local transactions from its binary log's GTID state.
     ForgetOwn {
         /// Their GTIDs.
         gtids: GtidSet,
@@ -217,13 +216,13 @@ impl fmt::Display for Step {
     }
 }
 
-/// A set in few characters, for sentences.
+/// Formats a GTID set for a message, or only its size if it is long.
 pub fn brief(set: &GtidSet) -> String {
     let text = set.to_string();
     if text.len() <= 120 { text } else { format!("{} transactions", set.count()) }
 }
 
-/// As [`brief`], with the word before it: `the transactions …:1-5`, `121 transactions`.
+/// Like [`brief`], but always a noun phrase: `the transactions …:1-5`, `121 transactions`.
 pub fn named(set: &GtidSet) -> String {
     let text = brief(set);
     if text.ends_with("transactions") { text } else { format!("the transactions {text}") }
@@ -238,7 +237,7 @@ pub struct Planned {
     pub why: String,
 }
 
-/// The steps to take, in order, and what no step can repair.
+/// The steps to take, in order, and warnings about problems that no step repairs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
     /// The steps. The executor stops at the first that fails and asks for a new plan.
@@ -256,8 +255,7 @@ impl Plan {
         self.steps.iter().any(|planned| planned.step == *step)
     }
 
-    /// The first steps that are right whatever has happened to the server since it was observed (S3): sending clients
-    /// away and closing wait for no observation.
+    /// Keeps only the leading fencing steps, which are safe even if the observation is outdated (S3).
     pub fn without_observation(mut self) -> Plan {
         let keep = self.steps.iter().take_while(|planned| planned.step.is_fence()).count();
         self.steps.truncate(keep);

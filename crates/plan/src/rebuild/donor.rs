@@ -1,13 +1,13 @@
-//! Which member is the donor: a recent replica rather than the primary, and none that has possibly lost transactions,
-//! is behind or busy, or lacks what this node has.
+//! Chooses the donor of a rebuild, preferring a recent replica to the primary. A member is excluded if it is in doubt,
+//! lagging or busy, or lacks transactions of the recipient.
 
 use std::fmt;
 use xenon_gtid::GtidSet;
 
-/// A donor that lags more, seconds, has more to catch up than need be. The Go tool's bound, too.
+/// The donor's maximum lag, which limits the catch-up. The Go version of Xenon has the same limit.
 const LAG_MAX_S: u64 = 100;
 
-/// A member as it described itself.
+/// A possible donor's reported state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Candidate {
     /// The endpoint of its agent.
@@ -18,9 +18,9 @@ pub struct Candidate {
     pub alive: bool,
     /// The member is the leader.
     pub leads: bool,
-    /// The member follows for ever and never leads: nobody misses its speed.
+    /// The member never leads, so slowing it down does no harm.
     pub idle: bool,
-    /// `gtid_executed`: that is what a copy of the member has.
+    /// `gtid_executed`, which a copy would have.
     pub executed: GtidSet,
     /// The part of the leader's `gtid_purged` that the member lacks: a copy of it could never replicate.
     pub lacked_purged: GtidSet,
@@ -32,7 +32,7 @@ pub struct Candidate {
     pub unapplied: u64,
     /// S3: why it may lack what it has acknowledged.
     pub possible_loss: Option<String>,
-    /// What the member is busy with: a rebuild or backup of its own, or a copy that it serves to another.
+    /// The member's running rebuild, backup or outgoing copy.
     pub busy: Option<String>,
     /// `@@version` of its server.
     pub version: String,
@@ -45,7 +45,7 @@ pub struct Candidate {
 pub struct Recipient {
     /// The endpoint of its agent.
     pub id: String,
-    /// What it had received when it was observed last, without what is errant; empty when its data is lost.
+    /// Its last observed received set, without errant transactions; empty if its data is lost.
     pub received: GtidSet,
     /// The version of its mysqld; empty when not known.
     pub version: String,
@@ -53,7 +53,7 @@ pub struct Recipient {
     pub failed_donor: Option<String>,
 }
 
-/// Nobody can be copied from.
+/// No member can be the donor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoDonor {
     /// Each member, with the reason.
@@ -70,7 +70,7 @@ impl fmt::Display for NoDonor {
     }
 }
 
-/// A server by its `@@version`: `MySQL 9.7.4`, `MariaDB 10.11.19`.
+/// Formats `@@version` for messages: `MySQL 9.7.4`, `MariaDB 10.11.19`.
 pub fn server_name(version: &str) -> String {
     match version.split_once("-MariaDB") {
         Some((number, _)) => format!("MariaDB {number}"),
@@ -78,7 +78,7 @@ pub fn server_name(version: &str) -> String {
     }
 }
 
-/// `8.0`, `8.4`, `9.7`: the servers' own CLONE copies within one series only.
+/// Returns the release series, such as `8.4`. CLONE works only within one series.
 pub fn series(version: &str) -> &str {
     let mut dots = version.match_indices('.').map(|(at, _)| at);
     match (dots.next(), dots.next()) {
@@ -87,9 +87,9 @@ pub fn series(version: &str) -> &str {
     }
 }
 
-/// The servers' own CLONE copies from one to the other: within a series, and before 8.0.37 within a point release.
-/// What is not known is left to the servers.
-pub(super) fn clones(donor: &str, recipient: &str) -> bool {
+/// Returns whether CLONE supports these versions: the same series, and before 8.0.37 the same point release. The
+/// servers check unknown versions themselves.
+pub(super) fn can_clone(donor: &str, recipient: &str) -> bool {
     let point = |version: &str| -> Option<u32> {
         version.split(['.', '-', '+']).nth(2).and_then(|number| number.parse().ok())
     };
@@ -151,11 +151,11 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
     None
 }
 
-/// The best one: an idle node, then the replica with the least left to apply, the primary only when there is nobody
-/// else. `from` is checked against the same conditions.
+/// Chooses an idle node, then the replica with the least lag, and the primary only as a last resort. A donor named in
+/// `from` must meet the same conditions.
 ///
 /// # Errors
-/// Nobody can: with each one's reason.
+/// No member qualifies. The error has the reason for each.
 pub fn choose<'a>(
     candidates: &'a [Candidate],
     recipient: &Recipient,
@@ -183,11 +183,11 @@ pub fn choose<'a>(
     best.ok_or(NoDonor { reasons })
 }
 
-/// Lower is better. One that CLONE cannot copy from needs a tool on both hosts.
+/// Lower is better. A donor that CLONE does not support would need a backup tool on both hosts.
 fn rank<'a>(candidate: &'a Candidate, recipient: &Recipient) -> (bool, bool, bool, bool, u64, u64, &'a str) {
     let lag = candidate.lag_s.unwrap_or(0);
     (
-        !clones(&candidate.version, &recipient.version),
+        !can_clone(&candidate.version, &recipient.version),
         recipient.failed_donor.as_ref() == Some(&candidate.id),
         candidate.leads,
         !candidate.idle,

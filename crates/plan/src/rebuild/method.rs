@@ -1,6 +1,6 @@
-//! How a copy is made: by the servers themselves, by a tool's stream, or logically.
+//! Chooses the copy method of a rebuild: CLONE, a backup tool's stream, or a logical copy.
 
-use super::donor::{clones, series, server_name};
+use super::donor::{can_clone, series, server_name};
 use serde::{Deserialize, Serialize};
 
 /// How data is copied from one node to another.
@@ -20,7 +20,7 @@ pub enum CopyMethod {
 }
 
 impl CopyMethod {
-    /// As the command line has it.
+    /// Returns the command-line value.
     pub fn word(self) -> &'static str {
         match self {
             CopyMethod::Clone => "clone",
@@ -31,7 +31,7 @@ impl CopyMethod {
     }
 }
 
-/// What is known of a tool on one host.
+/// The availability of a backup tool on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ToolSeen {
     /// The tool: never [`CopyMethod::Clone`].
@@ -59,7 +59,7 @@ fn is_mariadb(version: &str) -> bool {
     version.contains("MariaDB")
 }
 
-/// Why the tool never copies such a server.
+/// Returns why a method does not support this server family.
 fn unfit(way: CopyMethod, server: &str) -> Option<String> {
     match way {
         CopyMethod::Mariabackup if !server.is_empty() && !is_mariadb(server) => Some(format!(
@@ -77,8 +77,8 @@ fn unfit(way: CopyMethod, server: &str) -> Option<String> {
     }
 }
 
-/// Percona's rule: 2.4 copies 5.7, 8.0 copies 8.0, and 8.4 copies 8.4; the release after an innovation release copies that, too. MariaDB's:
-/// its tool copies its own series.
+/// Checks the tool's version. XtraBackup 2.4 copies 5.7, 8.0 copies 8.0 and 8.4 copies 8.4; an innovation release is
+/// also supported by its successor. mariabackup copies its own series.
 fn tool_suits(way: CopyMethod, tool: &str, server: &str) -> bool {
     if way == CopyMethod::Clone || server.is_empty() {
         return true;
@@ -103,7 +103,7 @@ fn predates_server(tool: &str, server: &str) -> bool {
     matches!((patch(tool), patch(server)), (Some(tool @ 22..=33), Some(server)) if tool < server)
 }
 
-/// Why `side` cannot copy this way; `None` when it can.
+/// Returns why `side` cannot use this method, or `None` if it can.
 fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
     let id = &side.id;
     if way == CopyMethod::Clone {
@@ -136,7 +136,7 @@ fn objections(way: CopyMethod, donor: &Side, recipient: &Side) -> Vec<String> {
     if let Some(why) = unfit(way, server) {
         return vec![why];
     }
-    let apart = (way == CopyMethod::Clone && !clones(&donor.version, &recipient.version)).then(|| {
+    let apart = (way == CopyMethod::Clone && !can_clone(&donor.version, &recipient.version)).then(|| {
         format!(
             "MySQL {} does not copy MySQL {}: before 8.0.37 CLONE wants the same point release",
             recipient.version, donor.version
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lacking_is_said_of_each_host() {
+    fn reports_missing_tools_per_host() {
         let (donor, here) = (side("d", "9.7.4", None), side("r", "9.7.4", None));
         let why = choose_way(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("none");
         assert!(why.contains("d: xtrabackup is not") && why.contains("r: xtrabackup is not"), "{why}");
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn each_tool_has_its_servers() {
+    fn tools_must_match_server_family() {
         let (donor, here) = (side("d", "9.7.4", None), side("r", "9.7.4", None));
         let why = choose_way(Some(CopyMethod::Mariabackup), &donor, &here).expect_err("MySQL");
         assert!(why.contains("MariaDB only") && !why.contains("install"), "{why}");
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn perconas_rule_of_versions() {
+    fn xtrabackup_must_match_server_series() {
         let suits = |tool, server| tool_suits(CopyMethod::Xtrabackup, tool, server);
         assert!(suits("8.0.35-30", "8.0.36-28") && suits("9.1.0-1", "9.0.1") && suits("x", "8.0.1"));
         assert!(suits("2.4.29", "5.7.44-log") && !suits("2.4.29", "8.0.36") && !suits("8.0.35-30", "5.7.44"));

@@ -1,4 +1,4 @@
-//! What an agent rebuilds by itself, and when it may.
+//! W5: decides when a node needs an automatic rebuild, and when the cluster can allow one.
 
 use crate::faults::Folder;
 use crate::follow::{has_diverged, lacks_purged};
@@ -7,38 +7,38 @@ use crate::step::brief;
 use std::fmt;
 use xenon_gtid::GtidSet;
 
-/// Pauses before the tries, seconds. After the last one an operator is asked.
-const PAUSES_S: [u64; 6] = [0, 5, 20, 60, 300, 900];
-/// What an operator has asked for is tried so often, while he waits.
-const TRIES_BY_HAND: u32 = 3;
-/// Room beyond the donor's data, bytes and part: it grows while it is copied.
-const ROOM_LEAST: u64 = 128 << 20;
-const ROOM_PART: u64 = 20;
+/// The delay before each attempt. After the last one, an operator must act.
+const RETRY_DELAYS_S: [u64; 6] = [0, 5, 20, 60, 300, 900];
+/// Manual rebuilds get fewer attempts, because the operator is waiting.
+const MANUAL_ATTEMPTS_MAX: u32 = 3;
+/// The free-space margin, as a minimum and a fraction, because the donor's data grows during the copy.
+const MARGIN_MIN_BYTES: u64 = 128 << 20;
+const MARGIN_DIVISOR: u64 = 20;
 
-/// Why a node cannot come back as it is.
+/// The reason why a node cannot rejoin with its own data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Need {
-    /// F2: it has what the leader lacks.
+    /// F2: the node has transactions that the leader lacks.
     Invalid {
         /// The errant transactions.
         errant: GtidSet,
     },
-    /// The data folder is empty, or nothing in it outlives the process.
+    /// The data directory is empty, or will not survive the process.
     DataLost {
-        /// How that shows.
+        /// The symptom.
         why: String,
     },
-    /// S3: its tables may lack what its GTID set has.
+    /// S3: tables may lack rows that the GTID set includes.
     RowsLost {
-        /// What has happened to them.
+        /// The cause.
         why: String,
     },
-    /// It has all GTIDs, and lacks databases or tables that the primary has.
+    /// The node has all GTIDs, but lacks databases or tables of the primary.
     Unlogged {
         /// Their names.
         names: String,
     },
-    /// The leader's binary log does not go on from what it has.
+    /// The leader's binary log does not continue from the node's position.
     CannotFollow {
         /// The error that its receiver has stopped with.
         error: String,
@@ -64,7 +64,7 @@ impl fmt::Display for Need {
 }
 
 impl Need {
-    /// What this node needs, by what was observed. `lost_rows`: why its tables may lack what its GTID set has.
+    /// Returns why the observed node needs a rebuild, if it does. `lost_rows` explains possibly missing rows.
     pub fn of(
         folder: &Folder,
         server: Option<&ServerState>,
@@ -78,7 +78,7 @@ impl Need {
             Folder::Missing => {
                 return Some(Need::DataLost { why: "its data folder holds no data".to_owned() });
             }
-            // It exists, and whoever has moved it may bring it back.
+            // The data still exists and may be moved back.
             Folder::Moved(_) => return None,
             Folder::Unknown | Folder::Right => {}
         }
@@ -97,8 +97,8 @@ impl Need {
         stays.then(|| Need::CannotFollow { error: error.clone() })
     }
 
-    /// So long it must last before something is done, seconds: a disk may be mounted late, and a node that has what
-    /// the leader lacks may be repaired by less than a rebuild (W1).
+    /// Returns the grace period in seconds. A disk may be mounted late, and a rewind may remove errant transactions
+    /// (W1).
     pub fn patience_s(&self) -> u64 {
         match self {
             Need::Invalid { .. } => 10,
@@ -109,7 +109,7 @@ impl Need {
     }
 }
 
-/// What a node sees of its cluster before it gives up its data.
+/// A node's view of the cluster before its data is replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterSeen {
     /// An elected leader answers. Its server is open for writes, or waits for a replica to acknowledge.
@@ -120,7 +120,7 @@ pub struct ClusterSeen {
     pub data_voters: usize,
     /// This node is one of the voters with data.
     pub is_voter: bool,
-    /// It follows, and its acknowledgements are counted on: an operator may want a node rebuilt that is well.
+    /// The node replicates and acknowledges, as when an operator rebuilds a healthy node.
     pub acknowledges: bool,
     /// The node's receiver cannot run until a repair, and its position is known. The node acknowledges nothing new.
     pub cannot_receive: bool,
@@ -183,7 +183,7 @@ pub fn permit(seen: &ClusterSeen) -> Result<Permit, Denial> {
         return Err(Denial::NoLeader);
     }
     let (healthy, majority) = (seen.healthy_others, seen.data_voters / 2 + 1);
-    // A majority without this node; of two, the primary, which is in every majority (C5).
+    // Require a majority without this node. With two voters the primary suffices: it is in every majority (C5).
     let needed = if seen.is_voter { seen.data_voters.div_ceil(2) } else { majority };
     if seen.acknowledges && seen.data_voters > 2 && (needed..majority).contains(&healthy) {
         Err(Denial::CommitsWouldWait { healthy, needed: majority })
@@ -196,15 +196,15 @@ pub fn permit(seen: &ClusterSeen) -> Result<Permit, Denial> {
     }
 }
 
-/// Seconds to wait before the try with this number, counted from 1; `None`: no more tries.
+/// Returns the delay in seconds before attempt `number`, counted from 1, or `None` if no attempt is left.
 pub fn pause_before_try_s(number: u32, automatic: bool) -> Option<u64> {
-    if !automatic && number > TRIES_BY_HAND {
+    if !automatic && number > MANUAL_ATTEMPTS_MAX {
         return None;
     }
-    PAUSES_S.get(usize::try_from(number.checked_sub(1)?).ok()?).copied()
+    RETRY_DELAYS_S.get(usize::try_from(number.checked_sub(1)?).ok()?).copied()
 }
 
-/// Bytes that must be free for a copy of so much data.
+/// Returns the free space, in bytes, that a copy of this size needs.
 pub fn room_needed(data_bytes: u64) -> u64 {
-    data_bytes.saturating_add((data_bytes / ROOM_PART).max(ROOM_LEAST))
+    data_bytes.saturating_add((data_bytes / MARGIN_DIVISOR).max(MARGIN_MIN_BYTES))
 }

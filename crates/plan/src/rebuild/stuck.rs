@@ -1,42 +1,41 @@
-//! A copy that is in its place, and a node that does not follow with it: when no more waiting helps.
+//! Decides when to stop waiting for a rebuilt node that does not replicate.
 
 use super::Need;
 use std::fmt;
 
-/// Replication that has stopped is started again every few seconds, and its cause may be repaired meanwhile, seconds.
-const REPLICATION_S: u64 = 60;
-/// Disabled and enabled again by a careful operator, seconds.
-const OUT_S: u64 = 5;
+/// Stopped replication is retried every few seconds, and the cause may be fixed meanwhile.
+const REPLICATION_TIMEOUT_S: u64 = 60;
+/// Allows an operator to disable the node briefly.
+const DISABLED_TIMEOUT_S: u64 = 5;
 
-/// Why a node will not follow with its copy, however long it is waited for.
+/// The reason why a rebuilt node does not follow the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stuck {
     /// The node would have to be rebuilt again.
     Needs(Need),
-    /// mysqld ends again and again; the warning as it is shown.
+    /// mysqld crashes repeatedly. Holds the warning.
     CrashLoop(String),
     /// A transaction cannot be applied: the server's error.
     Applier(String),
-    /// The primary does not let its receiver in, or is not reached by it, though the leader is heard: the server's
-    /// error.
+    /// The leader is heard, but the receiver cannot reach or log in to the primary. Holds the server's error.
     Receiver(String),
     /// The node was removed from the cluster, or disabled.
     Out,
 }
 
 impl Stuck {
-    /// So long it must last before the rebuild is given up for it, seconds.
+    /// Returns how many seconds the condition must last before the rebuild is aborted.
     pub fn patience_s(&self) -> u64 {
         match self {
             Stuck::Needs(need) => need.patience_s(),
             Stuck::CrashLoop(_) => 0,
-            Stuck::Applier(_) | Stuck::Receiver(_) => REPLICATION_S,
-            Stuck::Out => OUT_S,
+            Stuck::Applier(_) | Stuck::Receiver(_) => REPLICATION_TIMEOUT_S,
+            Stuck::Out => DISABLED_TIMEOUT_S,
         }
     }
 
-    /// Another copy may do better. One that an applier stops on came from data that differs, and the next would, too;
-    /// and what keeps a receiver out is not in the copy.
+    /// Returns whether another copy may help. An applier error means that the donor's data differs, and a connection
+    /// error is unrelated to the copy.
     pub fn may_repeat(&self) -> bool {
         matches!(self, Stuck::Needs(_) | Stuck::CrashLoop(_))
     }

@@ -1,17 +1,15 @@
-//! A server with the `server_uuid` of another one, for its data folder or its whole host was copied.
-//!
-//! What each of the two has written bears the same GTIDs, so that no comparison tells their rows apart (F2, V3).
+//! Detects a duplicate `server_uuid`, caused by copying a data directory or a host. Both servers then assign the same
+//! GTIDs to different transactions, which no comparison can detect (F2, V3).
 
 use xenon_gtid::Uuid;
 
-/// The `server_uuid` that both have, and the node of the other server.
+/// The duplicate `server_uuid` and the other node that has it, once detected.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Twin(Option<(Uuid, String)>);
 
 impl Twin {
-    /// After an observation of the server here, while `leader` is followed: its name and the `server_uuid` of its
-    /// server. That is remembered until the server here has another one: when it comes to an election, the leader is
-    /// gone.
+    /// Compares the local UUID with the leader's. A match is remembered until the local UUID changes, because the
+    /// leader is gone by the time of an election.
     pub fn note(&mut self, own: Uuid, leader: Option<(&str, Uuid)>) {
         if self.0.as_ref().is_some_and(|(uuid, _)| *uuid != own) {
             self.0 = None;
@@ -37,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copied_server_does_not_lead_though_the_other_one_is_gone() {
+    fn duplicate_uuid_is_remembered_without_leader() {
         let uuid = |last: u8| format!("3e11fa47-71ca-11e1-9e33-c80aa942956{last}").parse().expect("a uuid");
         let mut twin = Twin::default();
         twin.note(uuid(1), Some(("db1:8801", uuid(2))));

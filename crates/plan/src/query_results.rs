@@ -1,4 +1,4 @@
-//! What the MySQL client returns, as plain values that decisions are made of.
+//! Query results of the MySQL client, as plain values for the planner.
 
 use crate::account::Repair;
 use serde::{Deserialize, Serialize};
@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// Where a server keeps its logs, as it said when it was last seen alive. To be kept by the caller, across its own
-/// restarts, and renewed from time to time: `gtid_purged` grows, though what it gains from the purging of files is in
-/// the later files, too.
+/// A server's log locations, for reading the files while it is down. The caller saves them across its restarts and
+/// refreshes them periodically: `gtid_purged` grows, although later files also list what was purged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPaths {
     /// `@@datadir`.
@@ -17,28 +16,28 @@ pub struct LogPaths {
     pub binlog_index: Option<PathBuf>,
     /// `@@relay_log_index`, the list of relay log files of the default channel.
     pub relay_log_index: PathBuf,
-    /// `@@log_replica_updates`: what a replica applies is in its binary log.
+    /// `@@log_replica_updates`: applied transactions are written to the binary log.
     pub log_replica_updates: bool,
     /// The default channel has a source, so there must be relay logs.
     pub follows: bool,
-    /// `@@gtid_purged`: what the server has executed and does not have in its binary log.
+    /// `@@gtid_purged`: the executed transactions that are not in the binary log.
     pub purged: GtidSet,
-    /// `@@server_uuid`; `None` when it is not known: then whose folder it is is not checked.
+    /// `@@server_uuid`. If it is unknown, the identity of the data directory is not checked.
     pub server_uuid: Option<Uuid>,
 }
 
-/// What does not change while a server runs.
+/// A server's directories, which do not change while it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServerPaths {
     /// `@@datadir`.
     pub data: PathBuf,
-    /// The folder of its binlog; `None` without one.
+    /// The binlog directory; `None` without a binlog.
     pub binlog: Option<PathBuf>,
-    /// The folder of its redo log.
+    /// The redo log directory.
     pub redo: Option<PathBuf>,
 }
 
-/// What came of a round of purging.
+/// The result of one round of binlog purging.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Purged {
     /// How many files were purged.
@@ -51,59 +50,58 @@ pub struct Purged {
     pub files_left: u64,
     /// Their size, bytes.
     pub bytes_left: u64,
-    /// What kept the oldest file that had to stay, the newest ones aside: somebody lacks some of it.
+    /// The transactions that kept the oldest purge candidate, because a member lacks some of them.
     pub blocked: Option<GtidSet>,
-    /// Files are kept that nobody lacks, since they are younger than this, seconds.
+    /// The minimum age in seconds, if files were kept only because they are younger.
     pub young: Option<u64>,
-    /// The server purged by itself until now, by age: that was switched off.
+    /// This round disabled the server's own binlog expiry.
     pub stopped_expiry: bool,
 }
 
-/// A place in a binary log, as `SHOW BINARY LOG STATUS` names it.
+/// A binary log position, as in `SHOW BINARY LOG STATUS`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BinlogPlace {
-    /// The file's name, without folder.
+    /// The file name, without its directory.
     pub file: String,
     /// Offset in it, bytes.
     pub position: u64,
 }
 
-/// Where the transactions are looked for.
+/// The part of the binary log to search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Search {
-    /// From here on: what a server has written since it was observed.
+    /// From this position, which covers the writes since an observation.
     Since(BinlogPlace),
     /// In all files that can have them, the newest first.
     Everywhere,
 }
 
-/// What was found of the transactions that were asked for. Those that are in neither set are not in the binary log, or
-/// not within the limits.
+/// The classification of the requested transactions. Those in neither set were not found within the search limits.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Judged {
     /// Transactions that change no rows.
     pub harmless: GtidSet,
     /// Transactions that change rows, or of which that is not known.
     pub others: GtidSet,
-    /// Of `others`, what the server wrote itself and people do to set a server up: accounts, and whatever is older in
-    /// the log than the first transaction of another server's.
+    /// The local setup transactions among `others`: account changes, and anything logged before the first transaction
+    /// from another server.
     pub set_up: GtidSet,
 }
 
-/// What sessions and appliers are doing that write.
+/// The state of the sessions and appliers that write.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Committing {
     /// Sessions that are in the middle of a commit.
     pub sessions: BTreeSet<u64>,
-    /// Other sessions wait for a lock that somebody has on all writes.
+    /// Other sessions wait for a global lock that blocks writes.
     pub locked_out: bool,
 }
 
 /// The outcome of a check of the replication account.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Ensured {
-    /// What was repaired; nothing when all was right.
+    /// The repairs that were made.
     pub repaired: Vec<Repair>,
-    /// What could not be repaired, and what an operator can do about it.
+    /// The failed repairs, with advice for the operator.
     pub warnings: Vec<String>,
 }

@@ -1,13 +1,13 @@
-//! S3: what a server may have lost when it ended without a shutdown.
+//! S3: determines whether an unclean shutdown may have lost rows or GTIDs.
 
 use crate::observation::RedoSync;
 use crate::rewind::RunHistory;
 
-/// Why the tables of a server that has not ended in order may lack what its GTID set has, or the other way round;
-/// `None` when they cannot. `boot`: the boot of the host in which it is started again.
+/// Returns why tables and GTID set may disagree after an unclean shutdown, or `None` if they cannot. `boot` is the
+/// host's current boot ID.
 ///
-/// The binary log and the redo log are two files. Where one of them is behind the other, no recovery notices it, and
-/// no replication brings it back: a transaction that is in the GTID set is never applied again.
+/// Crash recovery does not notice that the binary log or the redo log has lost commits which the other has. Replication
+/// cannot repair that, because it skips transactions that are in the GTID set.
 pub fn lost_rows(history: &RunHistory, boot: Option<&str>) -> Option<String> {
     let host_ended = history.boot.as_deref() != boot;
     let commits = history.commits?;
@@ -28,20 +28,19 @@ pub fn lost_rows(history: &RunHistory, boot: Option<&str>) -> Option<String> {
     }
 }
 
-/// I4: whether a server may have forgotten GTIDs that it gave out, and that others have: it would give them out again,
-/// and those that have them would skip what is new. `history`: its last run, if anything is known of it; it did not
-/// end in order.
+/// I4: returns whether a crashed server may have lost GTIDs that its replicas have. It would reuse them, and the
+/// replicas would skip the new transactions. `history` describes the crashed run, if known.
 pub fn forgot_numbers(history: Option<&RunHistory>, boot: Option<&str>) -> bool {
     let Some(history) = history else { return true };
     let has_synced = history.commits.map_or(history.synced, |commits| commits.binlog);
     !has_synced && history.boot.as_deref() != boot
 }
 
-/// I4: why the rows of this replica are not those of its source under the same GTIDs; reported by the source, which
-/// compares what it has and what it is committing with what its replica has.
+/// I4: recognizes the source's error for a replica that has more of its GTIDs than it has executed or is committing.
+/// The same GTIDs may then stand for different rows.
 pub fn numbers_given_out_twice(receiver_error: &str) -> Option<&'static str> {
-    let is_told = receiver_error.contains("1236") && receiver_error.contains("has more GTIDs than the");
-    is_told.then_some(
+    let is_reported = receiver_error.contains("1236") && receiver_error.contains("has more GTIDs than the");
+    is_reported.then_some(
         "it has transactions that the primary had written and has lost, as after a loss of power with sync_binlog \
          other than 1, and whose GTIDs it gives to others",
     )
@@ -53,7 +52,7 @@ mod tests {
     use crate::observation::CommitSync;
 
     #[test]
-    fn numbers_are_forgotten_with_the_end_of_an_unsynced_binary_log() {
+    fn reboot_loses_gtids_of_unsynced_binlog() {
         let ran = |binlog: bool| RunHistory {
             commits: Some(CommitSync { binlog, redo: RedoSync::Synced }),
             boot: Some("a".to_owned()),
@@ -62,7 +61,7 @@ mod tests {
         assert!(forgot_numbers(Some(&ran(false)), Some("b")) && forgot_numbers(None, Some("b")));
         assert!(!forgot_numbers(Some(&ran(false)), Some("a")), "the host still had them");
         assert!(!forgot_numbers(Some(&ran(true)), Some("b")));
-        // Noted by an agent that knew no more.
+        // An older agent recorded only `synced`.
         let noted = |synced: bool| RunHistory { synced, boot: Some("a".to_owned()), ..RunHistory::default() };
         assert!(
             forgot_numbers(Some(&noted(false)), Some("b")) && !forgot_numbers(Some(&noted(true)), Some("b"))
@@ -70,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_says_that_it_has_lost_what_its_replica_has() {
+    fn recognizes_replica_with_more_gtids() {
         let error = |what: &str| {
             format!("Got fatal error 1236 from source when reading data from binary log: '{what}'")
         };
@@ -84,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_takes_depends_on_what_was_synced_and_on_what_has_crashed() {
+    fn row_loss_depends_on_sync_settings_and_reboot() {
         let (same, other) = (Some("a"), Some("b"));
         for (binlog, redo, boot, is_lost) in [
             (true, RedoSync::Synced, other, false),

@@ -1,4 +1,4 @@
-//! F3: a server that is to be closed, was seen closed, and is found open.
+//! F3: detects that a server which must stay read-only was made writable.
 
 use crate::observation::ServerState;
 use crate::role::DesiredRole;
@@ -10,12 +10,12 @@ pub struct ClosedWatch {
 }
 
 impl ClosedWatch {
-    /// The role has changed: whoever opened it until now may have been right.
+    /// Resets the watch after a role change, because the previous role may have allowed writes.
     pub fn on_role(&mut self) {
         self.seen_closed = false;
     }
 
-    /// Takes in an observation, and says whether somebody has opened the server since an earlier one.
+    /// Processes an observation, and returns whether the server was made writable since the previous one.
     pub fn on_observation(&mut self, role: &DesiredRole, server: &ServerState) -> bool {
         let to_be_closed = matches!(
             role,
