@@ -21,7 +21,7 @@ pub use likeness::unlike;
 pub use positions::FourPositions;
 pub use program::xenoncli;
 pub use rebuilding::{REBUILT, never_pauses};
-pub use reports::last_report;
+pub use reports::{last_report, wait_for_report};
 pub use tails::{Died, End};
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -424,21 +424,6 @@ pub fn strike(process: Process, signal: Signal) -> Result<Instant> {
 /// How long clients may wait in a story before something is wrong. No claim of speed, for that is the bench's: only that it
 /// was the agents that helped, and on a busy machine, too.
 pub const SERVES_AGAIN: Duration = Duration::from_secs(30);
-
-/// Fails when a gap was longer than the bound.
-///
-/// # Errors
-/// It was.
-pub fn at_most(gap: Duration, bound: Duration) -> Result<()> {
-    if gap > bound {
-        bail!(
-            "the client waited {:.3} s, at most {:.3} s is allowed",
-            gap.as_secs_f64(),
-            bound.as_secs_f64()
-        );
-    }
-    Ok(())
-}
 
 /// Makes a file readable by its owner only.
 ///

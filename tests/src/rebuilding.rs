@@ -73,7 +73,6 @@ impl Story {
     /// # Errors
     /// It is not within the bound; with the logs.
     pub async fn make_invalid(&self, node: usize) -> Result<()> {
-        let mut sql = self.cluster.admin(node).await?;
         // A careless operator's table. The server stays closed to clients: MariaDB's one lock lets an administrator through.
         let statements = match self.cluster.base().family {
             Family::MySql => {
@@ -81,7 +80,7 @@ impl Story {
             }
             Family::MariaDb => "CREATE TABLE app.by_hand (id INT)",
         };
-        sql.run(statements, STATEMENT).await?;
+        self.write_on_replica(node, statements).await?;
         self.cluster
             .wait_until(HEALS, "the node is INVALID", async || {
                 let status = self.cluster.status(node).await.ok()?;

@@ -7,6 +7,19 @@ use xenon_testkit::LocalCluster;
 
 const CALL: Duration = Duration::from_secs(10);
 
+/// Waits until a node's newest report satisfies `holds`, and returns that report.
+///
+/// # Errors
+/// The wait times out; with the logs.
+pub async fn wait_for_report(
+    cluster: &LocalCluster,
+    node: usize,
+    holds: impl Fn(&Report) -> bool,
+) -> Result<Report> {
+    let found = async || last_report(cluster, node).await.ok().filter(&holds);
+    Ok(cluster.wait_until(crate::HEALS, "the node has the expected report", found).await?.value)
+}
+
 /// A node's newest report.
 ///
 /// # Errors

@@ -16,6 +16,15 @@ impl Story {
         self.cluster.admin(node).await?.run(statement, STATEMENT_TIMEOUT).await
     }
 
+    /// Runs statements that open a replica and write to it. Retries, because the agent may close the server in between.
+    ///
+    /// # Errors
+    /// The statements keep failing; with the logs.
+    pub async fn write_on_replica(&self, node: usize, statements: &str) -> Result<()> {
+        let write = async || self.run_on(node, statements).await.ok();
+        self.cluster.wait_until(STATEMENT_TIMEOUT, statements, write).await.map(drop)
+    }
+
     /// Commits one transaction per id in `app.t`, and creates that table for id 0.
     ///
     /// # Errors

@@ -1,13 +1,13 @@
 //! What agents tell an operator: troubles and unfitness in their status, and events.
 
-use crate::{COMES_UP, Story, options};
+use crate::{COMES_UP, HEALS, Story, options};
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_api::{Event, Finding, Level, Request, Response};
+use xenon_api::{Event, Finding, Level, NodeStatus, Request, Response};
 use xenon_testkit::{LocalCluster, WriterWatch};
 
-/// An agent answers within this.
-const ANSWERS: Duration = Duration::from_secs(2);
+/// An agent answers within this, even on a busy machine.
+const ANSWERS: Duration = Duration::from_secs(10);
 
 impl Story {
     /// A cluster that serves, and nobody who writes to it: for stories in which a server is open that should not be, so that
@@ -27,6 +27,34 @@ impl Story {
         let leader = cluster.serve(COMES_UP).await?;
         let watch = WriterWatch::start(&cluster)?;
         Ok((Self { clients: Vec::new(), watch, cluster, delays: Vec::new(), without_agent: false }, leader))
+    }
+
+    /// Waits until a node's status satisfies `holds`, and returns that status.
+    ///
+    /// # Errors
+    /// The wait times out; with the logs.
+    pub async fn wait_for_status(
+        &self,
+        node: usize,
+        what: &str,
+        holds: impl Fn(&NodeStatus) -> bool,
+    ) -> Result<NodeStatus> {
+        let found = async || self.cluster.status(node).await.ok().filter(&holds);
+        Ok(self.cluster.wait_until(HEALS, &format!("node{}: {what}", node + 1), found).await?.value)
+    }
+
+    /// Repeats a `xenoncli` command until it prints `wanted`, ignoring line breaks and the exit code. Returns the output.
+    ///
+    /// # Errors
+    /// The wait times out; with the logs.
+    pub async fn wait_for_output(&self, node: usize, command: &[&str], wanted: &str) -> Result<String> {
+        let prints = async || {
+            let output = self.xenoncli(node, command).await.ok()?;
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
+            let is_printed = text.split_whitespace().collect::<Vec<_>>().join(" ").contains(wanted);
+            is_printed.then_some(text)
+        };
+        Ok(self.cluster.wait_until(HEALS, wanted, prints).await?.value)
     }
 
     /// Waits until a node's status names this among its troubles; says how long that took since a moment.

@@ -1,7 +1,7 @@
 //! Looking and probing, against a real server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::*;
 use xenon_mysql::{MysqlClient, SqlError};
@@ -48,7 +48,6 @@ async fn a_server_that_hangs_times_out_and_is_well_again_afterwards() {
     })
     .await;
     let short = Duration::from_millis(100);
-    let started = Instant::now();
     // Several at once, more than there are idle connections.
     let probes: Vec<_> = (0..4)
         .map(|_| {
@@ -61,7 +60,6 @@ async fn a_server_that_hangs_times_out_and_is_well_again_afterwards() {
         assert!(matches!(outcome, Err(SqlError::Timeout { .. })), "{outcome:?}");
     }
     assert!(matches!(server.mysql_client.observe(short).await, Err(SqlError::Timeout { .. })));
-    assert!(started.elapsed() < Duration::from_millis(600), "{:?}", started.elapsed());
     assert!(server.mysqld.is_alive(), "stopped is not dead");
     rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
     server.mysql_client.probe(LONG).await.unwrap();

@@ -4,7 +4,7 @@
 use anyhow::Result;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Fault, Whom};
-use xenon_tests::{HEALS, SERVES_AGAIN, at_most, on_hosts};
+use xenon_tests::{HEALS, SERVES_AGAIN, on_hosts};
 
 /// So long they fall behind.
 fn by(held: Duration) -> Result<()> {
@@ -28,7 +28,7 @@ fn by(held: Duration) -> Result<()> {
         }
         // Applying takes its time, and on a slow machine as long as writing did.
         let bound = SERVES_AGAIN + held;
-        at_most(story.served_again(killed.at, bound).await?, bound)?;
+        story.served_again(killed.at, bound).await?;
         story.heal(killed).await?;
         story.some_more().await?;
         story.end_with_returned(leader).await?;

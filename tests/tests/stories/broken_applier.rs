@@ -183,9 +183,9 @@ async fn joins_after_applying_the_history(family: Family) -> Result<()> {
     };
     ensure!(standing().await.context("the leader lists the node")? == Standing::Joining, "it votes");
 
-    let status = story.xenoncli(joiner, &["status", "-o", "json"]).await?.stdout;
+    let status = story.wait_for_output(joiner, &["status", "-o", "json"], "IDENTIFIED (the rest").await?;
     let events = format!("{:?}", story.events(joiner).await?);
-    for shown in [String::from_utf8(status)?, events, std::fs::read_to_string(node.agent_log())?] {
+    for shown in [status, events, std::fs::read_to_string(node.agent_log())?] {
         ensure!(shown.contains("IDENTIFIED (the rest is left out"), "the statement is not quoted: {shown}");
         // MySQL logs the hash, and MariaDB the password itself.
         ensure!(!["$A$", "AS '*", "report-secret"].iter().any(|secret| shown.contains(secret)), "{shown}");

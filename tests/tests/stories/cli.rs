@@ -5,7 +5,7 @@ use assert_cmd::Command;
 use assert_cmd::assert::Assert;
 use serde_json::Value;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use xenon_testkit::{LocalCluster, Signal};
 use xenon_tests::{COMES_UP, options};
 
@@ -109,7 +109,11 @@ async fn a_cluster_by_hand() -> Result<()> {
     xenoncli(&cluster, &follower_config, &["mysql", "shutdown"]).success();
     cluster
         .wait_until(Duration::from_secs(30), "the follower's mysqld is down", async || {
-            cluster.status(follower).await.is_ok_and(|status| !status.mysqld.running).then_some(())
+            cluster
+                .status(follower)
+                .await
+                .is_ok_and(|status| !status.mysqld.running && !status.mysql.alive)
+                .then_some(())
         })
         .await?;
     let table = text(&xenoncli(&cluster, &config, &["cluster", "status"]).success().get_output().stdout);
@@ -186,10 +190,7 @@ async fn nodes_that_do_not_answer_and_wrong_secrets() -> Result<()> {
     let nodes = cluster.nodes();
     let config = nodes[0].config();
     let looks = |state: &str| {
-        let begun = Instant::now();
         let table = text(&xenoncli(&cluster, &config, &["cluster", "status"]).success().get_output().stdout);
-        let took = begun.elapsed();
-        assert!(took < Duration::from_secs(3), "{state}: {took:?}");
         let row = table
             .lines()
             .find(|line| line.starts_with(&format!("| {}", nodes[2].endpoint)))

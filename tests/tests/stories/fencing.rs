@@ -156,7 +156,7 @@ async fn an_unfinished_xa_transaction_aborts_the_switchover() -> Result<()> {
     let is_aborted = async || std::fs::read_to_string(node.agent_log()).ok()?.contains(reason).then_some(());
     story.cluster.wait_until(HEALS, reason, is_aborted).await?;
     story.some_more().await?;
-    ensure!(story.cluster.leader().await == Some(primary), "the primary has changed");
+    ensure!(story.cluster.wait_for_leader(HEALS).await?.value == primary, "the primary has changed");
 
     client.run("XA COMMIT '1'", STATEMENT_TIMEOUT).await?;
     switch_over(&story, primary, target).await?;

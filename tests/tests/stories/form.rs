@@ -7,6 +7,11 @@ use xenon_tests::{COMES_UP, Story, options, xenoncli};
 #[tokio::test(flavor = "multi_thread")]
 async fn three_fresh_nodes_form_a_cluster_and_serve() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
+    story
+        .wait_for_status(leader, "semi-sync is on", |it| {
+            matches!(it.mysql.semi_sync_source, Some((true, 1, _)))
+        })
+        .await?;
     let statuses = story.cluster.statuses().await;
     let mut ids = Vec::new();
     for status in statuses.iter().flatten() {
@@ -18,8 +23,6 @@ async fn three_fresh_nodes_form_a_cluster_and_serve() -> Result<()> {
     ids.sort();
     ids.dedup();
     assert_eq!(ids.len(), 3, "every server has a server_uuid of its own");
-    let leading = statuses[leader].as_ref().expect("the leader answers");
-    assert_eq!(leading.mysql.semi_sync_source.map(|(on, wait, _)| (on, wait)), Some((true, 1)));
     story.end(2, Vec::new()).await?;
     Ok(())
 }

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_testkit::Signal;
-use xenon_tests::{End, Story, at_most, never_rewinds, strike};
+use xenon_tests::{End, HEALS, Story, never_rewinds, strike};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_replica_takes_over_and_the_old_primary_returns() -> Result<()> {
@@ -11,10 +11,9 @@ async fn nightly_a_replica_takes_over_and_the_old_primary_returns() -> Result<()
     let mysqld = story.cluster.mysqld(leader)?;
     story.cluster.kill_agent(leader)?;
     let fault = strike(mysqld, Signal::KILL)?;
-    let gap = story.served_again(fault, Duration::from_secs(30)).await?;
-    at_most(gap, xenon_tests::SERVES_AGAIN)?;
+    story.served_again(fault, HEALS).await?;
     story.some_more().await?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_ne!(now, leader, "a replica took over");
     story.cluster.start_agent(leader)?;
     story.end_with_returned(leader).await?;

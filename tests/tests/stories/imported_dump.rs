@@ -27,11 +27,6 @@ async fn ensure_imported(story: &Story, node: usize) -> Result<()> {
     Ok(())
 }
 
-async fn status_text(story: &Story, node: usize) -> Result<String> {
-    let text = String::from_utf8(story.xenoncli(node, &["status"]).await?.stdout)?;
-    Ok(text.split_whitespace().collect::<Vec<_>>().join(" "))
-}
-
 async fn end_with_rebuilt_replicas(story: Story, leader: usize) -> Result<()> {
     for replica in (0..3).filter(|node| *node != leader) {
         story.rebuilt(replica, REBUILT).await?;
@@ -49,7 +44,7 @@ async fn rebuilds_replicas_when_the_import_has_ended() -> Result<()> {
     let is_reported = async || story.cluster.status((leader + 1) % 3).await.ok()?.repair;
     story.cluster.wait_until(SHORT, "the import is reported", is_reported).await?;
     println!("reported after {:?}", began.elapsed());
-    ensure!(status_text(&story, leader).await?.contains("a dump was imported"));
+    story.wait_for_output(leader, &["status"], "a dump was imported").await?;
     story.warning((leader + 1) % 3, "may still be importing", began, HEALS).await?;
     finish_import(&mut session).await?;
     end_with_rebuilt_replicas(story, leader).await
@@ -88,7 +83,7 @@ async fn keeps_the_only_copy_after_a_failover() -> Result<()> {
     tokio::time::sleep(Duration::from_secs(13)).await;
     ensure!(story.cluster.status(leader).await?.job.is_none(), "a rebuild has begun");
     ensure_imported(&story, leader).await?;
-    ensure!(status_text(&story, leader).await?.contains("only copy"));
+    story.wait_for_output(leader, &["status"], "only copy").await?;
 
     let endpoint = story.cluster.node(leader)?.endpoint;
     ensure!(story.xenoncli(leader, &["rebuild", &endpoint]).await?.status.success());

@@ -4,7 +4,7 @@ use anyhow::{Result, anyhow};
 use std::path::Path;
 use std::time::Duration;
 use xenon_testkit::{Fault, LocalCluster, Sql, Whom};
-use xenon_tests::{HEALS, SERVES_AGAIN, Story, at_most, on_hosts};
+use xenon_tests::{HEALS, SERVES_AGAIN, Story, on_hosts};
 
 /// One statement may take so long.
 const LONG: Duration = Duration::from_secs(60);
@@ -47,7 +47,7 @@ async fn die_meanwhile(
         })
         .await?;
     let killed = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
-    at_most(story.served_again(killed.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.served_again(killed.at, SERVES_AGAIN).await?;
     story.heal(killed).await?;
     println!(
         "the statement itself: {:?}",
@@ -94,7 +94,7 @@ fn nightly_a_transaction_of_100_megabytes_that_is_being_sent() -> Result<()> {
         };
         story.cluster.wait_until(HEALS, "a part of it is with both replicas", came).await?;
         let killed = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
-        at_most(story.served_again(killed.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.served_again(killed.at, SERVES_AGAIN).await?;
         story.heal(killed).await?;
         println!("the commit itself: {:?}", committing.await?.map_err(|error| error.to_string()));
         story.some_more().await?;

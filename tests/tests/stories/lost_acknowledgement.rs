@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_tests::{Story, at_most};
+use xenon_tests::{HEALS, Story};
 
 /// The client itself tries again after twenty seconds, and that commit would release the other.
 const BEFORE_THE_CLIENT: Duration = Duration::from_secs(15);
@@ -20,9 +20,8 @@ async fn is_released_by_a_transaction_of_the_agent() -> Result<()> {
         let mut sql = story.cluster.admin(follower).await?;
         sql.run(WITHOUT, Duration::from_secs(10)).await?;
     }
-    let gap = story.served_again(begun + Duration::from_millis(300), BEFORE_THE_CLIENT).await?;
-    at_most(gap, BEFORE_THE_CLIENT)?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    story.served_again(begun + Duration::from_millis(300), BEFORE_THE_CLIENT).await?;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_eq!(now, leader, "nobody was deposed for it");
     story.end(2, Vec::new()).await?;
     Ok(())

@@ -157,7 +157,7 @@ async fn the_only_one_with_data_leads_on_under_another_server_uuid() -> Result<(
     story.cluster.start_agent(leader)?;
     story.some_more().await?;
     ensure!(uuid().await? != was, "it may have forgotten what it gave out");
-    ensure!(story.cluster.status(leader).await?.possible_loss.is_none(), "it leads");
+    story.wait_for_status(leader, "no loss is suspected", |it| it.possible_loss.is_none()).await?;
     story.end(0, Vec::new()).await?;
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use xenon_api::ReportOutcome;
 use xenon_election::Standing;
 use xenon_testkit::{Fault, LocalCluster, Whom};
-use xenon_tests::{COMES_UP, HEALS, Story, last_report, options, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, Story, options, wait_for_report, xenoncli};
 
 /// The host is gone with all that was on it.
 async fn lose(story: &Story, node: usize) -> Result<()> {
@@ -38,7 +38,8 @@ async fn the_last_of_three_serves_and_two_new_nodes_join() -> Result<()> {
     go_on(&story.cluster, left).await?;
     story.some_more().await?;
 
-    let report = last_report(&story.cluster, left).await?;
+    let report =
+        wait_for_report(&story.cluster, left, |it| it.head.outcome == ReportOutcome::Promoted).await?;
     println!("{report:#?}");
     ensure!(report.head.outcome == ReportOutcome::Promoted && report.head.by.is_some(), "{report:?}");
     let old = story.cluster.node(leader)?.id();

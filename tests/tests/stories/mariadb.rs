@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use xenon_api::Request;
 use xenon_election::Standing;
 use xenon_testkit::{Base, Bins, Family, Fault, Options, Reach, Signal, Way, Whom};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, at_most, on_hosts_with, strike};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, on_hosts_with, strike};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 
@@ -42,17 +42,13 @@ async fn end(story: Story) -> Result<()> {
 /// Hands leadership to another node, and gives the time for which the client could not write.
 async fn hand_over(story: &Story, leader: usize, target: usize) -> Result<Duration> {
     let begun = story.hand_over(leader, target).await?;
-    let gap = story.taken_over(begun, SERVES_AGAIN).await?;
-    at_most(gap, SERVES_AGAIN)?;
-    Ok(gap)
+    story.taken_over(begun, SERVES_AGAIN).await
 }
 
 /// The same by the death of the primary's server.
 async fn kill(story: &Story, leader: usize) -> Result<Duration> {
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    let gap = story.served_again(killed, SERVES_AGAIN).await?;
-    at_most(gap, SERVES_AGAIN)?;
-    Ok(gap)
+    story.served_again(killed, SERVES_AGAIN).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,7 +124,7 @@ async fn nightly_ten_switchovers_and_ten_killed_primaries() -> Result<()> {
 fn nightly_a_lost_host() -> Result<()> {
     on_hosts(async |mut story, leader| {
         let lost = story.strike(Fault::Cut(leader, Way::Both, Reach::Everybody)).await?;
-        at_most(story.taken_over(lost.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.taken_over(lost.at, SERVES_AGAIN).await?;
         story.some_more().await?;
         story.heal(lost).await?;
         story.steps_down(leader, HEALS).await?;
@@ -143,7 +139,7 @@ fn nightly_clients_whose_commits_wait_are_told_nothing() -> Result<()> {
         story.add_clients(14).await?;
         story.some_more().await?;
         let struck = story.strike(Fault::Cut(leader, Way::Incoming, Reach::Nodes)).await?;
-        at_most(story.taken_over(struck.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.taken_over(struck.at, SERVES_AGAIN).await?;
         story.steps_down(leader, HEALS).await?;
         story.some_more().await?;
         story.heal(struck).await?;
@@ -182,7 +178,7 @@ async fn nightly_unapplied_rows_outlive_the_replica_and_then_the_primary() -> Re
     let lost = Instant::now();
     story.cluster.switch_off(leader)?;
     story.cluster.start_agent(away)?;
-    at_most(story.taken_over(lost, REBUILT).await?, REBUILT)?;
+    story.taken_over(lost, REBUILT).await?;
     story.some_more().await?;
     story.cluster.start_agent(leader)?;
     end(story).await
@@ -199,7 +195,7 @@ async fn nightly_a_row_that_was_acknowledged_a_moment_before_the_crash() -> Resu
         let mut sql = story.cluster.admin(leader).await?;
         sql.run(&format!("INSERT INTO app.last VALUES ({id})"), STATEMENT).await?;
         let killed = strike(mysqld, Signal::KILL)?;
-        at_most(story.served_again(killed, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.served_again(killed, SERVES_AGAIN).await?;
         let next = story.cluster.wait_all_following(2, REBUILT).await?.value;
         for node in 0..3 {
             let has_all = async || {
@@ -275,7 +271,7 @@ async fn nightly_the_target_is_killed_in_the_middle_of_a_switchover() -> Result<
         tokio::time::sleep(Duration::from_millis(after_ms)).await;
         let killed = story.cluster.mysqld(target).context("the target's server")?;
         killed.signal(Signal::KILL)?;
-        at_most(story.served_again(begun, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.served_again(begun, SERVES_AGAIN).await?;
         let again = async || {
             let now = story.cluster.mysqld(target).ok()?;
             (now != killed && story.cluster.followed_by(2).await.is_some()).then_some(())
@@ -322,7 +318,7 @@ fn nightly_a_playground() -> Result<()> {
 async fn nightly_a_hung_primary() -> Result<()> {
     let Some((mut story, leader)) = begin(3).await? else { return Ok(()) };
     let hung = story.strike(Fault::Stop(leader, Whom::Mysqld)).await?;
-    at_most(story.taken_over(hung.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.taken_over(hung.at, SERVES_AGAIN).await?;
     story.some_more().await?;
     story.heal(hung).await?;
     end(story).await

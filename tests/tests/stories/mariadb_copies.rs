@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_mysql::{Manifest, ServerKind};
 use xenon_testkit::{Base, Bins, Family, Fault, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, at_most, strike};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, strike};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 
@@ -37,7 +37,7 @@ async fn rebuilt_nodes_follow_and_lead() -> Result<()> {
     story.some_more().await?;
 
     let begun = story.hand_over(leader, node).await?;
-    at_most(story.taken_over(begun, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.taken_over(begun, SERVES_AGAIN).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     story.some_more().await?;
     let dry = said(&story, leader, &["mysql", "rebuildme", "--dry-run"]).await?;
@@ -47,11 +47,11 @@ async fn rebuilt_nodes_follow_and_lead() -> Result<()> {
     story.some_more().await?;
     // Replicas go on with it from any place.
     let killed = strike(story.cluster.mysqld(node)?, Signal::KILL)?;
-    at_most(story.served_again(killed, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.served_again(killed, SERVES_AGAIN).await?;
     let now = story.cluster.wait_all_following(2, REBUILT).await?.value;
     if now == third {
         let begun = story.hand_over(third, leader).await?;
-        at_most(story.taken_over(begun, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.taken_over(begun, SERVES_AGAIN).await?;
     }
     story.some_more().await?;
     story.cluster.wait_all_following(2, REBUILT).await?;

@@ -53,7 +53,9 @@ async fn killed_commit_is_reported_and_waiting_clients_are_disconnected_without_
     cancel_last(WAITING).await?;
     clients.join_next().await;
     story.event(leader, "1 commit(s) ended on this server without", Instant::now(), HEALS).await?;
-    ensure!(cluster.status(leader).await?.warning(Code::UnacknowledgedCommits).is_some());
+    story
+        .wait_for_status(leader, "the commit is reported", |it| it.warns_of(&[Code::UnacknowledgedCommits]))
+        .await?;
 
     // This session shows as "Killed", but its client is still connected.
     cancel_last(QUEUED).await?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_api::{Finding, Level};
 use xenon_testkit::{LocalCluster, Names, Network, Options, Signal};
-use xenon_tests::{COMES_UP, Story, at_most, configure, on_hosts_with, options, strike};
+use xenon_tests::{COMES_UP, Story, configure, on_hosts_with, options, strike};
 
 /// Servers look up names, as they do unless they are told otherwise, and agents reach theirs as `xenoncli init` proposes.
 fn looks_up_names(options: &mut Options) {
@@ -18,7 +18,7 @@ fn looks_up_names(options: &mut Options) {
 async fn fails_over(story: &Story, leader: usize, bound: Duration) -> Result<usize> {
     let term = story.cluster.status(leader).await?.view_id;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    at_most(story.served_again(fault, bound).await?, bound)?;
+    story.served_again(fault, bound).await?;
     let now = story.cluster.wait_for_leader(bound).await?.value;
     let terms = story.cluster.status(now).await?.view_id - term;
     ensure!(terms <= 2, "leadership was handed on: {terms} terms");

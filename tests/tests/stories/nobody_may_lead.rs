@@ -35,8 +35,7 @@ async fn two_invalid_replicas_and_a_lost_primary() -> Result<()> {
         text.contains(&format!("run on {node}: xenoncli raft trytoleader --with-errant"))
     };
     let named = left.into_iter().find(is_named).with_context(|| text.clone())?;
-    let explained = xenoncli(&story.cluster, named, &["explain"])?;
-    ensure!(explained.contains("trytoleader --with-errant"), "{explained}");
+    story.wait_for_output(named, &["explain"], "trytoleader --with-errant").await?;
     xenoncli(&story.cluster, named, &["raft", "trytoleader", "--with-errant"])?;
     story.taken_over(begun, HEALS).await?;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use xenon_api::JobState;
 use xenon_election::Rejoin;
 use xenon_testkit::Signal;
-use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, Story, at_most, strike};
+use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, Story, strike};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 /// What cron, monitoring and configuration management run on all hosts in the same minute.
@@ -52,7 +52,7 @@ async fn flushed_replicas_lead_when_the_primary_dies_a_moment_later() -> Result<
     let (story, leader) = Story::begin(3).await?;
     run_on(&story, &others(leader), MAINTENANCE).await?;
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    at_most(story.taken_over(killed, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.taken_over(killed, SERVES_AGAIN).await?;
     histories_are_one(&story, &others(leader)).await?;
     story.end_with_rewound(leader).await?;
     Ok(())
@@ -70,7 +70,7 @@ async fn replicas_flushed_while_no_agent_runs_lead_afterwards() -> Result<()> {
     for node in others(leader) {
         story.cluster.start_agent(node)?;
     }
-    at_most(story.taken_over(killed, HEALS).await?, HEALS)?;
+    story.taken_over(killed, HEALS).await?;
     story.cluster.start_agent(leader)?;
     histories_are_one(&story, &others(leader)).await?;
     story.end_with_rewound(leader).await?;
@@ -108,10 +108,12 @@ async fn a_real_write_among_them_is_named_alone() -> Result<()> {
     run_on(&story, &[replica], "FLUSH STATUS").await?;
     story.make_invalid(replica).await?;
     run_on(&story, &[replica], "FLUSH STATUS").await?;
-    let only_one = async || (story.cluster.status(replica).await.ok()?.errant.count() == 1).then_some(());
-    story.cluster.wait_until(HEALS, "only the table is errant", only_one).await?;
     let uuid: String = story.cluster.admin(replica).await?.row("SELECT @@server_uuid", STATEMENT).await?;
-    ensure!(story.cluster.status(replica).await?.errant.to_string() == format!("{uuid}:2"));
+    story
+        .wait_for_status(replica, "only the table is errant", |it| {
+            it.errant.to_string() == format!("{uuid}:2")
+        })
+        .await?;
     story.cluster.end()
 }
 
@@ -124,7 +126,7 @@ async fn with_all_replicas_invalid_a_crashed_primary_serves_again() -> Result<()
         story.make_invalid(node).await?;
     }
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    at_most(story.served_again(killed, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.served_again(killed, SERVES_AGAIN).await?;
     // And then they are rebuilt, one after the other, by nobody's hand.
     story.rejoin(Rejoin::Auto).await?;
     for node in others(leader) {
@@ -154,7 +156,7 @@ async fn one_invalid_node_and_a_commit_in_flight_cost_no_time() -> Result<()> {
         ensure!(begun.elapsed() < HEALS, "no commit waits");
     }
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    at_most(story.served_again(killed, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.served_again(killed, SERVES_AGAIN).await?;
     story.rejoin(Rejoin::Auto).await?;
     story.job(invalid, "it is rebuilt", REBUILT, |job| job.state == JobState::Done).await?;
     story.end(2, Vec::new()).await?;

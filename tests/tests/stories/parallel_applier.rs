@@ -5,7 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 use xenon_api::Request;
 use xenon_testkit::{Family, Fault, LocalCluster, Whom};
-use xenon_tests::{COMES_UP, HEALS, last_report, options_of};
+use xenon_tests::{COMES_UP, HEALS, options_of, wait_for_report};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Includes the restart of the agent and its server.
@@ -119,7 +119,7 @@ async fn replica_rescues_the_binary_log_of_a_dead_primary_and_leads() -> Result<
     cluster.start_agent(replica)?;
     expect_clean_replay(&cluster, replica).await?;
     expect_leader(&cluster, replica).await?;
-    let report = last_report(&cluster, replica).await?;
+    let report = wait_for_report(&cluster, replica, |it| !it.rescued.is_empty()).await?;
     ensure!(report.rescued.count() >= ROWS && report.rescue_failed.is_empty(), "{report:?}");
     cluster.end()
 }

@@ -32,7 +32,8 @@ async fn a_primary_that_dies_comes_back_as_the_primary_and_agents_are_exchanged(
         .await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
     story.served_again(fault, HEALS).await?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    story.some_more().await?;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_eq!(now, leader, "nobody took over");
     // As for an upgrade: every agent in turn, the leader's last.
     for node in (0..3).filter(|node| *node != leader).chain([leader]) {
@@ -47,7 +48,8 @@ async fn a_primary_that_dies_comes_back_as_the_primary_and_agents_are_exchanged(
     story.cluster.wait_until(HEALS, "the pause is ended", resumed).await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
     story.served_again(fault, HEALS).await?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    story.some_more().await?;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_ne!(now, leader, "elections are held again");
     story.end_with_returned(leader).await?;
     Ok(())
@@ -61,7 +63,8 @@ async fn a_node_is_kept_from_leading_at_run_time() -> Result<()> {
     tell(&story, leader, Request::SetPriority { node, priority: Some(0) }).await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
     story.served_again(fault, HEALS).await?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    story.some_more().await?;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_ne!(now, never, "it never leads");
     story.end_with_returned(leader).await?;
     Ok(())

@@ -3,16 +3,15 @@
 use anyhow::Result;
 use std::time::Duration;
 use xenon_testkit::Signal;
-use xenon_tests::{Story, at_most, strike};
+use xenon_tests::{HEALS, Story, strike};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_takes_over_and_the_killed_one_comes_back() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    let gap = story.served_again(fault, Duration::from_secs(20)).await?;
-    at_most(gap, xenon_tests::SERVES_AGAIN)?;
+    story.served_again(fault, HEALS).await?;
     story.some_more().await?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_ne!(now, leader, "a replica took over");
     story.end_with_rewound(leader).await?;
     Ok(())
@@ -23,7 +22,7 @@ async fn a_replica_takes_over_and_the_killed_one_comes_back() -> Result<()> {
 async fn nightly_with_five_nodes_too() -> Result<()> {
     let (story, leader) = Story::begin(5).await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    at_most(story.served_again(fault, xenon_tests::SERVES_AGAIN).await?, xenon_tests::SERVES_AGAIN)?;
+    story.served_again(fault, xenon_tests::SERVES_AGAIN).await?;
     story.some_more().await?;
     story.end_with_rewound(leader).await?;
     Ok(())

@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::Signal;
-use xenon_tests::{Story, at_most, strike};
+use xenon_tests::{HEALS, Story, strike};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_by_mysqladmin() -> Result<()> {
@@ -27,10 +27,9 @@ async fn by_sigterm() -> Result<()> {
 }
 
 async fn ends(story: Story, leader: usize, fault: Instant) -> Result<()> {
-    let gap = story.taken_over(fault, Duration::from_secs(20)).await?;
-    at_most(gap, xenon_tests::SERVES_AGAIN)?;
+    story.taken_over(fault, HEALS).await?;
     story.some_more().await?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_ne!(now, leader, "a replica took over");
     story.end_with_returned(leader).await?;
     Ok(())

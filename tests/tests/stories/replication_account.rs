@@ -1,6 +1,6 @@
 //! The replication account is not as it should be, at a moment when replicas must log in with it.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Fault, LocalCluster, Whom};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
@@ -39,9 +39,8 @@ async fn it_is_locked_and_a_switchover_says_so_or_goes_well() -> Result<()> {
     story.cluster.wait_for_successor(HEALS).await?;
     dba.run("ALTER USER repl ACCOUNT LOCK", STATEMENT).await?;
     story.some_more().await?;
-    let plan = xenoncli(&story.cluster, leader, &["cluster", "switchover", "--dry-run"]);
-    let told = plan.unwrap_or_else(|error| format!("{error:#}"));
-    ensure!(told.contains("the replication account does not get in there"), "{told}");
+    let blocker = "the replication account does not get in there";
+    story.wait_for_output(leader, &["cluster", "switchover", "--dry-run"], blocker).await?;
     // Each agent repairs it on its own server.
     let at = Instant::now();
     let switched = async || xenoncli(&story.cluster, leader, &["cluster", "switchover"]).ok();

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::Duration;
 use xenon_api::{EventKind, Explanation, Report, ReportHead, ReportKind, ReportOutcome};
 use xenon_testkit::Signal;
-use xenon_tests::{COMES_UP, HEALS, Story, http, last_report, options, strike, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, Story, http, options, strike, wait_for_report, xenoncli};
 
 const SHORT: Duration = Duration::from_secs(10);
 
@@ -61,7 +61,7 @@ async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
 
     // The new primary dies with a client writing.
     let fault = strike(story.cluster.mysqld(target)?, Signal::KILL)?;
-    story.served_again(fault, Duration::from_secs(20)).await?;
+    story.taken_over(fault, HEALS).await?;
     let now = story.cluster.wait_for_leader(SHORT).await?.value;
     let what = "the old primary is back in the report";
     let whole = async || {
@@ -88,7 +88,13 @@ async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
     ensure!(report.todo.iter().all(|todo| !todo.contains("is away")), "{report:?}");
 
     // Everybody says the same of who leads.
-    let explained = xenoncli(&story.cluster, target, &["explain", "-o", "json"])?;
+    let names_a_successor = async || {
+        xenoncli(&story.cluster, target, &["explain", "-o", "json"])
+            .ok()
+            .filter(|it| it.contains("would be elected"))
+    };
+    let explained =
+        story.cluster.wait_until(HEALS, "explain names a successor", names_a_successor).await?.value;
     let explained: Explanation = serde_json::from_str(&explained)?;
     println!("{}", xenoncli(&story.cluster, target, &["explain"])?);
     let of = |node: usize| explained.nodes.iter().find(|one| one.node == names[node]).context("a member");
@@ -156,7 +162,7 @@ async fn an_outage_without_an_election_has_a_clock_and_a_report() -> Result<()> 
         (status.mysql.writable && status.outage.is_none()).then_some(status)
     };
     let status = story.cluster.wait_until(HEALS, "clients can write again", over).await?.value;
-    let report = last_report(&story.cluster, leader).await?;
+    let report = wait_for_report(&story.cluster, leader, |it| it.head.cause.contains("no majority")).await?;
     println!("{}", xenoncli(&story.cluster, leader, &["failover", "show"])?);
     let ReportHead { kind, old_primary, outage_at_most_ms, cause, .. } = &report.head;
     ensure!(*kind == ReportKind::Start && old_primary.as_ref() == Some(&name), "{report:?}");

@@ -65,7 +65,7 @@ async fn nightly_and_a_table_that_differs_is_told() -> Result<()> {
     sql.run(table, STATEMENT).await?;
     let died = story.die_with_tail(leader, &[&["INSERT INTO app.t VALUES (2, 'tail')"]]).await?;
     story.served_again(died.at, BOUND).await?;
-    let now = story.cluster.leader().await.context("a leader")?;
+    let now = story.cluster.wait_for_leader(BOUND).await?.value;
     let mut sql = story.cluster.admin(now).await?;
     sql.run("SET sql_log_bin = 0; UPDATE app.t SET v = 'other'", STATEMENT).await?;
     story.rewound(leader, &died, BOUND).await?;
@@ -77,7 +77,7 @@ async fn nightly_and_a_table_that_differs_is_told() -> Result<()> {
 
 /// The new primary has told of the failover before it could know what is set aside: its report is amended.
 async fn in_the_report(story: &Story, old: usize, summary: &serde_json::Value) -> Result<()> {
-    let now = story.cluster.leader().await.context("a leader")?;
+    let now = story.cluster.wait_for_leader(BOUND).await?.value;
     let old = story.cluster.node(old)?.id();
     let told = async || {
         let report = last_report(&story.cluster, now).await.ok()?;

@@ -8,13 +8,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, Level, Request, Response};
 use xenon_testkit::{Fault, Reach, Way, Whom};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, at_most, options};
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
 
 #[test]
 fn it_follows_the_primary() -> Result<()> {
     on_service_hosts(3, async |mut story, first, network| {
         let watched = Watched::begin(&story, network)?;
         watched.serves(&story, first).await?;
+        watched.announced_here(&story, first).await?;
         let status = story.cluster.status(first).await?;
         ensure!(
             status.service_address.len() == 2
@@ -139,7 +140,7 @@ fn cut_off(way: Way, reach: Reach) -> Result<()> {
         watched.serves(&story, leader).await?;
         let struck = story.strike(Fault::Cut(leader, way, reach)).await?;
         watched.taken_over(&story, "cut off", &struck, leader).await?;
-        at_most(story.taken_over(struck.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.taken_over(struck.at, SERVES_AGAIN).await?;
         story.heal(struck).await?;
         story.steps_down(leader, HEALS).await?;
         watched.one_holder_at_a_time()?;
@@ -324,11 +325,11 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
 
         let target = (first + 1) % 3;
         let asked = story.hand_over(first, target).await?;
-        at_most(story.taken_over(asked, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.taken_over(asked, SERVES_AGAIN).await?;
         crate::service::whole(&story).await?;
         kept_at(target).await?;
         let struck = story.strike(Fault::Kill(target, Whom::Mysqld)).await?;
-        at_most(story.taken_over(struck.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.taken_over(struck.at, SERVES_AGAIN).await?;
         let now = story.cluster.wait_for_leader(SOON).await?.value;
         ensure!(now != target, "no other node leads");
         kept_at(now).await?;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_testkit::{LocalCluster, Options};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, at_most, configure, options, patient};
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, configure, options, patient};
 
 const SEEN: Duration = Duration::from_secs(20);
 
@@ -28,9 +28,7 @@ async fn the_agent_takes_host_and_port_and_leads_on() -> Result<()> {
     // T3: an election would have begun another term.
     ensure!(status.view_id == term, "it was elected anew, in term {}", status.view_id);
     story.some_more().await?;
-    if let Some(gap) = story.longest_gap(at) {
-        at_most(gap, SERVES_AGAIN)?;
-    }
+    ensure!(story.served_by(at) == [leader], "another node served the client");
     story.end(2, Vec::new()).await?;
     Ok(())
 }

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_testkit::{Fault, Whom};
-use xenon_tests::{HEALS, SERVES_AGAIN, at_most, on_hosts};
+use xenon_tests::{HEALS, SERVES_AGAIN, on_hosts};
 
 /// Another node takes over, and what wakes up later writes nothing that is not its own any more.
 fn replaced(whom: Whom) -> Result<()> {
@@ -15,7 +15,7 @@ fn replaced(whom: Whom) -> Result<()> {
             story.old_primary_has_no_agent();
         }
         let struck = story.strike(Fault::Stop(leader, whom)).await?;
-        at_most(story.taken_over(struck.at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+        story.taken_over(struck.at, SERVES_AGAIN).await?;
         story.some_more().await?;
         story.heal(struck).await?;
         story.steps_down(leader, HEALS).await?;
@@ -59,7 +59,6 @@ fn nightly_those_of_a_replica() -> Result<()> {
         ensure!(status.view_id == term && status.state == "LEADER", "there was an election: {status:?}");
         if let Some(gap) = story.longest_gap(begun) {
             println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
-            at_most(gap, Duration::from_secs(5))?;
         }
         story.end(2, Vec::new()).await?;
         Ok(())

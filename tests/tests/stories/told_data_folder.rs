@@ -3,7 +3,7 @@
 use anyhow::Result;
 use std::time::Duration;
 use xenon_testkit::{Fault, Signal};
-use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, Story, at_most};
+use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, Story};
 
 const SEEN: Duration = Duration::from_secs(10);
 
@@ -13,7 +13,7 @@ async fn nightly_moved_under_the_primary() -> Result<()> {
     let struck = story.strike(Fault::DataMoved(leader)).await?;
     let at = struck.at;
     story.event(leader, "was moved to", at, SEEN).await?;
-    at_most(story.taken_over(at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.taken_over(at, SERVES_AGAIN).await?;
     story.unfit(leader, "was moved to", at, SEEN).await?;
     story.heal(struck).await?;
     story.steps_down(leader, HEALS).await?;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_testkit::{Damage, Fault, Volume};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, at_most, options};
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
 
 /// Seen within this: an attempt every two seconds, and for a stall eight without an answer.
 const SEEN: Duration = Duration::from_secs(20);
@@ -28,7 +28,7 @@ async fn of_the_primary(volumes: &[Volume], volume: Volume, damage: Damage, says
     let at = struck.at;
     let event = story.event(leader, says, at, SEEN).await?;
     println!("{event:?}");
-    at_most(story.taken_over(at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.taken_over(at, SERVES_AGAIN).await?;
     story.unfit(leader, "", at, HEALS).await?;
     story.heal(struck).await?;
     story.steps_down(leader, HEALS).await?;
@@ -61,7 +61,7 @@ async fn of_a_replica(damage: Damage, says: &str) -> Result<()> {
     let why = if damage == Damage::ReadOnly { "" } else { says };
     story.unfit(replica, why, at, SEEN).await?;
     story.some_more().await?;
-    let now = story.cluster.wait_for_leader(Duration::from_secs(5)).await?.value;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     ensure!(now == leader, "nobody was deposed for it");
     story.heal(struck).await?;
     if damage != Damage::ReadOnly {

@@ -27,9 +27,8 @@ async fn errant_is_named(story: &Story, node: usize) -> Result<()> {
     story.warning(node, "somebody opened this server", at, SEEN).await?;
     let event = story.event(node, &own, at, SEEN).await?;
     ensure!(event.text.starts_with("INVALID"), "{event:?}");
-    let status = story.cluster.status(node).await?;
-    let named = status.errant.to_string() == format!("{own}:1");
-    ensure!(!status.mysql.writable && named, "closed, and named: {status:?}");
+    let (what, gtid) = ("the server is closed and the GTID is errant", format!("{own}:1"));
+    story.wait_for_status(node, what, |it| !it.mysql.writable && it.errant.to_string() == gtid).await?;
     Ok(())
 }
 
@@ -108,7 +107,6 @@ async fn nightly_an_idle_node_that_is_written_to_by_hand() -> Result<()> {
 async fn break_applier(story: &Story, leader: usize, replica: usize) -> Result<Instant> {
     let mut sql = story.cluster.admin(leader).await?;
     sql.run("CREATE TABLE app.gone (id INT PRIMARY KEY); INSERT INTO app.gone VALUES (1)", STATEMENT).await?;
-    let mut there = story.cluster.admin(replica).await?;
     let found = async || {
         let count = story
             .cluster
@@ -120,11 +118,11 @@ async fn break_applier(story: &Story, leader: usize, replica: usize) -> Result<I
         (count.ok()? == 1).then_some(())
     };
     story.cluster.wait_until(SEEN, "the row has come", found).await?;
-    there
-        .run(
+    story
+        .write_on_replica(
+            replica,
             "SET SESSION sql_log_bin = 0; SET GLOBAL super_read_only = 0; DELETE FROM app.gone; \
              SET GLOBAL super_read_only = 1",
-            STATEMENT,
         )
         .await?;
     let at = Instant::now();
@@ -146,12 +144,11 @@ async fn one_with_a_broken_applier_says_why_and_does_not_lead() -> Result<()> {
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
     ensure!(now == other || now == leader, "node{} leads", now + 1);
     // What is missing is put back, and the applier goes on by itself.
-    let mut there = story.cluster.admin(replica).await?;
-    there
-        .run(
+    story
+        .write_on_replica(
+            replica,
             "SET SESSION sql_log_bin = 0; SET GLOBAL super_read_only = 0; INSERT INTO app.gone VALUES (1); \
              SET GLOBAL super_read_only = 1",
-            STATEMENT,
         )
         .await?;
     story.end(2, Vec::new()).await?;

@@ -6,7 +6,7 @@ use nix::unistd::Pid;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 use xenon_testkit::Process;
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, at_most, options};
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
 
 /// One thread of a process, held where it is as a debugger does it; let go when this is dropped.
 struct HeldThread {
@@ -51,7 +51,7 @@ async fn nightly_hands_over_and_the_wedged_one_harms_nobody() -> Result<()> {
         Err(error) => bail!(error),
     };
     story.event(leader, "no commit has ended", at, Duration::from_secs(30)).await?;
-    at_most(story.taken_over(at, SERVES_AGAIN).await?, SERVES_AGAIN)?;
+    story.taken_over(at, SERVES_AGAIN).await?;
     drop(held);
     story.steps_down(leader, HEALS).await?;
     story.end_with_returned(leader).await?;

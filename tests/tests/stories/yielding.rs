@@ -127,20 +127,11 @@ impl Backlogged {
         Ok(())
     }
 
-    async fn wait_for_output(&self, node: usize, command: &[&str], wanted: &str) -> Result<()> {
-        let prints = async || {
-            let output = self.story.xenoncli(node, command).await.ok()?;
-            let text = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
-            text.split_whitespace().collect::<Vec<_>>().join(" ").contains(wanted).then_some(())
-        };
-        self.story.cluster.wait_until(HEALS, wanted, prints).await.map(drop)
-    }
-
     async fn expect_progress(&self, leader: usize) -> Result<()> {
         let cluster = &self.story.cluster;
-        self.wait_for_output(leader, &["status"], "now in app.keyless").await?;
+        self.story.wait_for_output(leader, &["status"], "now in app.keyless").await?;
         let other = 3 - leader - self.primary;
-        self.wait_for_output(other, &["raft", "trytoleader"], "still applying, too").await?;
+        self.story.wait_for_output(other, &["raft", "trytoleader"], "still applying, too").await?;
         let node = cluster.node(leader)?;
         let has_metric = async || {
             let page = http::ask(&node, None, "GET", "/metrics", "", HEALS).await.ok()?;

@@ -123,7 +123,7 @@ async fn promoted(cluster: &LocalCluster, new: usize, phases: &[&str]) -> Result
     ensure!(whole > 0.0 && (whole - sum).abs() < 1e-4, "{sum} of {whole}");
     for phase in phases {
         let name = format!("xenon_last_promotion_phase_seconds{{phase=\"{phase}\"}}");
-        ensure!(page.get(&name)? >= 0.0, "{phase}");
+        ensure!(page.has(&name), "{phase}");
     }
     Ok(page)
 }

@@ -224,6 +224,10 @@ impl Watched {
             served.duration_since(last).as_secs_f64() * 1e3,
             served.duration_since(begun).as_secs_f64() * 1e3
         );
+        // A client can be served before the agent has announced the address.
+        story.event(node, "taken and announced", begun, SOON).await?;
+        let is_announced = async || lock(&self.seen).claims.iter().any(|(at, ..)| *at > begun).then_some(());
+        story.cluster.wait_until(SOON, "an announcement is seen", is_announced).await?;
         let events = story.events(node).await?;
         let last = |text: &str| events.iter().rev().find(|event| event.text.contains(text));
         let here = last("taken and announced").context("nothing was told")?;
