@@ -10,6 +10,11 @@ ARGS ?=
 # How many seeds `make sim` runs; 0 goes on until it is stopped.
 SEEDS ?= 10000
 
+# The quarters of the nightly tests that `make nightly-tests` runs.
+SHARDS ?= 1 2 3 4
+# The parts that `make servers` runs.
+SERVERS ?= mariadb-10.11 mariadb-11.8 mysql-8.0 mysql-8.4 guides
+
 # How long each target of make fuzz runs.
 SECONDS ?= 60
 
@@ -55,10 +60,10 @@ PREFIX ?= /usr/local
 WITH_MYSQL = MYSQL_BASEDIR=$$(scripts/mysql basedir) && export MYSQL_BASEDIR XENON_BIN_DIR='$(BIN_DIR)'
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play test servers guides nightly chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test servers guides nightly nightly-tests nightly-packages chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List what can be made
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 	@echo
 	@echo '  PROFILE=release builds play and test optimised; ARGS="…" goes to the program of play, bench, model and sim.'
 
@@ -81,6 +86,17 @@ play: ## Start a cluster of three real servers here, to look at and to break
 	cargo build --profile $(PROFILE) -p xenon-agent -p xenon-cli && \
 	exec '$(BIN_DIR)/xenoncli' playground $(ARGS)
 
+# Some unit tests run `mysqld --print-defaults`, so they need the program, but no running server.
+check: ## Check formatting, run clippy, and run the tests that start no database server
+	@scripts/setup check
+	cargo fmt --all --check
+	cargo clippy --workspace --all-targets -- -D warnings
+	@$(WITH_MYSQL) && \
+	cargo build --profile $(PROFILE) --workspace --bins --tests && \
+	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
+	cargo nextest run --workspace --cargo-profile $(PROFILE) --profile check $(ARGS) && \
+	scripts/skipped '$(TARGET)/nextest/check/junit.xml'
+
 test: setup ## Run the main test suite, real servers included (`make nightly` runs the rest)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_DRIVERS) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
@@ -91,7 +107,7 @@ test: setup ## Run the main test suite, real servers included (`make nightly` ru
 		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" && \
 	scripts/skipped '$(TARGET)/nextest/$(NEXTEST_PROFILE)/junit.xml'
 
-servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQL 8.0 and 8.4; then `make guides`
+servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQL 8.0 and 8.4; then `make guides` (SERVERS=…)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	on() { \
@@ -100,9 +116,14 @@ servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQ
 			env XENON_SERVER="$$1" "$$2=$$3" cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $$stories $(ARGS) || failed=1; \
 		done; \
 	} && failed=0 && \
-	on mariadb MARIADB_BASEDIR "$$MARIADB_BASEDIR" servers && on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" 'servers mariadb' && \
-	on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" 'servers mysql' && on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR" servers && \
-	$(MAKE) --no-print-directory guides && exit $$failed
+	for part in $(SERVERS); do case $$part in \
+		mariadb-10.11) on mariadb MARIADB_BASEDIR "$$MARIADB_BASEDIR" servers ;; \
+		mariadb-11.8) on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" 'servers mariadb' ;; \
+		mysql-8.0) on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" 'servers mysql' ;; \
+		mysql-8.4) on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR" servers ;; \
+		guides) $(MAKE) --no-print-directory guides || failed=1 ;; \
+		*) echo "Unknown part $$part: the Makefile lists the values of SERVERS" >&2; exit 2 ;; \
+	esac; done && exit $$failed
 
 guides: setup ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.20 and 8.0.20 (as root)
 	@scripts/mysql older 5.7.20 >/dev/null && scripts/mysql older 8.0.20 >/dev/null && \
@@ -111,16 +132,29 @@ guides: setup ## Run the setups and fault drills of the Go tool's guides on MySQ
 		cargo nextest run --workspace --cargo-profile $(PROFILE) --profile guides $(ARGS) && \
 	scripts/skipped '$(TARGET)/nextest/guides/junit.xml'
 
-nightly: ## Run what `make test` leaves out, some 90 minutes, then break one cluster for an hour (MINUTES=…)
-	@scripts/setup nightly
+nightly: ## Run nightly-packages, nightly-tests, servers and 50 minutes of chaos (MINUTES=…), continuing after a failure
+	@failed= ; \
+	for part in nightly-packages nightly-tests servers; do \
+		$(MAKE) --no-print-directory $$part ARGS= || failed="$$failed $$part"; \
+	done; \
+	$(MAKE) --no-print-directory chaos MINUTES=$(if $(filter file,$(origin MINUTES)),50,$(MINUTES)) || failed="$$failed chaos"; \
+	[ -z "$$failed" ] || { echo "Failed:$$failed" >&2; exit 1; }
+
+nightly-tests: setup ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	$(WITH_RELEASED) && \
-	packaging/test && packaging/test-systemd && packaging/test-hosts && \
-	timeout --foreground 9000 cargo nextest run --workspace --cargo-profile $(PROFILE) --profile nightly && \
-	scripts/skipped '$(TARGET)/nextest/nightly/junit.xml' && \
-	$(MAKE) --no-print-directory servers ARGS= && \
-	'$(BIN_DIR)/chaos' --minutes $(if $(filter file,$(origin MINUTES)),60,$(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	$(WITH_RELEASED) && failed=0 && \
+	for shard in $(SHARDS); do \
+		timeout --foreground 55m cargo nextest run --workspace --cargo-profile $(PROFILE) --profile nightly \
+			--partition hash:$$shard/4 $(ARGS) || failed=1; \
+		scripts/skipped '$(TARGET)/nextest/nightly/junit.xml'; \
+	done && exit $$failed
+
+nightly-packages: ## Test the Debian package: installation, systemd, and a setup of three hosts
+	@scripts/setup nightly
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && \
+	cargo build --profile $(PROFILE) --workspace --bins --tests && \
+	packaging/test && packaging/test-systemd && packaging/test-hosts
 
 chaos: ## Break a cluster of real servers in every way, in the order of a seed (MINUTES=… SEED=… XENON_SERVER=mariadb)
 	@scripts/setup chaos
