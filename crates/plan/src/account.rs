@@ -292,7 +292,7 @@ fn account_warnings(account: &str, refused: &[&Refused]) -> Vec<String> {
             "the replication account {account} {what}, so replicas may not get into this server: {answer}; {hint}"
         ));
     }
-    // Grants always fail if the account does not exist.
+    // Failed grants are not reported if the account could not be created.
     if matches!(login, Some(Refused { repair: Repair::Create, .. })) {
         return warnings;
     }
