@@ -1,5 +1,4 @@
-//! Accounts: created, dropped and changed by the leader's agent on the primary, so that every node gets them by
-//! replication.
+//! Account management. The leader's agent changes accounts on the primary, and replication carries them to every node.
 
 use super::{QUERY_TIMEOUT, busy};
 use crate::io::Context;
@@ -11,7 +10,6 @@ use xenon_mysql::{AccountError, AccountRights, Secret};
 /// MySQL's own accounts.
 const RESERVED: [&str; 4] = ["mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys"];
 
-/// What is done with an account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
     Make,
@@ -53,7 +51,7 @@ pub(super) async fn create(context: &Context, turns: &Semaphore, account: NewAcc
         Rights::None => AccountRights::None,
         Rights::All => AccountRights::All,
         Rights::Some { privileges, database, table } => {
-            // Checked by the command line already; but the agent is asked by others, too.
+            // `xenoncli` validates privileges too, but it is not the only client.
             match check_privileges(&privileges.join(","), &database, &table) {
                 Ok(privileges) => AccountRights::Some {
                     privileges,
@@ -114,10 +112,10 @@ async fn make(
     Reply::Ok(Response::Done { message })
 }
 
-/// Why nobody may change this account through an agent.
+/// Returns a refusal if the account name is invalid, or the account belongs to MySQL or the agents.
 fn protected(config: &Config, what: Change, user: &str, host: &str) -> Option<Reply> {
     let too_long = user.chars().count() > 32 || host.chars().count() > 255;
-    // Old installations have accounts without a name, which anybody logs in to: they can only be dropped.
+    // Old installations have anonymous accounts, which anyone can log in to. These can only be dropped.
     let lacks_name = user.is_empty() && what != Change::Drop;
     if lacks_name || host.is_empty() || too_long || user.chars().chain(host.chars()).any(char::is_control) {
         return Some(Reply::refused(
@@ -125,15 +123,14 @@ fn protected(config: &Config, what: Change, user: &str, host: &str) -> Option<Re
             "for every host: '%'",
         ));
     }
-    // The server leaves blanks at the ends out: 'root ' is root to it, and would be another account below.
+    // The server trims names, so 'root ' means root but would pass the checks below.
     if [user, host].iter().any(|name| name.trim() != *name) {
         return Some(Reply::refused(
             "the name or the host of this account begins or ends with a blank, which MySQL ignores",
             "write both as xenoncli mysql getuser shows them",
         ));
     }
-    // The agents' own accounts are protected whatever their host part. Names are compared as MySQL does: letter by
-    // letter.
+    // The agents' accounts are protected for every host part. User names are case-sensitive, as in MySQL.
     let is = |name: &str| user == name.trim();
     if RESERVED.iter().any(|name| is(name)) {
         return Some(Reply::refused(format!("{user} is one of MySQL's own accounts"), "leave it as it is"));

@@ -1,4 +1,4 @@
-//! Whether this node could take the service address if it led.
+//! Doctor check: could this node take over the service address if it became the leader?
 
 use super::judge::Findings;
 use xenon_address::{Link, Missing, NoLink, Service, Settings};
@@ -10,7 +10,7 @@ const CHECK: &str = "service-address";
 type Places = Vec<(Service, Result<Link, NoLink>)>;
 
 pub(super) async fn check(settings: Settings, found: &mut Findings) {
-    // On a thread of its own: the agent's loop waits for nothing, the kernel included.
+    // Netlink calls can block, so they run outside the event loop.
     let places = tokio::task::spawn_blocking(move || xenon_address::places(&settings)).await;
     let places = match places {
         Ok(places) => places.map_err(|error| error.to_string()),

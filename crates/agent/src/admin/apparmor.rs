@@ -1,17 +1,15 @@
-//! Whether AppArmor keeps mysqld from writing where the agent has it write. Distributions' packages bring a profile that knows their own
-//! folders only.
+//! Detects directories that AppArmor forbids mysqld to write to. Packaged profiles allow only the default directories.
 
 use std::path::{Path, PathBuf};
 
-/// Where Debian's and Ubuntu's packages have the profile, and where a host's own lines belong.
+/// The packaged profile on Debian and Ubuntu. `LOCAL` holds the host's additions.
 pub(super) const PROFILE: &str = "/etc/apparmor.d/usr.sbin.mysqld";
 pub(super) const LOCAL: &str = "/etc/apparmor.d/local/usr.sbin.mysqld";
-/// Profiles are short; more of a file is not read.
 const LINES: usize = 10_000;
-/// Patterns that the braces of one rule may stand for.
+/// Limit on the brace expansions of one rule.
 const ALTERNATIVES: usize = 64;
 
-/// Those of these folders that an enforcing profile keeps mysqld from; none where nothing confines it.
+/// Returns the directories that an enforcing profile denies to mysqld. Empty if mysqld is unconfined.
 pub(super) fn denied(mysqld: Option<u32>, folders: &[PathBuf]) -> Vec<PathBuf> {
     if !is_confined(mysqld) {
         return Vec::new();
@@ -21,7 +19,7 @@ pub(super) fn denied(mysqld: Option<u32>, folders: &[PathBuf]) -> Vec<PathBuf> {
     folders.iter().filter(|folder| !may_write(&rules, folder)).cloned().collect()
 }
 
-/// The process knows, and so does the kernel's list, which not everybody may read.
+/// Checks both the process's label and the kernel's profile list, which not every user can read.
 fn is_confined(mysqld: Option<u32>) -> bool {
     let of_process = mysqld
         .into_iter()
@@ -30,7 +28,7 @@ fn is_confined(mysqld: Option<u32>) -> bool {
     lists.any(|path| std::fs::read_to_string(path).is_ok_and(|list| enforces(&list)))
 }
 
-/// `/usr/sbin/mysqld (enforce)`
+/// Searches for a line such as `/usr/sbin/mysqld (enforce)`.
 fn enforces(list: &str) -> bool {
     list.lines().any(|line| {
         let name = line.trim_matches(['\0', ' ']).strip_suffix(" (enforce)");
@@ -38,12 +36,12 @@ fn enforces(list: &str) -> bool {
     })
 }
 
-/// A rule lets mysqld write files in this folder and below it.
+/// Returns whether a rule lets mysqld write in this directory and its subdirectories.
 fn may_write(rules: &str, folder: &Path) -> bool {
     let file = folder.join("a/b").display().to_string();
     rules.lines().take(LINES).any(|line| {
         let rule = line.trim();
-        // What everybody may write.
+        // This abstraction allows the shared temporary directories.
         if rule.contains("<abstractions/user-tmp>") {
             return ["/tmp/", "/var/tmp/"].iter().any(|tmp| file.starts_with(tmp));
         }
@@ -60,7 +58,7 @@ fn may_write(rules: &str, folder: &Path) -> bool {
     })
 }
 
-/// `**` stands for anything, `*` for anything within one folder's name, `{a,b}` for either.
+/// Matches an AppArmor glob: `**` is any text, `*` any text within a path component, `{a,b}` either alternative.
 fn matches(pattern: &str, path: &str) -> bool {
     let mut left = vec![pattern.to_owned()];
     for _ in 0..ALTERNATIVES {
@@ -78,7 +76,7 @@ fn matches(pattern: &str, path: &str) -> bool {
     false
 }
 
-/// Without braces. Goes through the pattern once, with all places of the path that it may have come to.
+/// Matches a glob without braces in one pass, tracking every reachable offset in the path.
 fn is_like(pattern: &str, path: &str) -> bool {
     let path = path.as_bytes();
     let mut at = vec![false; path.len() + 1];
@@ -105,7 +103,7 @@ fn is_like(pattern: &str, path: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Of the shape that the packages' profile has.
+    /// Modelled on the packaged profile.
     const RULES: &str = "#include <tunables/global>\n/usr/sbin/mysqld {\n  #include <abstractions/user-tmp>\n  /etc/mysql/** r,\n  \
          # /backup/** rwk,\n  /var/lib/mysql/ r,\n  /var/lib/mysql/** rwk,\n  /{,var/}run/mysqld/* rw,\n  owner \"/my data/**\" rwk,\n}\n";
 

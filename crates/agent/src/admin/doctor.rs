@@ -23,30 +23,29 @@ use xenon_election::NodeId;
 use xenon_mysql::{MysqldOptions, Secret, ServerSettings, SqlError, Tool, find_kit, rights_at};
 use xenon_node::Snapshot;
 
-/// How long another agent may take.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for listing the definers of stored objects.
 const DEFINERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long one query of a server may take.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long disks and names may take: a network disk that hangs, a DNS that does not answer.
+/// Timeout for file access and name lookups, which hang if a network disk or DNS server does.
 const HOST_TIMEOUT: Duration = Duration::from_secs(6);
 /// Round trips to each node.
 const PINGS: u32 = 5;
-/// Nodes asked at once, and at all.
+/// Limit on the nodes that are checked concurrently.
 const AT_ONCE: usize = 16;
 const PEERS: usize = 600;
 
-/// What the node knows.
+/// The inputs of one doctor run.
 struct Order {
     context: Arc<Context>,
-    /// One turn for all that can hang on this host.
+    /// A single permit for all blocking calls that can hang on this host.
     host: Arc<Semaphore>,
     peers: Vec<NodeId>,
     /// The known addresses of the other members.
     addresses: Vec<IpAddr>,
     data_dir: Option<PathBuf>,
-    /// `None`: something else starts it.
+    /// `None` if the agent does not start mysqld.
     mysqld: Option<MysqldOptions>,
     leads: bool,
     status: NodeStatus,
@@ -212,17 +211,17 @@ impl Order {
         }
     }
 
-    /// The replication account at this node's own server, as the others come to it: over TCP.
+    /// Logs in to the local server as a replica would, over TCP, and returns the replication account's grants.
     async fn own_rights(&self) -> Result<Vec<String>, String> {
         let host = self.context.config.replication_host();
         self.rights(host, self.context.config.mysql.port).await.map_err(|error| error.to_string())
     }
 
     async fn rights(&self, host: &str, port: u16) -> Result<Vec<String>, SqlError> {
-        // The driver would leave a lookup that hangs on a thread of the runtime, one for every node.
+        // Resolve the name first: in the SQL driver, a hung lookup would occupy one runtime thread per node.
         if host.parse::<IpAddr>().is_err() {
             let name = (host.to_owned(), port);
-            // A name that is not known is for the driver to tell.
+            // The SQL driver reports unknown names below.
             let looked_up = patiently(&self.host, SERVER_TIMEOUT, move || drop(name.to_socket_addrs())).await;
             looked_up.ok_or_else(|| SqlError::Unreachable {
                 what: "connecting".to_owned(),
@@ -288,12 +287,11 @@ impl Order {
         })
     }
 
-    /// The folders that mysqld writes to for the agent: its output, backups, and the copy of a rebuild beside its data
-    /// folder.
+    /// Returns the directories that the agent makes mysqld write to: for its output, backups and a rebuild's copy.
     fn written_by_mysqld(&self, data: Option<&Path>) -> Vec<PathBuf> {
         let copy = data.and_then(|data| {
             let name = format!("{}.xenon-rebuild", data.file_name()?.to_str()?);
-            // Where the agent may not create it there, the copy is made inside the data folder.
+            // If the parent directory is not writable, the copy goes inside the data directory.
             let above = data.parent().filter(|above| rustix::fs::access(*above, Access::WRITE_OK).is_ok())?;
             Some(above.join(name))
         });
@@ -312,8 +310,7 @@ impl Order {
         let mut found = Findings::default();
         let mut answer = self.ask(peer, Request::Status).await;
         if matches!(answer, Err(ChannelError::Timeout { .. })) {
-            // A connection that was kept, and that a firewall has cut since, looks like an agent that hangs. The next
-            // one is new.
+            // A pooled connection that a firewall has dropped resembles a hung agent. The retry opens a new one.
             answer = self.ask(peer, Request::Status).await;
         }
         let status = match answer {
@@ -361,7 +358,7 @@ impl Order {
         found
     }
 
-    /// The shortest of several round trips, milliseconds: the check itself keeps hosts busy.
+    /// Returns the shortest of several round trips in milliseconds, because doctor itself loads the hosts.
     async fn round_trip(&self, peer: &NodeId) -> Result<f64, ChannelError> {
         let mut shortest = f64::INFINITY;
         for _ in 0..PINGS {
@@ -417,7 +414,7 @@ fn same(a: &Path, b: &Path) -> bool {
 pub(super) fn facts(settings: Option<&ServerSettings>, config: &Config) -> NodeFacts {
     let of = |name: &str| settings.and_then(|settings| settings.variables.get(name)).cloned();
     NodeFacts {
-        // Last, so that it is as young as can be when the answer arrives.
+        // Read the clock as late as possible, so that the time is fresh when the reply arrives.
         unix_ms: unix_ms(),
         agent_version: env!("CARGO_PKG_VERSION").to_owned(),
         mysql_version: of("version").unwrap_or_default(),

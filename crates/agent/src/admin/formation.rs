@@ -1,4 +1,4 @@
-//! What this node would bring into a cluster, and what is against its coming.
+//! Collects the facts for cluster formation: this node's data, and any reason why it cannot lead or follow.
 
 use super::{doctor, judge};
 use crate::io::Context;
@@ -10,20 +10,20 @@ use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 use xenon_plan::{Faults, Process, Seen, logs_statements, never_follows, unfit};
 
-/// Shorter than the wait of the agent that asks.
+/// Shorter than the requesting agent's timeout.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(1300);
 
-/// The server is observed for this: the last observation may be older than what somebody has just written.
+/// Queries the server again, because the last observation may predate a recent write.
 pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
     let (wish, never_led) = (wish(&context.config), known.never_led);
     let denied = known.access_denied.map(|error| not_let_in(&error));
     let mut facts = FormationFacts { wish, never_led, ..FormationFacts::default() };
     if !facts.wish.witness {
-        // Of a server that does not answer in time, only the last observation's error counts.
+        // If the server times out, only the error of the last observation is reported.
         let asked = tokio::time::timeout(QUERY_TIMEOUT, read(context, known.seen, &mut facts)).await;
         facts.never_follows = match asked {
             Ok(Err(SqlError::Unsupported { why, .. })) => Some(why),
-            // Its agent could neither close nor open it, and a server that cannot be closed is killed (D3).
+            // The agent could not switch this server between read-only and writable, and would have to kill it (D3).
             Ok(Err(error @ (SqlError::AccessDenied { .. } | SqlError::Server { .. }))) => {
                 Some(not_let_in(&error))
             }
@@ -71,7 +71,7 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
     let found = mysql_client.databases(DataSummary::DATABASES_MAX, QUERY_TIMEOUT).await?;
     let holds =
         data.holds.insert(DataSummary { databases: found.names, more: found.more, ..DataSummary::default() });
-    // What is known by now stays known when this fails, or takes too long.
+    // If this query fails or times out, the facts collected so far remain.
     if let Ok(tables) = mysql_client.tables(DataSummary::TABLES_MAX, QUERY_TIMEOUT).await {
         holds.more_tables = tables.is_none();
         if let Some(tables) = tables {
@@ -81,7 +81,7 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
     Ok(())
 }
 
-/// The reason why this server could never lead, faults that pass left out.
+/// Returns why this server could never lead, ignoring transient faults.
 fn never_leads(seen: Seen, server: &ServerState) -> Option<String> {
     let mut server = server.clone();
     if let Some(replication) = &mut server.replication {

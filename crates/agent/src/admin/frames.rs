@@ -1,5 +1,5 @@
-//! The output of tools that print stacks, as frames by thread. They differ in their heads (`TID 7:`, `Thread 2 (LWP
-//! 7):`) and agree in their frames (`#0 …`).
+//! Parses the output of stack dump tools. Thread headers differ by tool (`TID 7:`, `Thread 2 (LWP 7):`), but frames
+//! have a common format (`#0 …`).
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ const FRAMES: usize = 64;
 /// Characters kept of each frame.
 const LETTERS: usize = 240;
 
-/// Frames by the thread's number in the system, innermost first.
+/// Returns the frames of each OS thread ID, innermost first.
 pub(super) fn by_thread(output: &str) -> BTreeMap<u32, Vec<String>> {
     let mut threads: BTreeMap<u32, Vec<String>> = BTreeMap::new();
     let mut current = None;
@@ -26,7 +26,7 @@ pub(super) fn by_thread(output: &str) -> BTreeMap<u32, Vec<String>> {
     threads
 }
 
-/// The thread whose frames follow.
+/// Returns the thread ID if the line is a thread header.
 fn head(line: &str) -> Option<u32> {
     if line.starts_with('#') {
         return None;

@@ -1,4 +1,4 @@
-//! Global variables that an operator sets on this node, or on all.
+//! Validates and sets global variables at an operator's request.
 
 use super::QUERY_TIMEOUT;
 use crate::io::Context;
@@ -6,12 +6,12 @@ use xenon_api::{Assignment, CheckedGlobal, Reply, Response, Value};
 use xenon_config::{Config, SysVars};
 use xenon_mysql::{GlobalTo, GlobalValue, NOT_KEPT, SqlError};
 
-/// Errors about a variable that do not repeat its value: no such variable, not this kind of variable, not these
-/// rights, not with this option.
+/// Errors whose message does not quote the value: unknown variable, wrong kind of variable, missing privilege, or
+/// prevented by an option.
 const TELLS_NO_VALUE: [u16; 7] = [1193, 1227, 1229, 1232, 1238, 1290, 3630];
 
-/// An error without the value: the server quotes values that it refuses, a refusal is in the event log, which more
-/// people read than may set variables, and a value can be a secret.
+/// Formats an error without the rejected value, which may be a secret. Refusals go to the event log, which users who
+/// may not set variables can also read.
 fn without_values(error: &SqlError, names: &[String]) -> String {
     match error {
         SqlError::Server { code, .. } if !TELLS_NO_VALUE.contains(code) => {
@@ -35,7 +35,7 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
     }
 }
 
-/// For all nodes: what this one's server would do with the values, or why they are not set on every node alike.
+/// Dry run for a cluster-wide change: returns how this server would apply the values, or why they are refused.
 pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Reply {
     let (names, values) = of_assignments(assignments);
     if let Some(refused) =
@@ -67,7 +67,7 @@ fn fails_doctor(value: &GlobalValue) -> Option<Reply> {
     ))
 }
 
-/// Why a value would not last on this node, or cut replicas off.
+/// Refuses a value that the next role change would overwrite, or that would lock replicas out.
 fn set_elsewhere(config: &Config, value: &GlobalValue) -> Option<Reply> {
     let by_role =
         [("master-sysvars", &config.mysql.master_sysvars), ("slave-sysvars", &config.mysql.slave_sysvars)];

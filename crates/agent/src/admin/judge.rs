@@ -1,4 +1,4 @@
-//! Findings of a check, each with a hint, from what was observed. Pure.
+//! Doctor checks that turn observed facts into findings with hints. This module does no IO.
 
 pub(super) mod definers;
 pub(super) mod encryption;
@@ -22,7 +22,7 @@ use xenon_api::Level;
 use xenon_mysql::ServerSettings;
 use xenon_plan::Danger;
 
-/// Findings of one node, in the order in which they are made.
+/// One node's findings in order, each as (check, level, text, hint).
 #[derive(Debug, Default)]
 pub(super) struct Findings(pub(super) Vec<(String, Level, String, String)>);
 
@@ -41,7 +41,7 @@ impl Findings {
         self.0.push((check.to_owned(), level, text.into(), hint.into()));
     }
 
-    /// All nodes are on one machine, as those of a playground: they share its disk whatever is set.
+    /// Clears the shared-disk warning, which is unavoidable when all nodes run on one machine, as in the playground.
     pub(super) fn on_one_machine(&mut self) {
         for (check, level, _, hint) in &mut self.0 {
             if *level == Level::Warn && check == "own-disk" {
@@ -51,7 +51,7 @@ impl Findings {
         }
     }
 
-    /// Adds `Ok`, or, when it is not `good`, a finding of this level.
+    /// Adds an `Ok` finding if `good`, and otherwise a finding of `level`.
     fn is(&mut self, check: &str, good: bool, level: Level, text: String, hint: &str) {
         match good {
             true => self.ok(check, text),
@@ -60,14 +60,14 @@ impl Findings {
     }
 }
 
-/// What else is known of the node, beside its settings.
+/// Facts about the node that the checks need in addition to the server settings.
 pub(super) struct Beside {
     pub(super) leads: bool,
-    /// The config leaves purging to the agent.
+    /// The agent purges binary logs.
     pub(super) agent_purges: bool,
-    /// The config has the agent start mysqld.
+    /// The agent starts mysqld.
     pub(super) agent_starts: bool,
-    /// There is memory for many applier threads.
+    /// The host has enough memory for many applier threads.
     pub(super) is_roomy: bool,
     pub(super) now_s: i64,
 }
@@ -116,7 +116,7 @@ pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Be
     rights::administrator(settings, found);
 }
 
-/// L5: why a MySQL server must not be started by anything but its agent.
+/// L5: returns why this MySQL server could come up writable unless its agent starts it.
 pub(super) fn open_start(settings: &ServerSettings) -> Option<Danger> {
     let (why, hint) = if mysql57::is_so(settings) {
         ("MySQL 5.7 keeps no variables", "let the agent start it (no mysql.monitor-disabled)")

@@ -1,6 +1,6 @@
-//! What operators ask of a server and its host beside the agent's own work: accounts, variables, stacks, doctor. Each
-//! request is a task with its own connections that answers the caller itself: the node only says whether it is
-//! allowed, and what it knows.
+//! Administrative requests: accounts, global variables, stack dumps and doctor.
+//! Each request runs as a task with its own connections and replies to the caller directly. The node only authorizes
+//! the request and supplies a snapshot of its state.
 
 mod accounts;
 mod address;
@@ -24,17 +24,17 @@ use tokio::sync::Semaphore;
 use xenon_api::{Refusal, Reply, Request};
 use xenon_node::{Caller, Snapshot};
 
-/// How long one query of the server may take: less than a caller waits.
+/// Shorter than the caller's timeout.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Turns for the requests under way.
+/// Concurrency limits for administrative requests.
 pub(crate) struct Admin {
-    /// Tools that stop mysqld must not stop it one after the other.
+    /// Stack dump tools pause mysqld, so their runs must not pile up.
     stacks: Arc<Semaphore>,
-    /// Check-ups call every other node.
+    /// Each doctor run calls every other node.
     check_ups: Arc<Semaphore>,
-    /// Disks and name services can hang, and keep their thread then. One for all check-ups, and one more reads events:
-    /// the rest of the runtime's few are for starting mysqld and the like.
+    /// A hung disk or name lookup occupies a blocking thread, and the runtime has few. All doctor runs share one, and
+    /// event searches use another. The rest stay free for work such as starting mysqld.
     host: Arc<Semaphore>,
     /// Statements on accounts wait for each other in the server anyway.
     accounts: Arc<Semaphore>,

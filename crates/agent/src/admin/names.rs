@@ -1,5 +1,5 @@
-//! How fast this host resolves the names of the others. Unless skip_name_resolve is on, mysqld resolves the name of
-//! each client's host before it answers.
+//! Doctor check for slow reverse DNS lookups of other nodes. Unless `skip_name_resolve` is on, mysqld resolves each
+//! client's host name before it answers.
 
 use super::judge::Findings;
 use futures_util::StreamExt;
@@ -12,7 +12,7 @@ use xenon_mysql::ServerSettings;
 
 /// A lookup that takes longer delays clients and failovers.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(1);
-/// Addresses looked up at once, and at all.
+/// Limit on the addresses that are checked. All lookups run concurrently.
 const AT_ONCE: usize = 16;
 
 pub(super) async fn check(settings: &ServerSettings, hosts: &[IpAddr], found: &mut Findings) {
@@ -44,11 +44,11 @@ pub(super) async fn check(settings: &ServerSettings, hosts: &[IpAddr], found: &m
     );
 }
 
-/// As mysqld asks: by the C library, and so by all that the host is set up to ask.
+/// Resolves through the C library, as mysqld does, so that every configured name service is used.
 async fn is_slow(host: IpAddr) -> bool {
     let mut command = Command::new("getent");
     command.args(["hosts", &host.to_string()]);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    // That an address has no name is usual, and known quickly.
+    // Only a timeout matters. An address without a name is normal and fails quickly.
     tokio::time::timeout(SLOW_TIMEOUT, command.status()).await.is_err()
 }

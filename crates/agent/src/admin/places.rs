@@ -1,4 +1,4 @@
-//! What doctor checks of this host: disks, limits, file permissions, names. Blocking: run it on a thread for that.
+//! Collects host facts for doctor: disks, limits, file permissions and name resolution. These calls block.
 
 use super::apparmor;
 use std::net::ToSocketAddrs;
@@ -6,19 +6,19 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use xenon_mysql::{MysqldOptions, left_to_mysqld_safe, open_start};
 
-/// One folder that matters.
+/// Disk usage of one directory.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
-    /// What it is for: `data`, `binary logs`, `agent's record`.
+    /// The directory's purpose: `data`, `binary logs` or `agent's record`.
     pub(super) what: &'static str,
     pub(super) path: PathBuf,
-    /// Free for users, bytes, and all there is; or why that is not known.
+    /// Bytes available to unprivileged users, and total bytes.
     pub(super) room: Result<(u64, u64), String>,
-    /// It lies on the disk of the system itself.
+    /// The directory is on the root file system.
     pub(super) on_root: bool,
 }
 
-/// What is known of this host.
+/// The collected facts.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Host {
     pub(super) places: Vec<Place>,
@@ -26,7 +26,7 @@ pub(super) struct Host {
     pub(super) open_files: Option<u64>,
     /// Mode of xenon.json; `None` = it is not accessible.
     pub(super) config_mode: Option<u32>,
-    /// The socket of a server that answers, if its file is not there.
+    /// The socket path of a running server, if the file is missing.
     pub(super) lost_socket: Option<PathBuf>,
     /// Options of the section `mysqld_safe` that have no effect, since the agent starts mysqld without that script.
     pub(super) left_to_script: Vec<String>,
@@ -34,32 +34,32 @@ pub(super) struct Host {
     pub(super) services: Vec<String>,
     /// Hosts that cannot be resolved, with the reason.
     pub(super) unresolved: Vec<(String, String)>,
-    /// Own certificates, by the keys that name them: when each ends, seconds since 1970, or why that is not known.
+    /// Config key and expiry (Unix seconds) of each local certificate.
     pub(super) certificates: Vec<(&'static str, Result<i64, String>)>,
-    /// The semi-sync plugins lie in the server's folder of plugins.
+    /// The semi-sync plugins exist in `plugin_dir`.
     pub(super) semi_sync_files: bool,
-    /// The CLONE plugin lies there, too.
+    /// The CLONE plugin exists in `plugin_dir`.
     pub(super) clone_file: bool,
-    /// Folders that AppArmor keeps mysqld from writing to.
+    /// Directories that AppArmor forbids mysqld to write to.
     pub(super) denied: Vec<PathBuf>,
-    /// What the option file of a MariaDB server lacks that something else starts.
+    /// Options missing from the option file of a MariaDB server that the agent does not start.
     pub(super) open_start: Option<Vec<&'static str>>,
 }
 
-/// What is to be checked.
+/// The paths, hosts and options to inspect.
 pub(super) struct Where {
     pub(super) places: Vec<(&'static str, PathBuf)>,
     pub(super) config: PathBuf,
     /// Options of a server that the agent starts.
     pub(super) mysqld: Option<MysqldOptions>,
-    /// Those of a MariaDB server that something else starts.
+    /// Options of a MariaDB server that the agent does not start.
     pub(super) started_by_others: Option<MysqldOptions>,
     /// The socket of a server that answers.
     pub(super) socket: Option<PathBuf>,
     pub(super) hosts: Vec<String>,
     pub(super) certificates: Vec<(&'static str, PathBuf)>,
     pub(super) plugin_dir: Option<PathBuf>,
-    /// The process of mysqld, and folders that it writes to for the agent.
+    /// The PID of mysqld, which must be able to write to the directories in `written`.
     pub(super) process: Option<u32>,
     pub(super) written: Vec<PathBuf>,
 }

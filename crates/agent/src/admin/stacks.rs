@@ -1,11 +1,10 @@
-//! `perf quickstack`: what every thread of mysqld is doing.
+//! `perf quickstack`: dumps the stack of every mysqld thread.
 //!
-//! eu-stack holds one thread at a time, for as long as its frames are read: milliseconds (seen with 9.7.4, 31 threads:
-//! 20 ms at most), though putting names to them takes it seconds. Other tools stop the whole server until they are
-//! done. A primary that misses two probes counts as hung, and another node takes over (L6); and where there are two
-//! voters with data only, a primary's commits wait for the other one. Of such servers only `/proc` is read, which
-//! stops nothing, unless the operator says otherwise; and every tool has a time limit, after which it is killed and
-//! the server goes on.
+//! eu-stack pauses one thread at a time for milliseconds (at most 20 ms on 9.7.4 with 31 threads), although resolving
+//! symbols takes seconds. Other tools pause the whole server until they finish. A primary that misses two probes counts
+//! as hung and is replaced (L6), and with only two data voters, commits wait for the replica. For such servers only
+//! `/proc` is read, which pauses nothing, unless the operator insists. A tool that times out is killed, and the server
+//! resumes.
 
 use super::{busy, frames};
 use crate::io::Context;
@@ -25,15 +24,12 @@ use xenon_node::Snapshot;
 const TOOL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a tool may stop a whole server that clients wait for: less than the deadline of a probe.
 const TOOL_AT_NEEDED: Duration = Duration::from_millis(800);
-/// How long the server may take to name its threads.
+/// Timeout of the query for thread names.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
-/// How much of a tool's output is read, bytes.
 const OUTPUT: u64 = 16 << 20;
-/// Threads in an answer.
 const THREADS: usize = 4096;
-/// Bytes of the threads as JSON: the agents' channel takes 4 MiB, the rest of the answer included.
+/// Limit on the threads as JSON. The channel between agents allows 4 MiB for the whole reply.
 const TOLD: usize = 3 << 20;
-/// How much of a kernel stack is read, bytes.
 const KERNEL: u64 = 4096;
 
 /// The quickest first: gdb reads all symbols before it prints a stack.
@@ -94,10 +90,10 @@ async fn read(mysql_client: &MysqlClient, pid: i32, choice: Choice) -> Result<St
     if let Some(path) = path {
         match run(tool, &path, pid, choice.bound(tool)).await {
             Ok(output) => {
-                // Megabytes: parsed on a thread of its own, for the loop must not wait.
+                // The output can be megabytes long, so it is parsed outside the event loop.
                 let parted = tokio::task::spawn_blocking(move || frames::by_thread(&output)).await;
                 stacks = parted.unwrap_or_default();
-                // Threads without a function: the tool was not allowed to trace them.
+                // A thread has no frames if the tool was not allowed to trace it.
                 stacks.retain(|_, frames| !frames.is_empty());
                 used = tool;
                 if stacks.is_empty() {
@@ -148,10 +144,10 @@ async fn read(mysql_client: &MysqlClient, pid: i32, choice: Choice) -> Result<St
     Ok(Stacks { pid, tool: used, note, took_ms, threads, cut })
 }
 
-/// Leaves out what would make the threads longer than `room`, bytes of JSON: first the outer frames, of all alike,
-/// then threads. Whether anything was left out.
+/// Shrinks the threads to `room` bytes of JSON, dropping outer frames first and then whole threads. Returns whether
+/// anything was dropped.
 fn shorten(threads: &mut Vec<ThreadStack>, room: usize) -> bool {
-    // With the comma behind it. There is nothing in a thread that JSON could not say.
+    // The extra byte is the comma. Serializing a thread cannot fail.
     let size = |thread: &ThreadStack| serde_json::to_vec(thread).map_or(0, |json| json.len() + 1);
     let mut frames = threads.iter().map(|thread| thread.frames.len()).max().unwrap_or(0);
     let mut cut = false;
@@ -246,12 +242,12 @@ async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<
     .await;
     if !matches!(ended, Ok(Ok(_))) {
         if let Some(group) = group {
-            // It may have ended a moment ago.
+            // The tool may have just exited.
             let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
         }
         let _ = child.wait().await;
         if let Some(server) = rustix::process::Pid::from_raw(pid) {
-            // A tool that ends in the middle can leave the server stopped.
+            // A killed tool can leave the server stopped.
             let _ = rustix::process::kill_process(server, rustix::process::Signal::CONT);
         }
     }
@@ -262,14 +258,14 @@ async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<
     }
 }
 
-/// The threads of a process, by number, as the kernel lists them.
+/// Reads the threads of a process from `/proc`, sorted by thread ID.
 fn threads_of(proc: &Path, pid: i32) -> Vec<ThreadStack> {
     let folder = proc.join(pid.to_string()).join("task");
     let Ok(entries) = std::fs::read_dir(&folder) else { return Vec::new() };
     let mut tids: Vec<u32> =
         entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     tids.sort_unstable();
-    // One more than the answer has, to know whether there are more.
+    // One extra thread lets the caller detect truncation.
     tids.into_iter().take(THREADS + 1).map(|tid| thread_of(&folder.join(tid.to_string()), tid)).collect()
 }
 
@@ -352,7 +348,7 @@ mod tests {
         std::fs::write(&script, "#!/bin/sh\nsleep 60\n").expect("written");
         use std::os::unix::fs::PermissionsExt;
         std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o700)).expect("ours");
-        // The "server" is a process of this test, so that nothing else is told to go on.
+        // The test spawns its own "server", so that no other process receives SIGCONT.
         let mut server = std::process::Command::new("sleep").arg("60").spawn().expect("sleep");
         let pid = i32::try_from(server.id()).expect("a number");
         let outcome = run(StackTool::Pstack, &script, pid, Duration::from_millis(200)).await;

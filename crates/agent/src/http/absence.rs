@@ -1,4 +1,4 @@
-//! Nodes that are away: taken out until a time, or gone for good.
+//! Handlers for node maintenance and for forcing a new majority after nodes are permanently lost.
 
 use super::App;
 use super::answer::{Problem, json};
@@ -15,9 +15,9 @@ use xenon_api::{LeftOrLost, MajorityPlan, Refusal, Reply, Request, Response as S
 use xenon_election::NodeId;
 use xenon_rolling::{plan_switchover, switch_over};
 
-/// An agent asks the others for two seconds at most, and saves its record then.
+/// Covers the agent's poll of the other nodes (at most two seconds) and the save of its record.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(10);
-/// A node may name another one that knows more.
+/// Limit on redirects to a better-informed node.
 const HOPS_MAX: usize = 3;
 
 /// `POST /api/v1/nodes/{id}/maintenance`.
@@ -141,7 +141,7 @@ pub(super) async fn force_majority(
     app.at(node, Request::ForceMajority { lost, dry_run: false }, &who).await
 }
 
-/// Of this agent, or of one that knows the members better.
+/// Fetches the plan from this agent, following redirects to an agent with a newer member list.
 async fn plan(asker: &Asker, who: &Who) -> Result<MajorityPlan, Problem> {
     let mut node = asker.me().clone();
     for _ in 0..HOPS_MAX {

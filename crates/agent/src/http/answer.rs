@@ -1,4 +1,4 @@
-//! Answers: JSON, and problems by RFC 9457.
+//! HTTP responses: JSON bodies and RFC 9457 problem details.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -45,12 +45,11 @@ impl Problem {
         }
     }
 
-    /// The request cannot be understood.
     pub(crate) fn bad_request(detail: impl Into<String>, hint: impl Into<String>) -> Problem {
         Problem::new(400, "Bad request", detail, hint)
     }
 
-    /// No login, or a wrong one. It is not said which part of it is wrong.
+    /// The credentials are missing or wrong. The response does not reveal which part is wrong.
     pub(crate) fn unauthorized(detail: &str) -> Problem {
         Problem::new(
             401,
@@ -60,17 +59,14 @@ impl Problem {
         )
     }
 
-    /// The login does not allow it.
     pub(crate) fn forbidden(detail: impl Into<String>, hint: impl Into<String>) -> Problem {
         Problem::new(403, "Not allowed", detail, hint)
     }
 
-    /// There is no such thing.
     pub(crate) fn not_found(detail: impl Into<String>, hint: impl Into<String>) -> Problem {
         Problem::new(404, "Not found", detail, hint)
     }
 
-    /// Another method is wanted.
     pub(crate) fn method_not_allowed() -> Problem {
         Problem::new(
             405,
@@ -85,12 +81,11 @@ impl Problem {
         Problem::new(408, "Too slow", "the body of the request did not arrive in time", "send it at once")
     }
 
-    /// The cluster or the node is in no state for it.
+    /// The state of the cluster or node does not allow the request.
     pub(crate) fn refused(refusal: Refusal) -> Problem {
         Problem { ask: refusal.ask, ..Problem::new(409, "Refused", refusal.what, refusal.hint) }
     }
 
-    /// Too many bytes.
     pub(crate) fn too_large(limit_bytes: usize) -> Problem {
         Problem::new(
             413,
@@ -100,7 +95,6 @@ impl Problem {
         )
     }
 
-    /// Not declared as JSON.
     pub(crate) fn unsupported_media_type() -> Problem {
         Problem::new(
             415,
@@ -110,23 +104,22 @@ impl Problem {
         )
     }
 
-    /// Too often.
     pub(crate) fn too_many(detail: impl Into<String>, retry_after_s: u64) -> Problem {
         let problem = Problem::new(429, "Too many requests", detail, "wait, and ask less often");
         Problem { retry_after_s: Some(retry_after_s.max(1)), ..problem }
     }
 
-    /// A mistake of this program.
+    /// Reports a bug in the agent.
     pub(crate) fn internal(detail: impl Into<String>) -> Problem {
         Problem::new(500, "Internal error", detail, "check the agents' logs, and report this")
     }
 
-    /// Another node did not answer, or not sensibly.
+    /// Another node sent no reply or an invalid one.
     pub(crate) fn bad_gateway(detail: impl Into<String>) -> Problem {
         Problem::new(502, "The other node does not answer", detail, "see GET /api/v1/cluster")
     }
 
-    /// Not now.
+    /// Reports a temporary condition; the client should retry.
     pub(crate) fn unavailable(detail: impl Into<String>) -> Problem {
         let problem = Problem::new(503, "Not available", detail, Refusal::LATER);
         Problem { retry_after_s: Some(1), ..problem }
@@ -157,7 +150,7 @@ pub(crate) fn json(value: &impl Serialize) -> Response {
 pub(crate) fn json_as(status: StatusCode, kind: &'static str, value: &impl Serialize) -> Response {
     match serde_json::to_vec(value) {
         Ok(body) => (status, [(header::CONTENT_TYPE, HeaderValue::from_static(kind))], body).into_response(),
-        // Numbers and text only: there is nothing that JSON could not say.
+        // Responses hold only numbers and text, so serialization should never fail.
         Err(error) => {
             tracing::error!(%error, "an answer cannot be written as JSON; please report this");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()

@@ -14,18 +14,17 @@ use xenon_election::NodeId;
 
 /// How long this node may take to answer with its status.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(1000);
-/// How long other nodes may take to answer with their status: all together, an answer within a second.
+/// Timeout for other nodes' statuses, chosen so that the whole response takes under a second.
 const REMOTE_STATUS_TIMEOUT: Duration = Duration::from_millis(800);
-/// How long anything else may take; an agent itself gives up after 30 s.
+/// Timeout for all other requests. The agent itself aborts a request after 30 s.
 pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(32);
 
-/// How long a request is repeated that is refused for the moment (a replica has yet to receive the last transactions,
-/// a config is under way), as xenoncli does: an operator at the dashboard would do the same by hand.
+/// How long to retry after a temporary refusal, such as a replica catching up or a pending config change. `xenoncli`
+/// does the same.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two tries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Asks on behalf of clients of the HTTP API.
+/// Sends requests to agents on behalf of HTTP clients.
 #[derive(Clone)]
 pub(crate) struct Asker {
     me: NodeId,
@@ -79,7 +78,7 @@ impl Asker {
         })
     }
 
-    /// Asks one node that this one's own list or an operator names, and gives its refusal, too.
+    /// Returns a node's raw reply, including a refusal. `node` must come from the member list or from an operator.
     pub(crate) async fn reply(
         &self,
         node: &NodeId,
@@ -103,8 +102,7 @@ impl Asker {
         response(self.reply_here(request, who, deadline).await?)
     }
 
-    /// Asks the leader: this node, or whom it names. One step only, so that nodes that name each other make no circle;
-    /// and again, for some seconds, while the answer is "not right now".
+    /// Calls the leader. Follows one redirect only, to avoid loops, and retries temporary refusals for a few seconds.
     pub(crate) async fn leader(&self, request: Request, who: &str) -> Result<(NodeId, Response), Problem> {
         let until = Instant::now() + RETRY_TIMEOUT;
         loop {
@@ -129,7 +127,7 @@ impl Asker {
         }
     }
 
-    /// Asks one node; nobody but this one and members is ever connected to, whatever the request says.
+    /// Calls this node or a member. Rejects any other address without connecting to it.
     pub(crate) async fn node(
         &self,
         node: &NodeId,
@@ -150,8 +148,7 @@ impl Asker {
         self.any(node, request, who, deadline).await
     }
 
-    /// Asks one node without checking that it is a member: only for those that this node's own list names, or an
-    /// operator.
+    /// Calls a node without a membership check. `node` must come from the member list or from an operator.
     pub(crate) async fn any(
         &self,
         node: &NodeId,
@@ -183,7 +180,7 @@ impl Asker {
         })
     }
 
-    /// Asks the other members, all at once; the answers by name.
+    /// Calls all other members concurrently.
     pub(crate) async fn others(
         &self,
         status: &NodeStatus,
@@ -193,7 +190,7 @@ impl Asker {
         self.others_within(status, request, who, REMOTE_STATUS_TIMEOUT).await
     }
 
-    /// The same, where they may take longer.
+    /// Like `others`, with a custom timeout.
     pub(crate) async fn others_within(
         &self,
         status: &NodeStatus,
@@ -217,7 +214,7 @@ fn response(reply: Reply) -> Result<Response, Problem> {
     }
 }
 
-/// An answer of another kind than the request's.
+/// Reports a response whose type does not match the request.
 pub(crate) fn strange(node: &NodeId) -> Problem {
     Problem::internal(format!("{node} sent an answer of another kind"))
 }

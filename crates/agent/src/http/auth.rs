@@ -1,4 +1,4 @@
-//! Who asks: basic login with the agent's own MySQL account, or a token.
+//! Authentication: HTTP Basic with the agent's MySQL account, or a bearer token.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -15,20 +15,19 @@ const HEADER_MAX_BYTES: usize = 2048;
 pub(crate) struct Login {
     /// The name of its account or token.
     pub(crate) name: String,
-    /// What it allows.
     pub(crate) role: ApiRole,
 }
 
 /// Why a login was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoLogin {
-    /// No header, or none of a kind that is known.
+    /// The header is missing or has an unknown scheme.
     Absent,
-    /// One that nobody has: counts as an attempt.
+    /// The credentials are invalid. This counts as a failed attempt.
     Wrong,
 }
 
-/// Digests of all that is accepted: compared in constant time, they tell neither letters nor lengths.
+/// Digests of the valid credentials. Comparing digests in constant time leaks neither content nor length.
 pub(crate) struct Logins {
     admin: String,
     basic: [u8; 32],
@@ -52,8 +51,8 @@ impl Logins {
         }
     }
 
-    /// Who sends this header `Authorization` from there; `None`: from wherever, through a proxy or under another name
-    /// of this host.
+    /// Checks an `Authorization` header. `from` is `None` if the client's address cannot be trusted, because the
+    /// request came through a proxy or used another name for this host.
     pub(crate) fn check(&self, header: Option<&[u8]>, from: Option<IpAddr>) -> Result<Login, NoLogin> {
         let header = header.ok_or(NoLogin::Absent)?;
         if header.len() > HEADER_MAX_BYTES {
@@ -78,7 +77,7 @@ impl Logins {
         allowed.then(|| Login { name: self.admin.clone(), role: ApiRole::Operate })
     }
 
-    /// All of them are compared, whichever it is.
+    /// Compares against every token, so that timing does not reveal which one matched.
     fn token(&self, given: &[u8]) -> Option<Login> {
         let given = digest(given);
         let mut found = None;

@@ -1,4 +1,4 @@
-//! What comes in: queries, names in paths, and bodies; whatever is wrong with it becomes a [`Problem`].
+//! Extractors and types for query strings, path parameters and request bodies. Invalid input becomes a [`Problem`].
 
 use super::answer::Problem;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
@@ -14,22 +14,19 @@ use xenon_api::CopyMethod;
 use xenon_config::Endpoint;
 use xenon_election::{NodeId, Rejoin};
 
-/// The largest body.
 pub(super) const BODY_MAX_BYTES: usize = 64 << 10;
-/// How long it may take to come.
 const BODY_TIMEOUT: Duration = if cfg!(test) { Duration::from_millis(500) } else { Duration::from_secs(5) };
 /// Nodes in one request.
 const NODES_MAX: usize = 64;
-/// The longest path of a folder.
 const PATH_MAX_BYTES: usize = 4096;
 /// The longest name of an account, characters.
 const USER_MAX: usize = 32;
-/// How a path names the account without a name: a part of a path cannot be empty.
+/// Stands for the anonymous user in a path, because a path segment cannot be empty.
 const ANONYMOUS: &str = "\"\"";
-/// The longest host part of one.
+/// The longest host part of an account, in characters.
 const HOST_MAX: usize = 255;
 
-/// A query.
+/// The parsed query string.
 pub(crate) struct Asked<T>(pub(crate) T);
 
 impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Asked<T> {
@@ -58,7 +55,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Node {
     }
 }
 
-/// A word in the path.
+/// A single path parameter.
 pub(crate) struct Word(pub(crate) String);
 
 impl<S: Send + Sync> FromRequestParts<S> for Word {
@@ -81,7 +78,7 @@ impl<S: Send + Sync> FromRequestParts<S> for AccountName {
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         match Path::<(String, String)>::from_request_parts(parts, state).await {
             Ok(Path((user, host))) if user == ANONYMOUS => {
-                // Its host is to keep the same rules.
+                // The host part is still validated.
                 let AccountName(_, host) = account(user, host)?;
                 Ok(AccountName(String::new(), host))
             }
@@ -91,7 +88,7 @@ impl<S: Send + Sync> FromRequestParts<S> for AccountName {
     }
 }
 
-/// Checks what holds for every account; the agent that changes it knows more rules.
+/// Validates the syntax of an account name. The agent that changes the account applies further rules.
 pub(super) fn account(user: String, host: String) -> Result<AccountName, Problem> {
     let fits = |text: &str, most| {
         (1..=most).contains(&text.chars().count()) && !text.contains(char::is_control) && text.trim() == text
@@ -108,7 +105,7 @@ pub(super) fn account(user: String, host: String) -> Result<AccountName, Problem
     ))
 }
 
-/// A folder on a node's own host.
+/// Validates an absolute directory path. `like` is the hint for the error.
 pub(super) fn folder(name: &str, path: &str, like: &str) -> Result<(), Problem> {
     if path.starts_with('/') && path.len() <= PATH_MAX_BYTES && !path.contains(char::is_control) {
         return Ok(());
@@ -116,7 +113,7 @@ pub(super) fn folder(name: &str, path: &str, like: &str) -> Result<(), Problem> 
     Err(Problem::bad_request(format!("\"{name}\" is no absolute path"), like))
 }
 
-/// A node's name.
+/// Parses a node ID (`host:port`).
 pub(super) fn endpoint(text: &str) -> Result<NodeId, Problem> {
     match text.parse::<Endpoint>() {
         Ok(_) => Ok(NodeId::new(text)),
@@ -134,7 +131,7 @@ pub(super) fn endpoints(texts: &[String]) -> Result<Vec<NodeId>, Problem> {
     texts.iter().map(|text| endpoint(text)).collect()
 }
 
-/// A body, at most [`BODY_MAX_BYTES`] and [`BODY_TIMEOUT`].
+/// Reads the body within [`BODY_MAX_BYTES`] and [`BODY_TIMEOUT`].
 pub(super) async fn bytes(request: Request) -> Result<Bytes, Problem> {
     let declared =
         request.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
@@ -149,7 +146,7 @@ pub(super) async fn bytes(request: Request) -> Result<Bytes, Problem> {
     }
 }
 
-/// A body of JSON. An empty one is an empty object, so that nothing need be sent where nothing is to be said.
+/// A JSON body. An empty body counts as `{}`.
 pub(crate) struct Json<T>(pub(crate) T);
 
 impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Json<T> {
@@ -164,7 +161,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Json<T> {
     }
 }
 
-/// Other sites' pages can send forms and plain text without being asked, but no JSON.
+/// CSRF protection: browsers send cross-site forms and plain text without a preflight request, but not JSON.
 fn is_json(kind: Option<&[u8]>) -> bool {
     let kind = kind.unwrap_or_default();
     let kind = kind.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
@@ -173,7 +170,7 @@ fn is_json(kind: Option<&[u8]>) -> bool {
 
 pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     let body: &[u8] = if body.trim_ascii().is_empty() { b"{}" } else { body };
-    // Serde would take an array for the fields in their order.
+    // Serde would also accept an array of the fields in order.
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(Problem::bad_request("the body is not a JSON object", "begin it with {"));
     }
@@ -185,12 +182,11 @@ pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     })
 }
 
-/// An error without the value: serde repeats the value that it did not expect, which may be a password in the wrong
-/// place.
+/// Removes the unexpected value from a serde error, because it may be a misplaced password.
 fn without_value(error: &str) -> String {
     let tells_it = ["invalid type", "invalid value", "invalid length", "unknown variant"];
     let kind = tells_it.into_iter().find(|kind| error.starts_with(kind));
-    // What is expected comes last, in words of this program.
+    // The trailing "expected" part contains no client input.
     match (kind, error.rsplit_once(", expected ")) {
         (Some(kind), Some((_, expected))) => format!("{kind}, expected {expected}"),
         (Some(kind), None) => kind.to_owned(),

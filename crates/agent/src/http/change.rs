@@ -1,4 +1,4 @@
-//! Requests that change something.
+//! Handlers for requests that change the cluster or a node.
 
 use super::App;
 use super::answer::{Problem, json};
@@ -15,9 +15,9 @@ use serde::Serialize;
 use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, Response as Said, RestoreOptions};
 use xenon_election::NodeId;
 
-/// The longest wait for what stands in the way of a switchover, milliseconds: within what an agent takes for a call.
+/// Longest wait for switchover blockers to clear. It must fit within the agent's call timeout.
 pub(super) const WAIT_MAX_MS: u64 = 20_000;
-/// The same for a scheduled switchover, for which no caller waits: an hour.
+/// Longest wait for the blockers of a scheduled switchover, which has no waiting caller.
 const PLANNED_WAIT_MAX_MS: u64 = 3_600_000;
 
 /// What was done.
@@ -285,8 +285,7 @@ pub(super) fn read_time(name: &str, text: &str) -> Result<u64, Problem> {
     })
 }
 
-/// Reads a time of RFC 3339 (`2026-11-29T04:00:00+01:00`) as milliseconds since 1970; `None` when it is none, or
-/// before that.
+/// Parses an RFC 3339 time as Unix milliseconds. Returns `None` if it is invalid or before 1970.
 fn read_rfc3339(text: &str) -> Option<u64> {
     u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()).ok()
 }

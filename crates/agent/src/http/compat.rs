@@ -43,12 +43,12 @@ pub(crate) struct OldProblem {
     pub(crate) problem: Problem,
 }
 
-/// A route of theirs.
+/// Returns whether the path belongs to the Go tool's API.
 pub(super) fn is_old(path: &str) -> bool {
     path.starts_with("/v1/")
 }
 
-/// They know 500 for whatever did not work.
+/// Converts errors to the Go tool's format, in which a refusal has status 500.
 pub(super) fn old(answer: Answer) -> Response {
     let problem = match answer {
         Ok(response) => return response,
@@ -119,13 +119,13 @@ pub(super) async fn disable(State(app): State<App>, Extension(who): Extension<Wh
     old(app.here(Request::RaftDisable, &who).await)
 }
 
-/// D2: semi-sync is never switched off behind the elections' back, so there is no check of it to be switched off.
+/// A no-op. Semi-sync is never disabled independently of elections (D2), so there is no check to disable.
 pub(super) async fn disable_check_semi_sync(State(app): State<App>) -> Response {
     let message = "nothing to switch off: the agents set semi-sync by the members of the cluster".to_owned();
     json(&super::change::Done { ok: true, node: app.inner.asker.me().clone(), message })
 }
 
-/// So there is nothing to be switched on either; scripts that switch it off and on again find both.
+/// A no-op for scripts that disable the check and enable it again.
 pub(super) async fn enable_check_semi_sync(State(app): State<App>) -> Response {
     let message = "nothing to switch on: the agents set semi-sync by the members of the cluster".to_owned();
     json(&super::change::Done { ok: true, node: app.inner.asker.me().clone(), message })

@@ -1,5 +1,4 @@
-//! What `xenoncli doctor` does: every node's agent checks its server, its host and its connections to the others;
-//! facts of several nodes are compared here.
+//! `xenoncli doctor` over HTTP. Each agent checks its server, host and connections; this module compares the results.
 
 use super::App;
 use super::answer::{Problem, json};
@@ -17,7 +16,7 @@ use std::time::Duration;
 use xenon_api::{Answered, Diagnosis, Finding, Level, Request, Response as Said, compare_nodes};
 use xenon_election::NodeId;
 
-/// A node asks every other one, its server and its disks.
+/// Covers a node's checks of its peers, server and disks.
 const CHECK_UP_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// `POST /api/v1/doctor`.
@@ -45,7 +44,7 @@ pub(super) async fn cluster(State(app): State<App>, Extension(who): Extension<Wh
     examine(&app, &who, Vec::new()).await
 }
 
-/// For whoever may change something: agents connect to whatever is named, as when it is taken in.
+/// Also checks non-members. Requires the operate role, because the agents connect to any address that is given.
 pub(super) async fn with_others(
     State(app): State<App>,
     Extension(who): Extension<Who>,
@@ -74,7 +73,7 @@ async fn examine(app: &App, who: &Who, named: Vec<NodeId>) -> Answer {
     for answer in join_all(asked).await {
         match answer {
             Ok(answer) => answers.push(answer),
-            // It answers, but refuses: other doctor runs are under way there.
+            // The agent is reachable but busy with other doctor runs.
             Err((node, problem)) if problem.status == 409 => findings.push(Finding {
                 node: Some(node.clone()),
                 check: "agent".to_owned(),

@@ -1,4 +1,4 @@
-//! Events as they happen, as server-sent events: `id` is the sequence number, `data` the event.
+//! Streams the event log as server-sent events: `id` is the sequence number, `data` the event.
 
 use super::App;
 use super::answer::Problem;
@@ -18,11 +18,11 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use xenon_api::{EventKind, EventPage, Request, Response as Said};
 
-/// Without an event, a comment is sent so often: a client that is gone is noticed by that.
+/// An idle stream sends a comment at this interval to detect disconnected clients.
 const QUIET_MS: u64 = 5_000;
-/// How long the agent may take beyond that.
+/// Time allowed for the event loop's reply, in addition to the long-poll wait.
 const LOOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// A stream ends after this; clients reconnect by themselves, with the number of the last event that they have.
+/// Lifetime of a stream. Clients reconnect automatically with their last event ID.
 const STREAM_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Deserialize)]
@@ -39,11 +39,11 @@ pub(crate) struct StreamQuery {
 
 struct Stream {
     app: App,
-    /// None for all.
+    /// Empty means all kinds.
     kinds: Vec<EventKind>,
     after: u64,
     until: Instant,
-    /// Said with the next page.
+    /// Preamble that is sent before any event.
     first: &'static str,
     _slot: OwnedSemaphorePermit,
 }
@@ -65,14 +65,14 @@ pub(super) async fn stream(
         .map_err(|_| Problem::unavailable("too many clients read this agent's events"))?;
     let mut stream =
         Stream { app, kinds, after, until: Instant::now() + STREAM_MAX, first: "retry: 1000\n", _slot: slot };
-    // A number that was never given here: the agent has restarted, and counts from the beginning.
+    // An unknown sequence number means that the agent has restarted its numbering.
     if after > 0 && stream.page(after - 1, 0).await?.events.is_empty() {
         stream.after = 0;
         stream.first = "retry: 1000\nevent: restart\ndata: {}\n\n";
     }
     let body = Body::from_stream(unfold(stream, |stream| async { stream.next().await }));
     let kind = HeaderValue::from_static("text/event-stream");
-    // For proxies that gather answers before they pass them on.
+    // Disables response buffering in proxies.
     let proxies = ("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(([(header::CONTENT_TYPE, kind)], [proxies], body).into_response())
 }
@@ -89,7 +89,7 @@ impl Stream {
 
     async fn next(mut self) -> Option<(Result<String, Infallible>, Stream)> {
         if !self.first.is_empty() {
-            // At once, so that the client knows that it is connected.
+            // Send the preamble immediately, so that the client knows it is connected.
             let first = std::mem::take(&mut self.first).to_owned();
             return Some((Ok(format!("{first}: events\n\n")), self));
         }
@@ -113,14 +113,13 @@ impl Stream {
                 continue;
             }
             if let Ok(json) = serde_json::to_string(event) {
-                // JSON of one line.
+                // Compact JSON has no line breaks, so one `data` line is enough.
                 let _ = write!(text, "id: {}\ndata: {json}\n\n", event.seq);
                 told = event.seq;
             }
         }
         if told < self.after {
-            // For events that are left out the client gets the number alone: else it would reconnect with a number so
-            // old that a gap is reported.
+            // Send the ID of filtered events too. Otherwise the client would reconnect with an old ID and see a gap.
             let _ = write!(text, "id: {}\n\n", self.after);
         }
         if text.is_empty() {

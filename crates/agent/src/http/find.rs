@@ -1,4 +1,4 @@
-//! `GET /api/v1/events`: what happened, by number, time, kind and words; on this node, on another, or on all.
+//! `GET /api/v1/events`: searches the events of one node or all by sequence number, time, kind and text.
 
 use super::App;
 use super::answer::{Problem, json};
@@ -17,7 +17,6 @@ use xenon_election::NodeId;
 const PAGE_MAX: usize = EventQuery::LIMIT_MAX as usize;
 /// Longer than for a status: agents search their disks for older events.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// The longest words to look for, bytes.
 const WORDS_MAX: usize = 200;
 /// The caller's name in calls that are not logged.
 const WHO: &str = "http";
@@ -73,7 +72,8 @@ pub(crate) struct Events {
 }
 
 impl EventsQuery {
-    /// Only what follows a number, on one node: answered from its memory, as often as it is asked.
+    /// Returns whether the query only pages through one node's events. Such queries are served from memory and need no
+    /// search permit.
     fn is_plain(&self) -> bool {
         let plain = EventsQuery {
             after: self.after,
@@ -92,7 +92,7 @@ impl EventsQuery {
         }
     }
 
-    /// As agents understand it.
+    /// Converts the query to the form that agents accept.
     fn to_agents(&self, now_unix_ms: u64) -> Result<EventQuery, Problem> {
         let at = |name, text: &Option<String>| {
             text.as_deref().map(|text| time(name, text, now_unix_ms)).transpose()
@@ -116,7 +116,7 @@ impl EventsQuery {
     }
 }
 
-/// Kinds with commas between them.
+/// Parses a comma-separated list of event kinds.
 pub(super) fn kinds(text: &str) -> Result<Vec<EventKind>, Problem> {
     let known =
         |word: &str| EventKind::ALL.into_iter().find(|kind| kind.word().eq_ignore_ascii_case(word.trim()));
@@ -126,7 +126,7 @@ pub(super) fn kinds(text: &str) -> Result<Vec<EventKind>, Problem> {
     })
 }
 
-/// A moment as people and programs write it, in milliseconds since 1970.
+/// Parses Unix milliseconds, an age such as `30m`, or an RFC 3339 time into Unix milliseconds.
 fn time(name: &str, text: &str, now_unix_ms: u64) -> Result<u64, Problem> {
     let ago = || {
         let unit_ms = match text.chars().next_back()? {
@@ -140,7 +140,7 @@ fn time(name: &str, text: &str, now_unix_ms: u64) -> Result<u64, Problem> {
         Some(now_unix_ms.saturating_sub(count.checked_mul(unit_ms)?))
     };
     let moment = || {
-        // A query's + is a blank unless somebody has written it as %2B.
+        // An unescaped + in a query string is decoded as a space.
         let moment: Timestamp = text.replace(' ', "+").parse().ok()?;
         u64::try_from(moment.as_millisecond()).ok()
     };
@@ -171,7 +171,7 @@ pub(super) async fn events(
         let Said::Events(page) = asker.node(&node, in_memory, WHO, STATUS_TIMEOUT).await? else {
             return Err(strange(&node));
         };
-        // A client that continues by number from events found on disk may ask for events that are in memory no more.
+        // A client that pages on from events found on disk may need events that are no longer in memory.
         if !page.gap {
             return Ok(answer(page, limit));
         }
@@ -183,7 +183,7 @@ pub(super) async fn events(
     };
     let EventPage { mut events, agent_started_unix_ms, mut gap } = page;
     if query.is_plain() {
-        // The disk keeps much, and not all.
+        // The event files are bounded too.
         gap |= events.first().is_some_and(|event| event.seq > query.after + 1);
     }
     let mut unanswered = Vec::new();
@@ -194,7 +194,7 @@ pub(super) async fn events(
             match answer {
                 Ok(Said::Events(page)) => {
                     gap |= page.gap;
-                    // An agent of an older version does not filter by words.
+                    // Older agents ignore the text filter.
                     of_nodes.push(wanted.pick(page.events));
                 }
                 _ => unanswered.push(id),

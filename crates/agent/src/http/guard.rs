@@ -1,4 +1,4 @@
-//! Checks before every answer: the rate of requests, the site whose page asks, and the login.
+//! Middleware: rate limiting, cross-site request protection, security headers and authentication.
 
 use super::App;
 use super::answer::Problem;
@@ -14,21 +14,20 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use xenon_config::ApiRole;
 
-/// Where a request comes from.
+/// The client's IP address.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Peer(pub(crate) IpAddr);
 
-/// Who asks, for the event log.
+/// The caller's name for the event log.
 #[derive(Debug, Clone)]
 pub(crate) struct Who(pub(crate) String);
 
-/// Who may use a route.
+/// The access level that a route requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// Everybody, however often: a load balancer's checks come from the address of all its clients, and an answer
-    /// costs little.
+    /// No login and no rate limit: health checks are cheap, and share the load balancer's address with its clients.
     Probe,
-    /// Everybody.
+    /// No login.
     Open,
     /// A login that may read.
     Read,
@@ -48,7 +47,7 @@ const HEADERS: [(HeaderName, &str); 6] = [
     (header::CACHE_CONTROL, "no-store"),
 ];
 
-/// Around every route.
+/// Applies the rate limit, the cross-site check and the security headers to every route.
 pub(super) async fn everything(
     State(app): State<App>,
     Extension(Peer(peer)): Extension<Peer>,
@@ -72,7 +71,7 @@ pub(super) async fn everything(
     response
 }
 
-/// Before one route.
+/// Enforces one route's access level.
 pub(super) async fn login(
     State((app, access)): State<(App, Access)>,
     Extension(Peer(peer)): Extension<Peer>,
@@ -88,8 +87,7 @@ pub(super) async fn login(
     {
         return Problem::too_many("too many wrong logins from this address", seconds(wait)).into_response();
     }
-    // Behind a proxy every client comes from this host; and so does a page in a browser here whose name now leads to
-    // this host.
+    // A loopback address proves nothing behind a proxy, or after DNS rebinding in a local browser.
     let is_direct = !is_forwarded(request.headers()) && names_this_host(request.headers());
     let from = is_direct.then_some(peer);
     let login = match app.inner.logins.check(header, from) {
@@ -113,14 +111,13 @@ pub(super) async fn login(
     next.run(request).await
 }
 
-/// Headers that proxies add.
+/// Detects headers that proxies add.
 fn is_forwarded(headers: &HeaderMap) -> bool {
     ["forwarded", "x-forwarded-for", "x-real-ip", "via"].iter().any(|name| headers.contains_key(*name))
 }
 
-/// The header `Host` names this host by what no name service is asked for. A page of another site can have its own
-/// name lead here (DNS rebinding), and its requests are of the same site then: only this header still says whose page
-/// it is.
+/// Returns whether `Host` is `localhost` or a loopback address. After DNS rebinding, requests from a foreign page count
+/// as same-origin, and only this header reveals them.
 fn names_this_host(headers: &HeaderMap) -> bool {
     let mut hosts = headers.get_all(header::HOST).iter();
     let (Some(host), None) = (hosts.next().and_then(|host| host.to_str().ok()), hosts.next()) else {
@@ -138,7 +135,8 @@ fn seconds(wait: Duration) -> u64 {
     wait.as_secs().saturating_add(1)
 }
 
-/// A browser shows its own window for `Basic`. A script of a page that asks has a better one.
+/// Builds the 401 response. Scripts get a `Bearer` challenge, because `Basic` would open the browser's login dialog
+/// instead of the dashboard's.
 fn ask_for_login(detail: &str, request: &Request) -> Response {
     let is_script = request.headers().get("sec-fetch-dest").is_some_and(|dest| dest.as_bytes() == b"empty");
     let scheme =
@@ -152,7 +150,7 @@ fn ask_for_login(detail: &str, request: &Request) -> Response {
     response
 }
 
-/// Browsers send along what they know of a login, whichever page asks; they also say which page it is.
+/// Detects cross-site changes (CSRF). Browsers attach stored credentials for any page, but also report its origin.
 fn is_of_another_site(method: &Method, headers: &HeaderMap) -> bool {
     if matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS) {
         return false;

@@ -1,4 +1,4 @@
-//! Wrong logins: counted for `/metrics`, and logged as events, which are few however many there are.
+//! Counts failed logins for `/metrics`, and summarizes them in rate-limited events.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,18 +6,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// From the first one until they are logged: what belongs together is one event.
+/// Delay after the first failure, so that a burst becomes one event.
 const FIRST_LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Between two events from then on, while there are more.
+/// Interval between events while failures continue.
 const LOG_INTERVAL: Duration = Duration::from_secs(3600);
-/// Addresses that are counted one by one until then.
+/// Limit on the addresses that are counted separately per interval.
 const ADDRESSES_MAX: usize = 1000;
-/// Those that an event names.
+/// Limit on the addresses that one event lists.
 const NAMED: usize = 5;
 
 type Tell = Box<dyn Fn(String) + Send + Sync>;
 
-/// The counts; a clone is another handle of them.
+/// Counters of failed logins, shared between clones.
 #[derive(Clone)]
 pub(crate) struct Guesses {
     inner: Arc<Inner>,
@@ -32,25 +32,25 @@ struct Inner {
 #[derive(Default)]
 struct Untold {
     by_address: HashMap<IpAddr, u64>,
-    /// From addresses beyond the bound.
+    /// Failures from addresses beyond `ADDRESSES_MAX`.
     others: u64,
-    /// A task waits to log them.
+    /// The logging task is running.
     is_awaited: bool,
 }
 
 impl Guesses {
-    /// `tell` is given a sentence now and then.
+    /// `tell` receives each summary.
     pub(crate) fn new(tell: impl Fn(String) + Send + Sync + 'static) -> Guesses {
         let inner = Inner { total: AtomicU64::default(), untold: Mutex::default(), tell: Box::new(tell) };
         Guesses { inner: Arc::new(inner) }
     }
 
-    /// Since the agent's start.
+    /// Returns the number of failures since the agent started.
     pub(crate) fn total(&self) -> u64 {
         self.inner.total.load(Ordering::Relaxed)
     }
 
-    /// One more.
+    /// Records a failed login.
     pub(crate) fn count(&self, from: IpAddr) {
         self.inner.total.fetch_add(1, Ordering::Relaxed);
         let mut untold = self.untold();
@@ -125,7 +125,7 @@ mod tests {
         assert!(take().is_empty());
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert_eq!(take(), ["4 wrong login(s) over HTTP within a minute: 3 from 10.0.0.2, 1 from 10.0.0.1"]);
-        // Somebody with a whole network, for three hours.
+        // An attacker uses a whole network for three hours.
         for second in 0..3 * 3600 {
             guesses.count(address(second % 5000));
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -135,7 +135,7 @@ mod tests {
         assert!((2..=3).contains(&long.len()), "{long:?}");
         assert!(long[0].starts_with("3") && long[0].contains(" from others"), "{long:?}");
         assert_eq!(guesses.total(), 4 + 3 * 3600);
-        // After a quiet time the next ones are told of soon again.
+        // After a quiet period, the short delay applies again.
         tokio::time::sleep(2 * LOG_INTERVAL + FIRST_LOG_INTERVAL).await;
         take();
         guesses.count(address(7));

@@ -1,4 +1,4 @@
-//! For load balancers and supervisors: no login, and an answer at once, whatever mysqld does.
+//! Health checks for load balancers and supervisors. They need no login and never wait for mysqld.
 
 use super::App;
 use super::answer::{Problem, json_as};
@@ -38,7 +38,7 @@ pub(crate) struct LagQuery {
 }
 
 impl App {
-    /// The agent publishes at any moment: each answer is made of one view.
+    /// Copies the current view, so that a concurrent update cannot make a response inconsistent.
     fn view(&self) -> View {
         *self.inner.view.borrow()
     }
@@ -124,7 +124,7 @@ fn duration(text: &str) -> Result<Duration, Problem> {
         Some("h") => 3_600_000.0,
         _ => f64::NAN,
     };
-    // As its description has it.
+    // The limits match the pattern in the OpenAPI document.
     let (whole, part) = digits.split_once('.').unwrap_or((digits, "0"));
     let is_number = |text: &str, longest: usize| {
         (1..=longest).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit())

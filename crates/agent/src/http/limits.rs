@@ -1,4 +1,4 @@
-//! How often one address may ask, and try logins.
+//! Per-address rate limits for requests and failed logins.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,19 +6,17 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Requests per second from one address in the long run: checks of several load balancers and a few dashboards are
-/// tens.
+/// Sustained request rate per address. Several load balancers and dashboards need only tens per second.
 const RATE_PER_S: f64 = 200.0;
-/// Requests at once.
+/// Capacity of the token bucket.
 const BURST: f64 = 400.0;
 /// Wrong logins from one address before further ones are refused for a while.
 const WRONG_MAX: u32 = 10;
-/// Counted from the first of them.
+/// The window starts at the first failed login.
 const WRONG_WINDOW: Duration = Duration::from_secs(60);
-/// Addresses that are remembered; beyond, those heard longest ago are forgotten.
+/// Limit on tracked addresses. The least recently seen are evicted.
 const ADDRESSES_MAX: usize = 4096;
 
-/// Counts by address.
 #[derive(Default)]
 pub(crate) struct Limits {
     peers: Mutex<HashMap<IpAddr, Peer>>,
@@ -26,14 +24,14 @@ pub(crate) struct Limits {
 
 struct Peer {
     heard: Instant,
-    /// Requests that it may make now.
+    /// Tokens left in the bucket.
     left: f64,
     wrong: u32,
     wrong_since: Instant,
 }
 
 impl Limits {
-    /// Counts a request; how long to wait when it is one too many.
+    /// Counts a request. Returns the time to wait if it exceeds the limit.
     pub(crate) fn request(&self, from: IpAddr) -> Result<(), Duration> {
         let now = Instant::now();
         let mut peers = self.peers(now);
@@ -48,8 +46,8 @@ impl Limits {
         Ok(())
     }
 
-    /// Whether logins from there are checked; else how long to wait. Right ones are refused then, too: otherwise the
-    /// answer would reveal a right guess.
+    /// Returns the time to wait if the address is locked out. A lockout also rejects valid credentials, because the
+    /// response would otherwise reveal a correct guess.
     pub(crate) fn may_log_in(&self, from: IpAddr) -> Result<(), Duration> {
         let now = Instant::now();
         let peers = self.peers(now);
@@ -58,7 +56,7 @@ impl Limits {
         if peer.wrong >= WRONG_MAX && now < over { Err(over - now) } else { Ok(()) }
     }
 
-    /// Counts a wrong login; `true` for the last one that is checked.
+    /// Counts a failed login. Returns `true` if it starts a lockout.
     pub(crate) fn wrong_login(&self, from: IpAddr) -> bool {
         let now = Instant::now();
         let mut peers = self.peers(now);
@@ -73,7 +71,7 @@ impl Limits {
     fn peers(&self, now: Instant) -> MutexGuard<'_, HashMap<IpAddr, Peer>> {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         if peers.len() >= ADDRESSES_MAX {
-            // First those of which nothing is worth knowing; whoever has guessed wrong is remembered longest.
+            // Evict expired entries first, and addresses with failed logins last.
             peers.retain(|_, peer| now.saturating_duration_since(peer.heard) < WRONG_WINDOW);
         }
         if peers.len() >= ADDRESSES_MAX {
@@ -94,7 +92,7 @@ impl Peer {
     }
 }
 
-/// Whoever has an IPv6 address has a whole network of them.
+/// Maps an IPv6 address to its /64, because one client usually controls the whole network.
 pub(super) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {

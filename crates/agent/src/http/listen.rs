@@ -1,4 +1,4 @@
-//! The port: bound again and again until it can be, and connections within bounds.
+//! The HTTP listener: retries binding until it succeeds, and limits connections.
 
 use super::guard::Peer;
 use super::limits::network;
@@ -23,23 +23,22 @@ use tokio_rustls::TlsAcceptor;
 use tower_service::Service;
 use xenon_config::ListenAddress;
 
-/// Pause before another attempt to bind: first, and at most.
+/// Initial delay of the exponential backoff.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const BIND_RETRY_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// After a failed accept (mostly: no file descriptors left) the next one would fail at once, too.
 const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Connections at once, in all and of one address (of a /64 with IPv6).
+/// Limit on all connections. The next limit applies per IPv4 address or IPv6 /64.
 const CONNECTIONS_MAX: usize = 256;
 const CONNECTIONS_OF_ONE: usize = 64;
-/// From a connection's beginning, or its last answer, to the end of the next request's head.
+/// Time from connecting, or from the last response, until the request headers must be complete.
 const HEAD_TIMEOUT: Duration = if cfg!(test) { Duration::from_millis(700) } else { Duration::from_secs(10) };
-/// A request's head.
 const HEAD_MAX_BYTES: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
-/// How long the other end may take nothing of an answer.
+/// How long a client may leave a response unread.
 const TAKEN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Serves until it is dropped. `told` gets the reason why it cannot.
+/// Serves until the future is dropped. Publishes the reason on `told` while it cannot listen.
 pub(super) async fn run(
     address: ListenAddress,
     files: Option<Files>,
@@ -50,7 +49,7 @@ pub(super) async fn run(
     let (listener, tls) = loop {
         match begin(&address, files.as_ref()).await {
             Ok(begun) => break begun,
-            // The agent goes on without the API: it must not leave its server alone for that.
+            // The agent must keep managing its server even without the API.
             Err(warning) => told.send_replace(Some(warning)),
         };
         sleep(again).await;
@@ -88,7 +87,7 @@ pub(super) fn acceptor(files: Option<&Files>) -> Result<Option<TlsAcceptor>, Str
 pub(crate) async fn bind(address: &ListenAddress) -> io::Result<TcpListener> {
     let port = address.port();
     let Some(host) = address.host() else {
-        // Takes IPv4 in as well, where there is IPv6 at all.
+        // The IPv6 wildcard also accepts IPv4. Fall back to IPv4 on hosts without IPv6.
         return match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
             Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
                 TcpListener::bind(("0.0.0.0", port)).await
@@ -114,7 +113,7 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, rout
             accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
                     let peer = address.ip().to_canonical();
-                    // Closed without an answer: a client that opens so many is not to cost more.
+                    // Excess connections are closed without a response, which is cheapest.
                     if let Some(slot) = slots.take(peer) {
                         let place = (slot.of, slot.number);
                         let task = connections.spawn(connection(stream, tls.clone(), peer, router.clone(), slot));
@@ -131,11 +130,11 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, rout
 }
 
 async fn connection(stream: TcpStream, tls: Option<TlsAcceptor>, peer: IpAddr, router: Router, _slot: Slot) {
-    // An answer is small, and waited for.
+    // Responses are small and latency-sensitive.
     let _ = stream.set_nodelay(true);
     let stream = Stalling::new(stream, TAKEN_TIMEOUT);
     let Some(tls) = tls else { return serve(stream, peer, router).await };
-    // On the heap: the states of a handshake are large.
+    // The handshake future is large, so it is boxed.
     match timeout(HEAD_TIMEOUT, Box::pin(tls.accept(stream))).await {
         Ok(Ok(stream)) => serve(stream, peer, router).await,
         Ok(Err(error)) => tracing::debug!(%peer, %error, "no TLS with whoever asks over HTTP"),
@@ -164,13 +163,13 @@ async fn serve<IO: AsyncRead + AsyncWrite + Unpin + 'static>(stream: IO, peer: I
 /// Connections by network (see [`network`]), oldest first.
 #[derive(Default, Clone)]
 struct Slots {
-    /// None is empty, so this grows no larger than [`CONNECTIONS_MAX`].
+    /// Empty lists are removed, so the map has at most [`CONNECTIONS_MAX`] entries.
     taken: Arc<Mutex<HashMap<IpAddr, Vec<Taken>>>>,
 }
 
 struct Taken {
     number: u64,
-    /// To end it; none before it has begun.
+    /// `None` until the connection's task is spawned.
     task: Option<AbortHandle>,
 }
 
@@ -185,8 +184,8 @@ impl Slots {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// When all are taken, the host with the most of them loses one: a few hosts that hold connections open must not
-    /// keep load balancers from asking who the primary is.
+    /// Takes a slot. If none is free, evicts a connection of the host that has the most, so that a few hosts cannot
+    /// block the health checks of load balancers.
     fn take(&self, peer: IpAddr) -> Option<Slot> {
         let of = network(peer);
         let mut taken = self.lock();

@@ -1,6 +1,7 @@
-//! The HTTP API, on a thread of its own: many requests delay no heartbeat, and while the loop waits for its record to
-//! be on disk, health checks are answered. It asks the node by [`Input::Call`] as the command line does; health checks
-//! of load balancers are answered from the [`View`] that the loop publishes, so that a server that hangs delays none.
+//! The HTTP API. It runs on its own thread, so that requests cannot delay heartbeats, and health checks are answered
+//! while the event loop waits for a disk write.
+//! Handlers call the node through [`Input::Call`], as `xenoncli` does. Health checks read the [`View`] that the event
+//! loop publishes, so a hung server does not delay them.
 
 mod absence;
 mod answer;
@@ -54,14 +55,14 @@ use xenon_config::Config;
 use xenon_election::NodeId;
 use xenon_node::Checks;
 
-/// Streams of events at once.
+/// Limit on concurrent event streams.
 const STREAMS_MAX: usize = 32;
-/// Searches among events at once: each reads disks, perhaps of every node.
+/// Limit on concurrent event searches, each of which may read the disks of all nodes.
 const SEARCHES_MAX: usize = 4;
-/// Check-ups at once: each node asks every other one, its server and its disks.
+/// Limit on concurrent doctor runs, in which every node checks its peers, server and disks.
 const CHECK_UPS_MAX: usize = 2;
 
-/// What every request may use.
+/// State shared by all handlers.
 #[derive(Clone)]
 pub(crate) struct App {
     inner: Arc<Inner>,
@@ -73,22 +74,22 @@ struct Inner {
     limits: Limits,
     guesses: Guesses,
     view: watch::Receiver<View>,
-    /// Anything older says nothing about now.
+    /// An older view is stale and fails all health checks.
     view_max_age: Duration,
     streams: Arc<Semaphore>,
     searches: Semaphore,
     check_ups: Semaphore,
     health: diagnosis::HealthCache,
     rolling: rolling::Keeper,
-    /// An operator's work, for the event log.
+    /// Writes an operator action to the event log.
     log: Box<dyn Fn(String) + Send + Sync>,
 }
 
-/// The loop's end of it. Dropped, it ends the thread.
+/// The event loop's handle to the API. Dropping it stops the HTTP thread.
 pub(crate) struct Outlet {
     view: watch::Sender<View>,
     warning: watch::Receiver<Option<String>>,
-    /// Published at least so often.
+    /// Longest interval between published views.
     every: Duration,
     published: Instant,
     known: Known,
@@ -98,12 +99,12 @@ pub(crate) struct Outlet {
 }
 
 impl Outlet {
-    /// When the loop must publish again though nothing came in.
+    /// Returns when the next view is due, even if no input arrives.
     pub(crate) fn wake_at(&self) -> Instant {
         self.published + self.every
     }
 
-    /// At the end of every turn of the loop.
+    /// Publishes a new view. The event loop calls this after every iteration.
     pub(crate) fn publish(&mut self, checks: &Checks) {
         self.published = Instant::now();
         self.view.send_replace(View::of(checks, self.witness, &mut self.known, self.published));
@@ -114,7 +115,7 @@ impl Outlet {
         self.warning.borrow().clone()
     }
 
-    /// Since the agent's start.
+    /// Returns the number of failed logins since the agent started.
     pub(crate) fn wrong_logins(&self) -> u64 {
         self.guesses.total()
     }
@@ -147,15 +148,14 @@ impl App {
         App { inner: Arc::new(inner) }
     }
 
-    /// A turn to search the disks for events, held until the answer is there. Most searches take milliseconds, so this
-    /// waits a little for one to end.
+    /// Acquires a permit for an event search. Waits briefly, because most searches take milliseconds.
     async fn search(&self) -> Result<SemaphorePermit<'_>, Problem> {
         let turn =
             timeout(ask::STATUS_TIMEOUT, self.inner.searches.acquire()).await.ok().and_then(Result::ok);
         turn.ok_or_else(|| Problem::unavailable("too many searches among this agent's events are under way"))
     }
 
-    /// A turn for a check-up.
+    /// Acquires a permit for a doctor run.
     fn check_up(&self) -> Result<SemaphorePermit<'_>, Problem> {
         let busy =
             |_| Problem::unavailable("other doctor runs are under way at this agent, and take some seconds");
@@ -163,7 +163,7 @@ impl App {
     }
 }
 
-/// Why the API would not be served, as far as files say it.
+/// Validates the API's TLS files and returns the error, if any.
 pub(crate) fn check(config: &Config) -> Option<String> {
     let files = tls::Files::of(config).filter(|_| config.server.enable_apis);
     listen::acceptor(files.as_ref()).err()
@@ -196,7 +196,7 @@ pub(crate) fn start(
             return None;
         }
     };
-    // With the default timers longer than a heartbeat, whose turn publishes anyway.
+    // With default timers this causes no extra wake-ups, because heartbeats publish more often.
     let every = (lease / 3).clamp(Duration::from_millis(20), Duration::from_millis(250));
     Some(Outlet {
         view,
@@ -210,7 +210,7 @@ pub(crate) fn start(
     })
 }
 
-/// Ends when what it gives is dropped.
+/// Spawns the HTTP thread, which exits when the returned sender is dropped.
 fn begin_thread(
     serve: impl Future<Output = ()> + Send + 'static,
     events: Events,

@@ -1,7 +1,7 @@
-//! The description of the API, made from the types that the code reads and answers with, and from the list of its routes.
+//! Generates the OpenAPI document from the route table and the request and response types.
 //!
-//! It is checked in as docs/reference/openapi.json, which the agent serves; the test here says when it is not current,
-//! and writes it again with `XENON_UPDATE=1`.
+//! The agent serves the checked-in copy, docs/reference/openapi.json. The test here fails if that copy is outdated, and
+//! rewrites it with `XENON_UPDATE=1`.
 
 mod parameters;
 
@@ -66,13 +66,12 @@ enum DoneOrMajority {
     Plan(Majority),
 }
 
-/// What is said of one route.
 struct Words {
     summary: &'static str,
     query: Option<Schema>,
     body: Option<Schema>,
     answer: Option<Schema>,
-    /// Of an answer that is no JSON.
+    /// The response's content type.
     kind: &'static str,
 }
 
@@ -365,17 +364,16 @@ fn words(route: &Route, make: &mut SchemaGenerator) -> Words {
     }
 }
 
-/// A login is wanted.
 fn is_closed(route: &Route) -> bool {
     matches!(route.access, Access::Read | Access::Operate)
 }
 
-/// A question that another node may have to answer.
+/// Returns whether the request may be forwarded to another node.
 fn asks_others(route: &Route) -> bool {
     route.path.starts_with("/api/v1/nodes/") || ["/api/v1/events", "/api/v1/accounts"].contains(&route.path)
 }
 
-/// What may go wrong, by status.
+/// Lists a route's error responses by status code.
 fn problems(route: &Route, words: &Words) -> Vec<(&'static str, &'static str)> {
     let mut list = Vec::new();
     if route.access != Access::Probe {
@@ -439,7 +437,7 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
     for (status, description) in problems(route, &words) {
         let mut problem = json!({"description": description, "content": {PROBLEM: {"schema": problem}}});
         if is_old {
-            // Before the old handlers come those that answer everybody.
+            // The shared middleware runs before the legacy handlers and uses another error format.
             problem["content"][PROBLEM]["schema"] = json!({"type": "object"});
         }
         if status == "401" {

@@ -1,4 +1,4 @@
-//! Accounts, global variables and threads of a server. Passwords come in bodies only, and are never repeated.
+//! Handlers for accounts, global variables and stack dumps. Passwords are accepted only in bodies and never echoed.
 
 use super::App;
 use super::answer::{Problem, json};
@@ -119,7 +119,7 @@ fn place(name: Option<&String>) -> String {
     name.map_or("*", String::as_str).to_owned()
 }
 
-/// The primary's; while none is known this node's.
+/// Lists the primary's accounts, or this node's if no leader is known.
 pub(super) async fn accounts(State(app): State<App>, Extension(who): Extension<Who>) -> Answer {
     let asker = &app.inner.asker;
     let node = asker.status().await?.leader.unwrap_or_else(|| asker.me().clone());
@@ -184,7 +184,7 @@ pub(super) async fn variables(
     app.at(node, Request::SetGlobals { assignments }, &who).await
 }
 
-/// No GET: some tools stop the server while they read the stacks.
+/// Uses POST, because some tools pause the server while they read the stacks.
 pub(super) async fn stacks(
     State(app): State<App>,
     Extension(who): Extension<Who>,

@@ -1,4 +1,4 @@
-//! Requests that only read.
+//! Handlers for read-only requests: status, members, history and failover reports.
 
 use super::App;
 use super::answer::{Problem, json};
@@ -111,7 +111,7 @@ pub(crate) struct ReportsQuery {
 
 type Answer = Result<Response, Problem>;
 
-/// A page that asks shows no buttons that would be refused.
+/// Returns the caller's role, so that the dashboard can hide actions that would be refused.
 pub(super) async fn session(State(app): State<App>, Extension(login): Extension<Login>) -> Answer {
     let role = match login.role {
         ApiRole::Read => "read",

@@ -1,5 +1,5 @@
-//! What `xenoncli rolling` does, done by the agent that is asked: it answers when the work has begun, and says from then on
-//! how far it is. Should this agent be stopped meanwhile, the work ends, and every server runs on.
+//! `xenoncli rolling` over HTTP. This agent coordinates the operation: it replies once the operation has started, and
+//! reports progress on request. If the agent stops, the operation ends and all servers keep running.
 
 use super::App;
 use super::answer::{Problem, json};
@@ -21,7 +21,6 @@ const WAIT_S: u64 = 600;
 const WAIT_MAX_S: u64 = 3600;
 /// Nodes or variables in one request.
 const ITEMS_MAX: usize = 64;
-/// Lines that are kept of what the work says.
 const SAID_MAX: usize = 200;
 
 /// `POST /api/v1/rolling/restart`.
@@ -120,7 +119,7 @@ pub(crate) struct RollingEnd {
     pub(crate) left: Vec<String>,
 }
 
-/// The work of this agent, one at a time.
+/// Tracks this agent's rolling operation. Only one can run at a time.
 pub(super) struct Keeper {
     state: watch::Sender<Option<RollingWork>>,
     stop: Notify,
@@ -137,7 +136,7 @@ impl Keeper {
         self.state.borrow().clone()
     }
 
-    /// `false`: other work is under way.
+    /// Returns `false` if another operation is running.
     fn begin(&self, work: RollingWork) -> bool {
         self.state.send_if_modified(|state| {
             let is_free = state.as_ref().is_none_or(|work| work.ended.is_some());
@@ -179,7 +178,7 @@ pub(super) async fn set(
     let wait = wait(body.wait_s, body.settings.len())?;
     let settings = body.settings.iter().map(|setting| parse_setting(setting));
     let settings: Vec<_> = settings.collect::<Result<_, _>>().map_err(|_| {
-        // The reason may repeat the value.
+        // The parse error is dropped because it may quote the value.
         Problem::bad_request(
             "a setting is not understood",
             "write each as NAME=VALUE: \"max_connections=500\"",
@@ -267,7 +266,7 @@ async fn carry_out(app: &App, who: &Who, plan: &Plan, wait: Duration) {
     keeper.change(|work| work.ended = Some(ended));
 }
 
-/// What has begun at a server is finished by its agent.
+/// Cancels the operation. A server's own agent completes any step that has already started.
 pub(super) async fn stop(State(app): State<App>) -> Answer {
     let keeper = &app.inner.rolling;
     let Some(work) = keeper.work().filter(|work| work.ended.is_none()) else {

@@ -1,4 +1,4 @@
-//! Every path, and who may use it. The OpenAPI document is checked against this list.
+//! The route table, with the access level of each route. The OpenAPI document is checked against it.
 
 use super::answer::Problem;
 use super::guard::{self, Access};
@@ -19,12 +19,11 @@ pub(super) struct Route {
     make: fn() -> MethodRouter<App>,
 }
 
-/// What the API is described by.
 const OPENAPI: &str = include_str!("../../../../docs/reference/openapi.json");
 
 macro_rules! routes {
     ($( $method:ident $path:literal $access:ident $handler:path; )*) => {
-        /// All of them.
+        /// All routes of the API.
         pub(super) const ROUTES: &[Route] = &[ $(
             Route {
                 method: stringify!($method),
@@ -118,12 +117,12 @@ routes! {
     GET "/v1/xenon/ping" Read compat::ping;
 }
 
-/// Routes without a limit on the rate of requests.
+/// Returns whether the path is a health check, which is exempt from rate limiting.
 pub(super) fn is_probe(path: &str) -> bool {
     ROUTES.iter().any(|route| route.access == Access::Probe && route.path == path)
 }
 
-/// The whole of it.
+/// Builds the API router.
 pub(super) fn router(app: App) -> Router {
     let mut router = Router::new();
     for route in ROUTES {

@@ -1,4 +1,4 @@
-//! Ends a connection whose other end reads nothing for too long: slow clients are waited for, silent ones are not.
+//! A write timeout that closes connections whose client has stopped reading. Slow clients are tolerated.
 
 use std::future::Future;
 use std::io;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
-/// How long the other end may take nothing of what is written.
+/// A stream whose writes fail after making no progress for `patience`.
 pub(super) struct Stalling<IO> {
     io: IO,
     patience: Duration,

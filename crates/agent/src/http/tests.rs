@@ -1,4 +1,4 @@
-//! The whole API over real sockets, with a stand-in for the loop.
+//! Tests the API over real sockets, with a fake event loop.
 
 #![allow(
     clippy::expect_used,
@@ -32,13 +32,13 @@ use xenon_election::NodeId;
 const PASSWORD: &str = "geheim-pass";
 const READER: &str = "reading-token-0123456789";
 const OPERATOR: &str = "operating-token-0123456789";
-/// Nothing here takes longer, on a busy machine either.
+/// Generous enough for a busy machine.
 const BOUND: Duration = Duration::from_secs(20);
 
 struct Api {
     address: SocketAddr,
     view: watch::Sender<View>,
-    /// What the loop was asked.
+    /// The calls that the event loop received.
     calls: Arc<Mutex<Vec<Call>>>,
     guesses: Guesses,
 }
@@ -49,7 +49,7 @@ struct Got {
     body: String,
 }
 
-/// An API whose loop answers with what `answer` gives; `None`: never.
+/// Starts an API whose event loop replies with the result of `answer`, or never if that is `None`.
 async fn api(answer: impl Fn(&Request) -> Option<Reply> + Send + 'static) -> Api {
     let mut config = Config::default();
     config.mysql.passwd = Secret::from(PASSWORD);
@@ -85,7 +85,7 @@ fn done(_: &Request) -> Option<Reply> {
     Some(Reply::Ok(Response::Done { message: "done".to_owned() }))
 }
 
-/// Of a leader without members.
+/// Returns the status of a leader without members.
 fn status() -> Reply {
     let status = r#"{"id":"127.0.0.1:8080","state":"LEADER","view_id":1,"epoch_id":1,"cluster":null,"leader":"127.0.0.1:8080",
             "members":[],"mysqld":{"running":false,"pid":null,"monitor":false,"last_error":"","starts":0},
@@ -99,7 +99,7 @@ fn status() -> Reply {
 }
 
 impl Api {
-    /// Sends bytes as they are, and reads until the other end has said all.
+    /// Sends raw bytes and reads until the server closes the connection.
     async fn raw(&self, bytes: &[u8]) -> String {
         let exchange = async {
             let mut stream = TcpStream::connect(self.address).await.unwrap();
@@ -155,7 +155,7 @@ fn got(text: &str) -> Got {
     Got { status, head: head.to_lowercase(), body: body.to_owned() }
 }
 
-/// Every problem says what and what to try, and no secret.
+/// Asserts that the response is a problem with a detail and a hint, and leaks no secret.
 fn is_problem(got: &Got, status: u16) {
     assert_eq!(got.status, status, "{} {}", got.head, got.body);
     assert!(got.head.contains("content-type: application/problem+json"), "{}", got.head);
@@ -207,7 +207,7 @@ async fn health_is_answered_at_once_though_the_loop_says_nothing() {
 async fn health_is_answered_however_much_else_comes_from_that_address() {
     let api = api(done).await;
     let ask = |path: &str, end: &str| format!("GET {path} HTTP/1.1\r\nHost: x\r\n{end}\r\n");
-    // On one connection, so that they come faster than they are let in again.
+    // Pipeline the requests, so that they arrive faster than the rate limit refills.
     let others = ask("/", "").repeat(2000);
     let checks: String =
         ["/primary", "/replica", "/read-only", "/health", "/ready"].map(|path| ask(path, "")).concat();
@@ -334,7 +334,7 @@ async fn every_change_becomes_the_call_that_is_meant() {
     assert!(already.status == 200 && already.body.contains("leads already"), "{}", already.body);
     let raft = api.get("/v1/raft/status").await;
     assert_eq!(raft.body, format!(r#"{{"state":"LEADER","leader":"{me}","nodes":[]}}"#));
-    // Whoever is no member is never connected to.
+    // The agent never connects to a non-member.
     is_problem(&api.post("/api/v1/nodes/10.0.0.1:80/mysqld/kill", "").await, 404);
 }
 
@@ -407,15 +407,15 @@ async fn hostile_connections_move_nobody() {
         "POST /api/v1/pause HTTP/1.1\r\nHost: x\r\n{}\r\n{JSON}\r\nConnection: close\r\n",
         bearer(OPERATOR)
     );
-    // A body that is announced, and one that is not.
+    // Oversized bodies, with and without Content-Length.
     is_problem(&got(&api.raw(format!("{head}Content-Length: 99999999999\r\n\r\n{{").as_bytes()).await), 413);
     let chunks =
         format!("{head}Transfer-Encoding: chunked\r\n\r\n20000\r\n{}\r\n0\r\n\r\n", "x".repeat(0x20000));
     is_problem(&got(&api.raw(chunks.as_bytes()).await), 413);
-    // One that never comes.
+    // A body that never arrives.
     is_problem(&got(&api.raw(format!("{head}Content-Length: 10\r\n\r\n{{").as_bytes()).await), 408);
     assert!(api.asked().is_empty());
-    // A head that does not end, one that is too long, and none at all.
+    // Unterminated, oversized and missing headers.
     let begun = Instant::now();
     assert!(!api.raw(b"GET /health HTTP/1.1\r\nX: y").await.contains(" 200 "));
     assert!(begun.elapsed() < BOUND);
@@ -434,7 +434,7 @@ async fn hostile_connections_move_nobody() {
         let answer = api.raw(garbage).await;
         assert!(!answer.contains(" 200 ") && !answer.contains(PASSWORD), "{answer}");
     }
-    // What follows garbage on a connection is not looked at.
+    // Input that follows garbage on a connection is ignored.
     let piped = format!("{head}Content-Length: 2\r\n\r\n{{}}{head}Content-Length: 2\r\n\r\n{{}}");
     let answer = api.raw(piped.as_bytes()).await;
     assert_eq!(answer.matches("HTTP/1.1 ").count(), 1, "{answer}");
@@ -504,9 +504,9 @@ async fn events_as_they_happen() {
     assert!(all.contains(r"line\nbreak"), "one line a datum: {all}");
     let rest = read("", "Last-Event-ID: 2\r\n", "id: 3\ndata: {").await;
     assert!(!rest.contains("id: 2\n") && !rest.contains("restart"), "{rest}");
-    // A number of an earlier life of the agent.
+    // An event ID from before an agent restart.
     let anew = read("", "Last-Event-ID: 500\r\n", "id: 3\ndata: {").await;
-    // Of what is left out the reader gets the number, so that it comes back with no old one.
+    // The client gets the ID of filtered events, so that it does not reconnect with an old one.
     let none = read("?kind=trouble", "", "id: 3\n\n").await;
     assert!(!none.contains("data: {\"seq"), "{none}");
     assert!(anew.contains("event: restart") && anew.contains("id: 1\n"), "{anew}");

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
 use xenon_config::Config;
 
-/// A chain of certificates has a few kilobytes; more is a mistaken path.
+/// A certificate chain has a few kilobytes. A much larger file indicates a wrong path.
 const LONGEST_FILE_BYTES: u64 = 1 << 20;
-/// Users outside owner and group.
+/// Read and write permission for users other than the owner and group.
 const OTHERS: u32 = 0o006;
 
 /// Certificate and key, as the config names them.
@@ -32,7 +32,7 @@ impl Files {
     }
 }
 
-/// Reads them.
+/// Loads the certificate and key. Rejects a key file that other users can access.
 pub(super) fn acceptor(files: &Files) -> Result<TlsAcceptor, String> {
     let (cert, _) = read(&files.cert)?;
     let (key, mode) = read(&files.key)?;
@@ -55,7 +55,7 @@ pub(super) fn acceptor(files: &Files) -> Result<TlsAcceptor, String> {
 fn read(path: &Path) -> Result<(Vec<u8>, u32), String> {
     let told = |error: std::io::Error| format!("{}: {error}", path.display());
     let file = File::open(path).map_err(told)?;
-    // Asked of the open file, so that what was looked at is what is read.
+    // Read the mode from the open file, so that the file cannot be swapped after the check.
     let mode = file.metadata().map_err(told)?.permissions().mode();
     let mut bytes = Vec::new();
     file.take(LONGEST_FILE_BYTES).read_to_end(&mut bytes).map_err(told)?;

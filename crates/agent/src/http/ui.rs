@@ -1,11 +1,11 @@
-//! The dashboard's files, which are part of this program: no file of the host is ever served.
+//! Serves the dashboard's assets, which are embedded in the binary. No file from the host is ever served.
 
 use super::answer::Problem;
 use super::bodies::Word;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 
-/// Name below `/ui/`, kind, and bytes.
+/// Path below `/ui/`, content type and content.
 type Asset = (&'static str, &'static str, &'static [u8]);
 
 const HTML: &str = "text/html; charset=utf-8";
@@ -69,7 +69,7 @@ pub(super) async fn file(Word(path): Word) -> Response {
 fn asset(kind: &'static str, bytes: &'static [u8]) -> Response {
     let headers = [
         (header::CONTENT_TYPE, HeaderValue::from_static(kind)),
-        // Another agent may have another version of it a moment later.
+        // The next request may reach an agent of another version.
         (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
     ];
     (headers, bytes).into_response()
@@ -106,7 +106,7 @@ mod tests {
         }
     }
 
-    /// The browser would refuse it (Content-Security-Policy), and it would be a door for what servers say.
+    /// Content-Security-Policy would block such code, and it would allow injection through text from servers.
     #[test]
     fn nothing_comes_from_outside_or_is_run_from_text() {
         for (name, kind, _) in ASSETS {

@@ -1,48 +1,47 @@
-//! What the loop publishes at every turn, so that health checks are answered without asking the node.
+//! The state snapshot that the event loop publishes, so that health checks need not call the node.
 //!
-//! A view says when it was taken and until when the lease holds; whoever answers from it compares both with the clock.
-//! So an agent that was stopped, or whose loop waits for a disk, never goes on saying that its node may be written to.
+//! A view carries its creation time and the lease expiry, and readers compare both with the clock. An agent that was
+//! suspended, or is blocked on a disk, therefore stops reporting its node as writable.
 
 use std::time::{Duration, Instant};
 use xenon_node::{Check, Checks};
 
-/// A view may be at least so old: a busy machine delays a turn of the loop.
+/// Lower bound for the staleness limit, because a busy machine delays the event loop.
 pub(super) const MAX_AGE_LEAST: Duration = Duration::from_millis(500);
-/// A replica's lag counts as known for so long after the observation that showed it: observations come once a second.
+/// How long a lag measurement counts as current. The server is observed once a second.
 const OBSERVATION_GRACE: Duration = Duration::from_secs(2);
 
-/// One node at one moment.
+/// A snapshot of the node's health.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct View {
     pub(super) at: Instant,
     pub(super) state: &'static str,
-    /// L1: when leadership ends unless it is confirmed before. `None`: nothing ends it (T4, or no majority is without
-    /// this node).
+    /// L1: expiry of the leader lease. `None` if it cannot expire (T4, or every majority includes this node).
     pub(super) lease_until: Option<Instant>,
-    /// It leads and its server is open for writes, as far as that is no matter of time.
+    /// The node leads and its server is writable. The lease is checked separately.
     pub(super) primary: Check,
-    /// Its server answers, or it is a witness, which has none.
+    /// The server responds, or the node is a witness.
     pub(super) server: Check,
-    /// It serves reads of replicated data.
+    /// The node can serve reads as a replica.
     pub(super) replica: Check,
-    /// When its lag was known last, and what it was.
+    /// Time and value of the last lag measurement.
     pub(super) lag: Option<(Instant, Duration)>,
-    /// It is a witness: it has no server, and none is missed.
+    /// A witness has no server and needs none to be ready.
     pub(super) witness: bool,
-    /// It belongs to a cluster and knows who leads it.
+    /// The node belongs to a cluster and knows its leader.
     pub(super) joined: Check,
     /// The replicas can take more writes.
     pub(super) headroom: Check,
 }
 
-/// What outlives one view.
+/// The last lag measurement, carried over between views.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     lag: Option<(Instant, Duration)>,
 }
 
 impl Known {
-    /// One that is not known now was known before, for as long as the server replicates from somebody.
+    /// Returns the latest known lag. Forgets it when the server stops replicating.
     fn lag(&mut self, checks: &Checks) -> Option<(Instant, Duration)> {
         self.lag = if checks.replicates { checks.lag.or(self.lag) } else { None };
         self.lag
@@ -65,7 +64,7 @@ impl View {
         }
     }
 
-    /// Before the loop has said anything.
+    /// Returns the initial view, in which all checks fail.
     pub(super) fn unknown(at: Instant) -> View {
         const WHY: &str = "the agent is starting";
         View {
@@ -98,7 +97,7 @@ impl View {
         }
     }
 
-    /// A lag that is not known any more grows with the time since.
+    /// Estimates the lag. A stale measurement grows with its age.
     pub(super) fn lag(&self, now: Instant) -> Option<Duration> {
         let (at, lag) = self.lag?;
         Some(lag + now.saturating_duration_since(at).saturating_sub(OBSERVATION_GRACE))
@@ -126,7 +125,7 @@ impl View {
         self.server
     }
 
-    /// It does what it is there for.
+    /// Checks that the node is working as a primary, replica or witness.
     pub(super) fn is_ready(&self, now: Instant, max_age: Duration) -> Check {
         self.is_healthy(now, max_age)?;
         self.joined?;
@@ -161,7 +160,7 @@ mod tests {
         let view = view(at);
         assert_eq!(view.is_primary(ms(599), AGE), Ok(()));
         assert_eq!(view.is_primary(ms(600), AGE), Err("its lease as the leader has expired"));
-        // Nothing ends it but silence of the loop.
+        // Without a lease, only a stale view fails the check.
         let view = View { lease_until: None, ..view };
         assert_eq!(view.is_primary(ms(800), AGE), Ok(()));
         assert!(view.is_primary(ms(801), AGE).is_err());

@@ -1,4 +1,4 @@
-//! This agent's way to the others, for work that takes many requests.
+//! Implements the `Agents` trait, through which rolling operations and switchovers call the cluster's agents.
 
 use super::App;
 use super::answer::Problem;
@@ -9,7 +9,7 @@ use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as Said, as_of_one
 use xenon_election::NodeId;
 use xenon_rolling::{Agents, Answer, Failed, Kind, Outcome};
 
-/// Whoever has asked over HTTP, and what is to hear how far the work is.
+/// Calls agents on behalf of an HTTP caller, and passes progress messages to `hear`.
 pub(super) struct Way<'a> {
     pub(super) app: &'a App,
     pub(super) who: &'a Who,
@@ -39,8 +39,7 @@ impl Agents for Way<'_> {
 }
 
 impl App {
-    /// What every member says of itself at one moment, in their order, or why it says nothing. Without a cluster this
-    /// node alone.
+    /// Returns each member's status or error in member order, adjusted to one point in time. Always includes this node.
     pub(super) async fn all_statuses(
         &self,
         who: &str,
@@ -64,7 +63,7 @@ impl App {
     }
 }
 
-/// No answer came back.
+/// Converts the error of a call that got no reply.
 fn failed(problem: Problem) -> Failed {
     Failed::new(problem.detail).hint(problem.hint).of_kind(Kind::Silence)
 }

@@ -16,9 +16,9 @@ use xenon_node::{
 
 /// How long an agent may take to accept a notification.
 const TELL_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same for the leader, whose report may wait for its disk.
+/// Timeout for notifying the leader, which may have to write its report to disk.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an agent may take to answer with its status, or a server with its clients' work.
+/// Timeout for an agent's status, and for queries about client activity.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a server whose agent is down may take to name its source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ const SERVERS_AT_ONCE: usize = 8;
 /// Agents asked at once.
 const AGENTS_AT_ONCE: usize = 16;
 
-/// No answer is waited for: a notification is repeated, or is for operators to read.
+/// Sends a notification and ignores the reply: notifications are either repeated or purely informational.
 pub(super) async fn tell(context: Arc<Context>, node: NodeId, request: Request) {
     if let Err(error) = context.ask(&node, request, TELL_TIMEOUT).await {
         tracing::debug!(%error, %node, "a notification did not reach an agent");
@@ -38,13 +38,13 @@ pub(super) async fn tell_leader(context: Arc<Context>, leader: NodeId, follow_up
     for FollowUp { what, quarantined, decide } in follow_up {
         let request = Request::FollowUp { node: context.me.clone(), what, quarantined, decide };
         if let Err(error) = context.ask(&leader, request, LEADER_TIMEOUT).await {
-            // It is in the events of this node all the same.
+            // This node's event log still has the information.
             tracing::debug!(%error, "the leader did not get a follow-up for its report");
         }
     }
 }
 
-/// T1.
+/// T1: after `pause`, collects the facts that could block a switchover.
 pub(super) async fn list_blockers(
     context: Arc<Context>,
     pause: Duration,
@@ -92,7 +92,7 @@ async fn purged_at(context: &Context, node: &NodeId) -> GtidSet {
     }
 }
 
-/// Asks the servers of members whose agents are down. Those that do not answer are left out.
+/// Queries the replication source of each server whose agent is down. Omits servers that do not respond.
 pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(NodeId, String, u16)>) {
     let (user, password, tls) =
         (&context.replication_user, &context.replication_password, &context.replication_tls);
@@ -104,7 +104,7 @@ pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(
     context.report(Input::Sources { own, servers: answers.into_iter().flatten().collect() }).await;
 }
 
-/// C6: asks other members what they have. Who does not prove to be that member will never vote, and counts as silent.
+/// C6: asks the other members for their state. A peer that fails to authenticate cannot vote, so it counts as silent.
 pub(super) async fn ask_survivors(context: Arc<Context>, others: Vec<NodeId>, question: SurvivorQuestion) {
     let asked = &context;
     let answers = futures_util::stream::iter(others).map(|id| async move {
@@ -112,7 +112,7 @@ pub(super) async fn ask_survivors(context: Arc<Context>, others: Vec<NodeId>, qu
             Ok(Reply::Ok(Response::Survivor(facts))) => SurvivorAnswer::Facts(facts),
             Ok(_) | Err(ChannelError::Refused { status: 400, .. }) => SurvivorAnswer::Older,
             Err(error) => {
-                // What to try comes after the first semicolon.
+                // Drop the hint, which follows the first semicolon.
                 let text = error.to_string();
                 let text = text.replace(&format!(" by {id}"), "");
                 let what = text.split("; ").next().unwrap_or_default();

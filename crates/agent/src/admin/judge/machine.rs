@@ -1,4 +1,4 @@
-//! Findings about the host: its files, disks and limits, and what leaves it for the network.
+//! Doctor checks of the host: files, disks, resource limits and network security.
 
 use super::{Beside, Findings};
 use crate::admin::apparmor::{LOCAL, PROFILE};
@@ -6,12 +6,12 @@ use crate::admin::places::{Host, Place};
 use xenon_api::Level;
 use xenon_config::{ClusterSecretSource, Config};
 
-/// Free space below which a disk counts as nearly full, and as full, percent.
+/// A disk with less free space counts as nearly full.
 const ROOM_WARN: u64 = 15;
 const ROOM_ERROR: u64 = 5;
 /// Open files that the agent may need: connections to every node, and a copy that it serves.
 const FILES: u64 = 4096;
-/// A certificate that ends within so many days is warned of.
+/// Doctor warns this many days before a certificate expires.
 const CERTIFICATE_DAYS: i64 = 30;
 
 pub(in crate::admin) fn host(host: &Host, beside: &Beside, found: &mut Findings) {
@@ -127,7 +127,7 @@ fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Fi
     found.is("certificate", days >= CERTIFICATE_DAYS, level, text, hint);
 }
 
-/// Findings about what others on the network could read. The agents' own channel always has TLS.
+/// Checks the cluster secret and the HTTP API's encryption. The channel between agents always uses TLS.
 pub(in crate::admin) fn on_the_way(config: &Config, found: &mut Findings) {
     let server = &config.server;
     cluster_secret(config, found);
@@ -156,7 +156,7 @@ pub(in crate::admin) fn on_the_way(config: &Config, found: &mut Findings) {
     );
 }
 
-/// Whoever knows it commands the cluster.
+/// Checks the origin of the cluster secret: anyone who knows the secret controls the cluster.
 fn cluster_secret(config: &Config, found: &mut Findings) {
     if config.server.tls_ca.is_some() {
         return;

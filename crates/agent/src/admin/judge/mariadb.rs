@@ -1,11 +1,11 @@
-//! The settings of a MariaDB server. Nothing is asked of it that only MySQL has.
+//! Doctor checks specific to MariaDB.
 
 use super::{Beside, Findings, rights};
 use std::collections::BTreeSet;
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
 
-/// Accounts that are named at most.
+/// Limit on the accounts that one finding lists.
 const NAMED: usize = 10;
 
 pub(in crate::admin) fn server(settings: &ServerSettings, beside: &Beside, found: &mut Findings) {
@@ -25,7 +25,7 @@ pub(in crate::admin) fn server(settings: &ServerSettings, beside: &Beside, found
     rights::administrator(settings, found);
 }
 
-/// The order of transactions is known within a domain alone.
+/// Warns about multiple GTID domains, because transactions are ordered only within a domain.
 fn domains(position: &str, found: &mut Findings) {
     let domains: BTreeSet<&str> =
         position.split(',').filter_map(|last| last.trim().split('-').next()).collect();
@@ -46,7 +46,7 @@ fn domains(position: &str, found: &mut Findings) {
     }
 }
 
-/// Said once for the cluster, by its leader: the accounts are the same everywhere.
+/// Reports accounts that bypass `read_only`. Only the leader does so, because all nodes have the same accounts.
 fn unbound(accounts: &[String], found: &mut Findings) {
     let check = "writes-on-replicas";
     if accounts.is_empty() {
@@ -68,7 +68,7 @@ fn unbound(accounts: &[String], found: &mut Findings) {
     );
 }
 
-/// The program that copies: `tool` is its version, or what is missing.
+/// Reports on mariadb-backup. `tool` is its version, or the reason why it is unavailable.
 pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut Findings) {
     let check = "backup-tool";
     match tool {
@@ -82,7 +82,7 @@ pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut F
     }
 }
 
-/// What another program than the agent would start the server without.
+/// Reports required options that are missing from the option file of a server that the agent does not start.
 pub(in crate::admin) fn start(lacks: &[&str], found: &mut Findings) {
     let check = "closed-start";
     if lacks.is_empty() {

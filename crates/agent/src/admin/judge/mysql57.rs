@@ -1,18 +1,16 @@
-//! What is judged in another way on a server of MySQL 5.7.
+//! Doctor checks specific to MySQL 5.7.
 
 use super::Findings;
 use xenon_api::Level;
 use xenon_mysql::{ServerSettings, ServerVersion};
 
-/// Its last release.
 const LAST: &str = "5.7.44";
 
-/// The server is of 5.7.
 pub(in crate::admin) fn is_so(settings: &ServerSettings) -> bool {
     settings.variables.get("version").is_some_and(|version| version.starts_with("5.7."))
 }
 
-/// After the checks that it shares with later versions.
+/// Must run after the checks that 5.7 shares with later versions.
 pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
     // 5.7 has no CLONE.
     found.0.retain(|(check, ..)| check != "clone");
@@ -29,7 +27,7 @@ pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
     }
 }
 
-/// The program that copies: `tool` is its version, or what is missing.
+/// Reports on xtrabackup. `tool` is its version, or the reason why it is unavailable.
 pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut Findings) {
     let check = "backup-tool";
     let hint = "install Percona XtraBackup 2.4 on every node: without it, rebuilds and backups use the slower logical copy";

@@ -1,9 +1,8 @@
-//! How the node is at this moment, beside how it is set up.
+//! Doctor checks of the node's current status, as opposed to its configuration.
 
 use super::Findings;
 use xenon_api::{Level, NodeStatus};
 
-/// Warnings shown at most.
 const WARNINGS: usize = 20;
 
 /// Findings from the node's own status: cluster, replication, a repair under way.
@@ -55,7 +54,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
     }
 }
 
-/// What to do about a server that does not answer: nothing that its agent does by itself.
+/// Returns the hint for an unresponsive server. The hint never suggests an action that the agent takes itself.
 pub(in crate::admin) fn hint_of_server(status: &NodeStatus) -> &'static str {
     match (status.repair.is_some(), status.mysqld.monitor) {
         (true, _) => "nothing: its agent repairs its data and starts it (xenoncli status)",

@@ -1,4 +1,4 @@
-//! What accounts may do, by the GRANT statements that a server lists for them.
+//! Doctor checks of the admin and replication accounts' privileges, based on `SHOW GRANTS`.
 
 use super::{Findings, mysql57};
 use xenon_api::Level;
@@ -22,8 +22,8 @@ const NEEDED: [&str; 15] = [
     "SESSION_VARIABLES_ADMIN",
     "SYSTEM_VARIABLES_ADMIN",
 ];
-/// Without these the agent works, and leaves some things to operators: the privileges of the replication account,
-/// plugins that are not loaded, and clients whose accounts have SYSTEM_USER.
+/// Optional privileges. Without them, operators must themselves grant the replication account's privileges, load
+/// plugins, and disconnect clients that have SYSTEM_USER.
 const WANTED: [&str; 3] = ["GRANT OPTION", "INSERT", "SYSTEM_USER"];
 /// The first version with SYSTEM_USER.
 const WITH_SYSTEM_USER: &str = "8.0.16";
@@ -39,7 +39,7 @@ const SUPER: [&str; 6] = [
 /// Privileges that the replication account must have on `*.*`.
 const REPLICATION: [&str; 3] = ["REPLICATION SLAVE", "REPLICATION CLIENT", "BACKUP_ADMIN"];
 
-/// The same on MariaDB: for the agent's account, and what it can do without.
+/// Privileges that the agent's account must have on MariaDB.
 const NEEDED_MARIADB: [&str; 17] = [
     "CREATE USER",
     "DROP",
@@ -73,13 +73,13 @@ const SUPER_MARIADB: [&str; 8] = [
 ];
 const REPLICATION_MARIADB: [&str; 3] = ["REPLICATION SLAVE", "BINLOG MONITOR", "SLAVE MONITOR"];
 
-/// The same on MySQL 5.7, which has no finer privileges than SUPER.
+/// Privileges that the agent's account must have on MySQL 5.7, which does not subdivide SUPER.
 const NEEDED_57: [&str; 7] =
     ["CREATE USER", "PROCESS", "RELOAD", "REPLICATION SLAVE", "SELECT", "SHUTDOWN", "SUPER"];
 const WANTED_57: [&str; 2] = ["GRANT OPTION", "INSERT"];
 const REPLICATION_57: [&str; 2] = ["REPLICATION SLAVE", "REPLICATION CLIENT"];
 
-/// The agent's own account.
+/// Checks the privileges of the agent's own account.
 pub(super) fn administrator(settings: &ServerSettings, found: &mut Findings) {
     let whose = "the agent's account (mysql.admin)";
     if settings.is_mariadb() {
@@ -105,7 +105,7 @@ pub(super) fn administrator(settings: &ServerSettings, found: &mut Findings) {
     told("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
 }
 
-/// What a list of GRANT statements lacks on `*.*`. `by_super`: what SUPER includes.
+/// Returns the `wanted` privileges that `grants` lack on `*.*`. `by_super` lists those that SUPER implies.
 fn lacked<'a>(grants: &[String], wanted: &[&'a str], by_super: &[&str]) -> Vec<&'a str> {
     let everywhere =
         || grants.iter().filter_map(|grant| grant.strip_prefix("GRANT ")?.split_once(" ON *.* "));
@@ -146,7 +146,7 @@ fn told(
     );
 }
 
-/// What the replication account, logged in to this node's own server, may do.
+/// Checks the replication account. `outcome` holds its grants on the local server, or the login error.
 pub(in crate::admin) fn replication_account(
     outcome: &Result<Vec<String>, String>,
     user: &str,

@@ -1,4 +1,4 @@
-//! Each setting and each fact of a host by itself.
+//! Tests each doctor check of server settings and host facts in isolation.
 
 use super::*;
 use crate::admin::places::Place;
@@ -217,7 +217,7 @@ fn what_goes_readable_over_the_network_is_warned_of() {
     assert_eq!(bad(&config), [""; 0]);
 }
 
-/// Without a leader every server turns clients away: that says nothing of the account.
+/// Without a leader, every server rejects clients, so a failed login does not indicate a broken account.
 #[test]
 fn an_account_is_not_blamed_for_a_server_that_is_closed() {
     let found_of = |why: &str| {
@@ -230,7 +230,7 @@ fn an_account_is_not_blamed_for_a_server_that_is_closed() {
     assert_eq!(found_of("connecting: mysqld answered error 1045 (28000): Access denied"), Level::Warn);
 }
 
-/// That of an earlier tool has fewer rights.
+/// An account created by an earlier tool has fewer privileges.
 #[test]
 fn an_account_gets_its_rights_from_the_agent() {
     let few = Ok(vec!["GRANT REPLICATION SLAVE ON *.* TO `repl`@`%`".to_owned()]);
@@ -241,7 +241,7 @@ fn an_account_gets_its_rights_from_the_agent() {
     }
 }
 
-/// Advice to do by hand what is being done would only do harm.
+/// A manual repair would interfere with the agent's.
 #[test]
 fn a_node_that_repairs_itself_is_left_to_its_agent() {
     let mut status = crate::metrics::tests::full().node.status;

@@ -1,4 +1,4 @@
-//! Who cannot reach whom, and what to do about it. A finding names both ends: it is read beside those of other nodes.
+//! Doctor findings for failed connections. Each names both ends, because the findings of all nodes are shown together.
 
 use super::Findings;
 use xenon_api::Level;
@@ -43,7 +43,7 @@ pub(in crate::admin) fn no_server(
     let why = match error {
         SqlError::Timeout { after_ms, .. } => format!("no answer within {after_ms} ms"),
         SqlError::Unreachable { cause, .. } => cause.clone(),
-        // The whole error speaks of the agent's own account.
+        // The full error text would wrongly name the admin account.
         SqlError::AccessDenied { message, .. } => message.clone(),
         other => other.to_string(),
     };

@@ -1,4 +1,4 @@
-//! What stands in paths, queries and headers.
+//! OpenAPI descriptions of path, query and header parameters.
 
 use crate::http::routes::Route;
 use schemars::Schema;
@@ -46,7 +46,7 @@ fn query_parameters(schema: &Schema) -> Vec<Value> {
         let mut field = field.as_object().cloned().unwrap_or_default();
         let description = field.remove("description").unwrap_or_default();
         field.remove("default");
-        // Absent is the only way to say nothing in a query.
+        // A query parameter can be absent, but not null.
         if let Some(Value::Array(types)) = field.get("type") {
             let first = types.first().cloned().unwrap_or_default();
             field.insert("type".to_owned(), first);

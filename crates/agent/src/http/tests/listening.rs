@@ -1,4 +1,4 @@
-//! The port: taken, crowded, and behind TLS.
+//! Tests the listener: port in use, connection limits and TLS.
 
 use super::{BOUND, api, done};
 use crate::http::listen;
@@ -16,7 +16,7 @@ async fn one_address_has_so_many_connections_and_leaves_them_when_silent() {
     for _ in 0..64 {
         silent.push(TcpStream::connect(api.address).await.unwrap());
     }
-    // Another one from there is closed without an answer, or reset; and when the silent ones have been closed, served again.
+    // Further connections from this address are closed or reset until the idle ones have timed out.
     let mut refused = false;
     let begun = Instant::now();
     while begun.elapsed() < BOUND {

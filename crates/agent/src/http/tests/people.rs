@@ -1,4 +1,4 @@
-//! What operators do with one node, its server and its accounts; and what they look for among events.
+//! Tests node operations, account management and event searches.
 
 use super::{JSON, OPERATOR, READER, api, bearer, done, is_problem, status};
 use futures_util::StreamExt;
@@ -92,7 +92,7 @@ async fn what_operators_do_with_a_node_and_its_accounts() {
         assert_eq!(got.status, 200, "{path}: {}", got.body);
         assert!(!got.body.contains(HUSH), "{path}: {}", got.body);
         assert_eq!(api.asked().last(), Some(&request), "{path}");
-        // Whoever may only look gets none of it, and is not heard by the loop.
+        // A read-only login is rejected before the request reaches the event loop.
         let count = api.asked().len();
         is_problem(&api.send("POST", &path, &[&bearer(READER), JSON], &body).await, 403);
         assert_eq!(api.asked().len(), count);
@@ -235,7 +235,7 @@ async fn who_goes_on_by_number_gets_what_only_the_disk_has() {
 
 #[tokio::test]
 async fn few_search_and_look_at_all_nodes_at_once() {
-    // The loop hears of both, and comes to no answer.
+    // The event loop receives both requests and never replies.
     let api = api(|request| match request {
         Request::FindEvents(_) | Request::Doctor { .. } => None,
         request => answer(request),

@@ -1,4 +1,4 @@
-//! docs/reference/http-api.md names every path, and no other.
+//! Checks that docs/reference/http-api.md lists exactly the routes that exist.
 
 use crate::http::guard::Access;
 use crate::http::routes::ROUTES;
@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 
 const PAGE: &str = include_str!("../../../../../docs/reference/http-api.md");
 
-/// What stands in backquotes.
+/// Returns the code spans of a table cell.
 fn codes(cell: &str) -> impl Iterator<Item = &str> {
     cell.split('`').skip(1).step_by(2)
 }
 
-/// `POST /api/v1/pause` of a table's first column, and what `/resume` after it is short for.
+/// Returns the requests in a table cell, expanding shorthand such as `/resume` after `POST /api/v1/pause`.
 fn requests(cell: &str) -> Vec<String> {
     let (mut found, mut last) = (Vec::new(), None);
     for code in codes(cell) {
@@ -56,7 +56,7 @@ fn the_page_has_every_health_check_and_what_else_is_open() {
         .collect();
     let probes = ROUTES.iter().filter(|route| route.access == Access::Probe);
     assert_eq!(told, probes.map(|route| route.path).collect());
-    // The dashboard's own files are not for others.
+    // The dashboard's assets are not part of the public API.
     let open = ROUTES
         .iter()
         .filter(|route| route.access == Access::Open && !["/", "/ui/{*path}"].contains(&route.path));

@@ -1,4 +1,4 @@
-//! What concerns the whole cluster and takes many requests: rolling work, maintenance, a majority that is gone.
+//! Tests multi-step cluster operations: rolling changes, maintenance and forcing a majority.
 
 use super::{JSON, OPERATOR, READER, api, bearer, done, is_problem, status};
 use std::time::Duration;

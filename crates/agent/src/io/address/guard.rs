@@ -1,5 +1,5 @@
-//! The guard process, both ends: the agent starts it, tells it until when the address may stay, and checks that it
-//! answers.
+//! The guard process, which removes the service address if the agent fails to renew its deadline. This file has the
+//! guard's entry point and the agent's side: starting the guard, sending deadlines, and checking that it responds.
 
 use super::leftover;
 use super::watch;
@@ -19,38 +19,32 @@ use xenon_address::guard::{Answer, Order};
 
 /// A guard that has not answered for so long counts as hung.
 const HANGS: Duration = Duration::from_secs(2);
-/// Pause before another guard is started, when the last one ended soon.
+/// Delay before restarting a guard that exited early.
 const PAUSE: Duration = Duration::from_secs(1);
 /// A guard that ran for so long is replaced at once.
 const LIVED: Duration = Duration::from_secs(10);
 
-/// What comes from it.
+/// An event from a guard process. `id` distinguishes successive guards.
 #[derive(Debug)]
 pub(crate) enum GuardEvent {
-    /// It answers.
-    Said {
-        /// Which guard.
-        id: u64,
-        /// What it said.
-        answer: Answer,
-    },
-    /// It has ended.
+    /// The guard sent a message.
+    Said { id: u64, answer: Answer },
+    /// The guard exited.
     Ended {
-        /// Which guard.
         id: u64,
-        /// How.
+        /// The exit status.
         how: String,
     },
 }
 
-/// The guards of this node: the one that runs, and those of earlier agents.
+/// Supervises the current guard, and those that earlier agents left running.
 pub(crate) struct Guard {
     folder: PathBuf,
     watch: Order,
     inputs: mpsc::Sender<Input>,
     running: Option<Running>,
     last_id: u64,
-    /// Sent to the next guard, too.
+    /// The current deadline, which is resent to a restarted guard.
     until: Option<Order>,
     start_at: Option<Instant>,
     why: String,
@@ -60,7 +54,7 @@ pub(crate) struct Guard {
 struct Running {
     id: u64,
     stream: UnixStream,
-    /// Orders without an answer, and when they were given; whether they say until when.
+    /// Unacknowledged orders: when each was sent, and whether it carries a deadline.
     waiting: VecDeque<(Instant, bool)>,
     since: Instant,
     kill: Option<oneshot::Sender<()>>,
@@ -115,7 +109,7 @@ impl Guard {
     fn write(&mut self, order: &Order) {
         let Some(running) = &mut self.running else { return };
         let line = format!("{}\n", order.line());
-        // The loop does not wait: a guard that reads nothing is found out by the answers that are missing.
+        // The write does not block. A guard that has stopped reading is detected by its missing replies.
         let sent = (&running.stream).write_all(line.as_bytes()).is_ok();
         if sent || running.waiting.is_empty() {
             running.waiting.push_back((Instant::now(), matches!(order, Order::Until(_))));
@@ -130,7 +124,7 @@ impl Guard {
                     Answer::Heard => {
                         self.why.clear();
                         if running.waiting.pop_front().is_some_and(|(_, until)| until) {
-                            // From here on this guard watches the address that the earlier ones would remove.
+                            // This guard now covers the address, so the earlier guards must not remove it.
                             self.end_old();
                         }
                         None
@@ -198,7 +192,7 @@ impl Guard {
 fn launch(id: u64, folder: &Path, inputs: &mpsc::Sender<Input>) -> std::io::Result<Running> {
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
-    // The binary that runs, also when another version has been put in its place.
+    // This path names the running binary, even after an upgrade has replaced the file.
     let child = Command::new("/proc/self/exe")
         // `pkill xenon` must not hit the guard, too.
         .arg0("xenon-address-guard")
@@ -224,10 +218,10 @@ fn launch(id: u64, folder: &Path, inputs: &mpsc::Sender<Input>) -> std::io::Resu
     Ok(Running { id, stream: ours, waiting: VecDeque::new(), since: Instant::now(), kill: Some(kill) })
 }
 
-/// The hidden command that is the guard.
+/// The hidden subcommand that runs the guard.
 pub(crate) const GUARD: &str = "address-guard";
 
-/// `xenon address-guard FOLDER`, with the agent on standard input. `None`: something else was asked for.
+/// Runs `xenon address-guard DIRECTORY`, with the agent's socket as standard input. Returns `None` for other commands.
 pub(crate) fn run(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> Option<ExitCode> {
     if arguments.next()? != GUARD {
         return None;
@@ -246,10 +240,10 @@ pub(crate) fn run(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> Op
 }
 
 fn guard(folder: &Path) -> std::io::Result<()> {
-    // A signal to the agent's terminal is none of the guard's. It may lead its session already.
+    // Detach from the agent's terminal and its signals. This can fail harmlessly if the guard already leads a session.
     let _ = rustix::process::setsid();
     let path = mark(folder, std::process::id());
-    // Without it (a full disk) only the next agent does not know of this guard.
+    // If the lock file cannot be created (disk full), the guard still works, but the next agent cannot find it.
     let lock = std::fs::File::create(&path).ok();
     if let Some(file) = &lock {
         let _ = flock(file, FlockOperation::NonBlockingLockExclusive);
@@ -272,7 +266,7 @@ mod tests {
     use std::io::{BufRead, BufReader};
     use xenon_address::Moment;
 
-    /// An address that is here, and the guard's end of the connection.
+    /// Returns a held address and the guard's end of the socket.
     fn guarded() -> (ServiceAddress, BufReader<UnixStream>) {
         let (ours, theirs) = UnixStream::pair().unwrap();
         theirs.set_nonblocking(true).unwrap();
@@ -295,7 +289,7 @@ mod tests {
         (address, BufReader::new(theirs))
     }
 
-    /// Until when the address may stay, if the guard is told anything.
+    /// Returns the deadline that was sent to the guard, if any.
     fn told(reader: &mut BufReader<UnixStream>) -> Option<Moment> {
         let mut line = String::new();
         reader.read_line(&mut line).ok()?;

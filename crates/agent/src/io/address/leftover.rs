@@ -1,4 +1,4 @@
-//! What an earlier agent on this node has left behind: the address, its guard, and the guard's last message.
+//! Finds and cleans up the leftovers of an earlier agent: the service address, its guard, and the guard's last message.
 
 use super::mark;
 use rustix::fs::{FlockOperation, flock};
@@ -10,12 +10,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use xenon_address::{Error, Routes, Service};
 
-/// How long resetting the connections to an address that is left over may take.
+/// Timeout for resetting the connections to a leftover address.
 const RESET: Duration = Duration::from_millis(20);
-/// Marks that are read.
 const MARKS: usize = 64;
 
-/// Which of the addresses this host has.
+/// Returns the service addresses that are configured on this host.
 pub(super) fn here(services: &[Service]) -> Result<Vec<IpAddr>, Error> {
     let held = Routes::open()?.addresses()?;
     let ours = services.iter().map(|service| service.ip);
@@ -23,7 +22,7 @@ pub(super) fn here(services: &[Service]) -> Result<Vec<IpAddr>, Error> {
 }
 
 pub(super) fn remove(ips: &[IpAddr]) -> Result<(), Error> {
-    // Their clients get a reset, where the kernel can send one.
+    // Reset client connections first, if the kernel supports it.
     let _ = xenon_address::reset(ips, RESET);
     let mut routes = Routes::open()?;
     for ip in ips {
@@ -32,7 +31,7 @@ pub(super) fn remove(ips: &[IpAddr]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Guards that still run. Each holds a lock on its mark, so a number that another process has by now is none of them.
+/// Returns pidfds of the running guards. Each guard holds a lock on its file, so a reused PID is not mistaken for one.
 pub(super) fn guards(folder: &Path) -> Vec<OwnedFd> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
     let pids = entries.filter_map(|entry| {
@@ -45,7 +44,7 @@ pub(super) fn guards(folder: &Path) -> Vec<OwnedFd> {
 fn living(folder: &Path, pid: u32) -> Option<OwnedFd> {
     let path = mark(folder, pid);
     let process = Pid::from_raw(i32::try_from(pid).ok()?)?;
-    // The process before its lock: one that begins later cannot be meant.
+    // Open the pidfd before testing the lock, so that it cannot refer to a later process with the same PID.
     let handle = pidfd_open(process, PidfdFlags::empty()).ok();
     let file = File::open(&path).ok()?;
     if flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok() {
@@ -56,7 +55,7 @@ fn living(folder: &Path, pid: u32) -> Option<OwnedFd> {
 }
 
 pub(super) fn end(guard: &OwnedFd) {
-    // One that has ended by itself is ended, too.
+    // The guard may have exited already.
     let _ = pidfd_send_signal(guard, Signal::KILL);
 }
 
@@ -65,7 +64,7 @@ pub(super) fn last_words(folder: &Path) -> PathBuf {
     folder.join("address-guard.said")
 }
 
-/// What a guard did while no agent ran.
+/// Reads and deletes the message that a guard wrote while no agent was running.
 pub(super) fn said(folder: &Path) -> Option<String> {
     let path = last_words(folder);
     let text = std::fs::read_to_string(&path).ok()?;

@@ -1,5 +1,5 @@
-//! The service address that the agent itself moves: a thread that holds it, and a guard process that removes it if
-//! this agent does not do so in time. The node decides when it moves.
+//! Moves the service address (virtual IP) when the node requests it. A worker thread holds the address, and a guard
+//! process removes it if the agent misses its deadline.
 
 mod guard;
 mod leftover;
@@ -17,22 +17,19 @@ use xenon_address::{AddressWorker, Command, Moment, Service, Settings, Taken};
 use xenon_config::Config;
 use xenon_node::{AddressEvent, AddressFound, AddressRequest};
 
-/// Events of the thread that wait for the loop.
+/// Capacity of the queue from the worker thread to the event loop.
 const QUEUE: usize = 64;
-/// The guard is told the moment until which the address may stay again when it is later by this.
+/// The guard gets a new deadline if it is at least this much later.
 const TOLD_AGAIN: Duration = Duration::from_millis(50);
-/// And when it is earlier by this. Less is the difference between two readings of one clock.
+/// The guard gets a new deadline if it is at least this much earlier. Smaller differences are clock-reading noise.
 const SOONER: Duration = Duration::from_millis(1);
-/// How long the thread may take to give the address up (it resets connections for 20 ms at most); then the guard
-/// removes it.
+/// Time for the worker to release the address (resetting connections takes up to 20 ms) before the guard removes it.
 const GIVEN_UP: Duration = Duration::from_millis(50);
 
-/// An event of the address for the loop.
+/// An event from the worker thread or the guard process.
 #[derive(Debug)]
 pub(crate) enum ThreadEvent {
-    /// The thread.
     AddressWorker(xenon_address::WorkerEvent),
-    /// The guard.
     Guard(GuardEvent),
 }
 
@@ -45,20 +42,20 @@ impl From<ThreadEvent> for Input {
 pub(crate) struct ServiceAddress {
     worker: Option<AddressWorker>,
     guard: Option<Guard>,
-    /// It was asked to be here last, and did not say that it is gone.
+    /// The node has requested the address, and its removal has not been reported since.
     wanted: bool,
     until: Option<Moment>,
     /// Why the address cannot be moved at all.
     broken: Option<String>,
     /// The thread's warnings.
     warnings: Vec<String>,
-    /// The warnings that the node has got.
+    /// The warnings last reported to the node.
     reported: Vec<String>,
 }
 
 impl ServiceAddress {
-    /// Starts the thread and the guard, and removes an address that an earlier agent left behind. `resumes`: this node
-    /// may take up its leadership again (T3), and then the address stays for as long as a guard lets it.
+    /// Starts the worker and the guard, and removes an address that an earlier agent left behind. If the node may
+    /// resume its leadership (`resumes`, T3), the address stays until the old guard's deadline.
     pub(crate) fn open(
         config: &Config,
         resumes: bool,
@@ -98,13 +95,13 @@ impl ServiceAddress {
         }
     }
 
-    /// A thread that does not run, or does not keep up, answers nothing: then the node asks again.
+    /// Forwards a request to the worker. A dead or overloaded worker does not reply, and the node then retries.
     pub(super) fn on_request(&mut self, order: AddressRequest) {
         match order {
             AddressRequest::Prepare => self.command(Command::Prepare),
             AddressRequest::Take { until } => {
                 let until = Moment::of(until);
-                // The guard first: from the moment at which the address is here, something must be able to remove it.
+                // Arm the guard first, so that the address is never held unguarded.
                 self.tell_guard(until);
                 (self.wanted, self.until) = (true, Some(until));
                 self.command(Command::Take { until });
@@ -126,10 +123,10 @@ impl ServiceAddress {
         }
     }
 
-    /// Nobody else can take it before then.
+    /// Updates the deadline. No other node can take the address before `until`.
     fn hold(&mut self, until: Moment) {
-        // Also when it is sooner: when a pause ends, others can lead again, and the guard still has a moment that is a
-        // minute away.
+        // An earlier deadline matters too: after a pause ends, other nodes can lead while the guard's deadline is still
+        // a minute away.
         let news = self.until.is_none_or(|told| {
             until.since(told).is_some_and(|by| by >= TOLD_AGAIN)
                 || told.since(until).is_some_and(|by| by >= SOONER)
@@ -142,7 +139,7 @@ impl ServiceAddress {
     }
 
     fn give_up(&mut self) {
-        // In case the thread hangs, or this process dies now: the moment that the guard has may be a minute away.
+        // Shorten the guard's deadline, which may be a minute away, in case the worker hangs or this process dies.
         let soon = Moment::now().after(GIVEN_UP);
         self.tell_guard(self.until.map_or(soon, |until| until.min(soon)));
         self.command(Command::Drop);
@@ -207,7 +204,7 @@ impl ServiceAddress {
         })
     }
 
-    /// Keeps a guard running, and reports what is wrong when that has changed.
+    /// Keeps a guard running, and reports the warnings when they change.
     pub(crate) fn tend(&mut self) -> Vec<AddressEvent> {
         let told = self.guard.as_mut().and_then(Guard::tend).map(AddressEvent::Warning);
         let guard = self.guard.as_ref().and_then(Guard::warning);
@@ -218,7 +215,7 @@ impl ServiceAddress {
         told.into_iter().chain(news).collect()
     }
 
-    /// When the loop must check on the guard though nothing came in.
+    /// Returns when the guard must next be checked, even if no input arrives.
     pub(crate) fn wake_at(&self) -> Option<Instant> {
         self.guard.as_ref().and_then(Guard::wake_at)
     }
@@ -260,7 +257,7 @@ pub(crate) fn settings(config: &Config) -> Option<Settings> {
     (!services.is_empty() && !config.raft.witness).then_some(Settings { services, interface })
 }
 
-/// From the thread, which must not wait, to the loop.
+/// Returns a non-blocking callback that passes worker events to the event loop.
 fn forward(inputs: &mpsc::Sender<Input>) -> impl Fn(xenon_address::WorkerEvent) + Send + 'static {
     let (tell, mut news) = mpsc::channel(QUEUE);
     let inputs = inputs.clone();
@@ -272,12 +269,12 @@ fn forward(inputs: &mpsc::Sender<Input>) -> impl Fn(xenon_address::WorkerEvent) 
         }
     });
     move |news| {
-        // Full only when the loop hangs, which then asks again.
+        // The queue fills only if the event loop hangs. The node repeats its request afterwards.
         let _ = tell.try_send(news);
     }
 }
 
-/// Where guards leave their marks.
+/// Returns the path of a guard's lock file.
 fn mark(folder: &Path, pid: u32) -> std::path::PathBuf {
     folder.join(format!("address-guard.{pid}"))
 }

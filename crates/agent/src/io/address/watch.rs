@@ -1,4 +1,4 @@
-//! Reads a guard's answers until it ends.
+//! Reads the messages of the address guard process until it exits.
 
 use std::os::unix::net::UnixStream;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -6,7 +6,7 @@ use tokio::process::Child;
 use tokio::sync::oneshot;
 use xenon_address::guard::Answer;
 
-/// Gives each answer to `tell`, until the guard has ended or the loop is gone; says how it ended.
+/// Passes each message to `tell` until the guard or the event loop ends. Returns the guard's exit status.
 pub(super) async fn until_ended<F: Future<Output = bool>>(
     mut child: Child,
     reader: UnixStream,
@@ -16,7 +16,7 @@ pub(super) async fn until_ended<F: Future<Output = bool>>(
     let hear = async {
         let Ok(reader) = tokio::net::UnixStream::from_std(reader) else { return };
         let mut lines = BufReader::new(reader).lines();
-        // The other end is our own program.
+        // Lines need no length limit, because the guard is this same program.
         while let Ok(Some(line)) = lines.next_line().await {
             if let Some(answer) = Answer::parse(&line)
                 && !tell(answer).await
@@ -29,7 +29,7 @@ pub(super) async fn until_ended<F: Future<Output = bool>>(
     tokio::select! {
         () = &mut hear => {}
         Ok(()) = killed => {
-            // One that has ended meanwhile is as good.
+            // The guard may have exited already.
             let _ = child.start_kill();
             // After a hang of the agent itself, the socket still holds the guard's report that it removed the address.
             hear.await;
