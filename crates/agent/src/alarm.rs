@@ -1,5 +1,5 @@
-//! A timer for waits that recur all day. The runtime's own wakes a thread twice for a wait of more than 64 ms, and an idle agent pays
-//! for every waking.
+//! A timerfd-based timer for recurring waits. Tokio's timer wakes a thread twice for waits above 64 ms, which adds to
+//! the CPU use of an idle agent.
 
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
@@ -12,7 +12,7 @@ use tokio::io::unix::AsyncFd;
 
 pub(crate) struct Alarm {
     timer: AsyncFd<OwnedFd>,
-    /// When it rings; `None` once it has.
+    /// The armed deadline, or `None` after the timer has fired.
     set: Option<Instant>,
 }
 
@@ -25,7 +25,7 @@ impl Alarm {
         Ok(Alarm { timer: AsyncFd::with_interest(timer, Interest::READABLE)?, set: None })
     }
 
-    /// Waits until `at`. The wait may be given up, and begun again at no cost.
+    /// Waits until `at`. The wait can be cancelled and resumed at no cost.
     pub(crate) async fn ring_at(&mut self, at: Instant) {
         if self.wait(at).await.is_err() {
             tokio::time::sleep_until(at.into()).await;
@@ -35,17 +35,18 @@ impl Alarm {
     async fn wait(&mut self, at: Instant) -> io::Result<()> {
         loop {
             if self.set != Some(at) {
-                // Zero would stop it. A time that has passed goes through the kernel too, so other tasks get their turn.
+                // Zero would disarm the timer. A past deadline also goes through the kernel, so that other tasks can
+                // run.
                 let left = at.saturating_duration_since(Instant::now()).max(Duration::from_nanos(1));
                 let it_value = Timespec::try_from(left).map_err(io::Error::other)?;
                 let once = Itimerspec { it_interval: Timespec::default(), it_value };
                 timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)?;
                 self.set = Some(at);
             }
-            // It is never read: each ring is an edge, and setting it clears the count.
+            // The descriptor is never read: readiness is edge-triggered, and re-arming clears the count.
             self.timer.readable().await?.clear_ready();
             self.set = None;
-            // Else it rang for a wait that was given up.
+            // An early wake-up belongs to a cancelled wait.
             if Instant::now() >= at {
                 return Ok(());
             }
@@ -53,7 +54,7 @@ impl Alarm {
     }
 }
 
-/// The next of the times that are a whole number of periods after `first`. Waits with the same `first` end together where they can.
+/// Returns the next multiple of `period` after `first`. Timers with the same `first` share wake-ups where possible.
 pub(crate) fn next_beat(first: Instant, period: Duration, now: Instant) -> Instant {
     let since_last = now.saturating_duration_since(first).as_nanos() % period.as_nanos().max(1);
     now + period - Duration::from_nanos(u64::try_from(since_last).unwrap_or(0))

@@ -1,4 +1,4 @@
-//! From the config to a running loop.
+//! Agent startup: loads the stored state, opens the ports, starts the background tasks and runs the event loop.
 
 use crate::alarm::Alarm;
 use crate::callers::Callers;
@@ -37,7 +37,7 @@ const FIRST_OBSERVATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one connection attempt to the local server may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Who this agent is, for its peers; with a warning for the operator.
+/// Loads the agent's TLS identity, with an optional warning about its secret.
 fn identity(config: &Config) -> anyhow::Result<(Identity, Option<&'static str>)> {
     let name = config.server.endpoint.to_string();
     let server = &config.server;
@@ -48,10 +48,10 @@ fn identity(config: &Config) -> anyhow::Result<(Identity, Option<&'static str>)>
     Ok((Identity::from_secret(&secret.bytes, &name)?, secret.warning()))
 }
 
-/// Reads what [`run`] reads before it touches anything. Gives what it would warn of.
+/// Validates the inputs of [`run`] without side effects, and returns the warnings.
 ///
 /// # Errors
-/// It would not start.
+/// Fails if the agent could not start.
 pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     let (_, warning) = identity(config)?;
     let clients = clients::check(config).err().map(|error| clients::not_served(&error));
@@ -134,7 +134,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     };
     let resumes = is_primary_of(server.as_ref(), &record);
     let (service_address, mut address) = ServiceAddress::open(&config, resumes, &inputs);
-    // T3: where the agent does not know that the start command is done, it runs once more.
+    // T3: the address's start command runs again unless it is known to have completed.
     let noted = notes::read(folder, NoteFile::Address);
     address.hooked = resumes && noted.is_some_and(|word| word.trim_ascii() == b"here");
 
@@ -167,11 +167,11 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let observe =
         if witness { Arc::default() } else { observer::spawn(mysql_client, times, inputs.clone())? };
     let (left, dead, rebuild) = left_over(folder, &events).await;
-    // Calls to one node wait for each other: requests over HTTP must not delay heartbeats. Nothing is connected before
-    // it is needed.
+    // Calls to one node are serialized, so the HTTP API gets its own client and cannot delay heartbeats. The client
+    // connects on demand.
     let options = ClientOptions { max_idle_per_peer: 1, ..ClientOptions::default() };
     let http = http::start(&config, inputs.clone(), Client::new(identity, options), events.clone());
-    // The agent goes on without them: it must not leave its server alone for a certificate.
+    // A bad certificate for the client ports must not stop the agent from managing its server.
     let clients = clients::start(&context, &events).unwrap_or_else(|error| {
         events.push(EventKind::Warning, clients::not_served(&error));
         None
@@ -207,7 +207,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         inputs: inputs.clone(),
     };
     signals.report(inputs);
-    // All that the agent owns is in it.
+    // The future holds all of the agent's state, so it is boxed.
     Box::pin(driver.run(inbox, Alarm::new()?)).await;
     port.close().await;
     events.event_store().flush();
@@ -215,8 +215,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A node whose name is missing from its file, or misspelled there, would take itself for one that was removed from its
-/// cluster, and close its server.
+/// Rejects a member's config whose `server.endpoint` key is missing or misspelled. With the default endpoint, the node
+/// would conclude that it was removed from the cluster, and fence its server.
 fn is_known(config: &Config, id: &NodeId, record: &Record) -> anyhow::Result<()> {
     let members = record.config.iter().flat_map(|config| config.members.keys());
     if config.server.endpoint != Endpoint::default() || members.clone().next().is_none() {
@@ -231,11 +231,11 @@ fn is_known(config: &Config, id: &NodeId, record: &Record) -> anyhow::Result<()>
     Ok(())
 }
 
-/// What an earlier agent has noted or left unfinished.
+/// Loads the state files and unfinished work of the previous agent.
 async fn left_over(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadServer, Rebuild) {
     let mut told = Vec::new();
     let rewind = Rewind::load(folder).unwrap_or_else(|error| {
-        // Every step of it is harmless by itself.
+        // Each step of a rewind is safe on its own, so it can be left unfinished.
         told.push(format!("a rewind that was begun is not resumed: {error}"));
         None
     });
@@ -270,14 +270,14 @@ async fn left_over(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadSe
     (notes, DeadServer::new(rewind), Rebuild::new(kept.as_ref()))
 }
 
-/// A time for sentences: local, with its offset.
+/// Formats a time for messages: local time with its UTC offset.
 fn clock_time(unix_ms: u64) -> String {
     let ms = i64::try_from(unix_ms).unwrap_or(i64::MAX);
     let at = Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX).to_zoned(TimeZone::system());
     at.strftime("%Y-%m-%d %H:%M:%S %:z").to_string()
 }
 
-/// A first start: perhaps with the members that the Go tool knew.
+/// Creates the record at the first start, importing the Go tool's member list if there is one.
 async fn first_record(
     config: &Config,
     id: &NodeId,
@@ -291,7 +291,7 @@ async fn first_record(
     Ok(record)
 }
 
-/// S3: names this boot of the host, as the kernel does.
+/// S3: returns the kernel's boot ID, which reveals a reboot.
 fn boot_id() -> Option<String> {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(text.trim().to_owned()).filter(|id| !id.is_empty())

@@ -1,4 +1,4 @@
-//! Who waits for an answer. The node knows callers by number only.
+//! Maps the numeric caller IDs that the node uses to reply channels.
 
 use crate::input::Input;
 use std::collections::BTreeMap;
@@ -27,7 +27,8 @@ impl Callers {
         caller
     }
 
-    /// A caller that asks for a change and hangs up is reported to the node: the change must not surprise them later.
+    /// Registers a call. If the caller of a change disconnects, the node is notified, so that the change does not
+    /// happen unexpectedly later.
     pub(crate) fn on_call(
         &mut self,
         call: &Call,
@@ -58,14 +59,14 @@ impl Callers {
         caller
     }
 
-    /// The caller may be gone.
+    /// Sends the reply if the caller is still waiting.
     pub(crate) fn answer(&mut self, caller: Caller, reply: Reply) {
         if let Some(waiting) = self.calls.remove(&caller) {
             let _ = waiting.send(reply);
         }
     }
 
-    /// The caller may be gone.
+    /// Sends the stream or refusal if the caller is still waiting.
     pub(crate) fn answer_stream(&mut self, caller: Caller, answer: Result<StreamedAnswer, String>) {
         if let Some(waiting) = self.streams.remove(&caller) {
             let _ = waiting.send(answer);

@@ -1,5 +1,5 @@
-//! The ports for clients, on threads of their own: their sessions delay no heartbeat, and go on while the loop waits for a
-//! disk. The node says where they are led.
+//! Runs the MySQL client ports, which route sessions to the servers that the node selects. They have their own threads,
+//! so sessions do not delay heartbeats and continue while the event loop waits for a disk.
 
 use crate::http::bind;
 use crate::io::Context;
@@ -20,11 +20,11 @@ use xenon_router::{Counts, Options, Port, Router, Routes, Target};
 
 /// Threads that serve clients.
 const THREADS_MAX: usize = 4;
-/// Pauses before another attempt to listen: doubling between these.
+/// Initial delay of the exponential backoff for binding a port.
 const BIND_INTERVAL: Duration = Duration::from_millis(500);
 const BIND_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
-/// The loop's end of it.
+/// The event loop's handle to the client ports.
 pub(crate) struct ClientPorts {
     routes: watch::Sender<Routes>,
     members: watch::Sender<Vec<NodeId>>,
@@ -36,7 +36,7 @@ pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
     options(config).map(drop)
 }
 
-/// For the operator.
+/// Formats the warning for client ports that could not start.
 pub(crate) fn not_served(error: &anyhow::Error) -> String {
     format!("clients are not served: {error:#}; mend it, and restart the agent")
 }
@@ -88,7 +88,7 @@ pub(crate) fn start(context: &Arc<Context>, events: &Events) -> anyhow::Result<O
     for (address, port) in ports {
         runtime.spawn(serve(address, port, router.clone(), events.clone()));
     }
-    // It ends with the process: a session that lasts must not keep the agent from ending.
+    // Leak the runtime, so that a long-lived session cannot block the agent's exit.
     std::mem::forget(runtime);
     Ok(Some(ClientPorts { routes, members, router }))
 }
@@ -99,7 +99,7 @@ async fn serve(address: ListenAddress, port: Port, router: Router, events: Event
     let listener = loop {
         match bind(&address).await {
             Ok(listener) => break listener,
-            // The agent goes on without it: it must not leave its server alone for that.
+            // The agent must keep managing its server even without this port.
             Err(error) if !told => {
                 told = true;
                 let text =
@@ -120,7 +120,7 @@ async fn serve(address: ListenAddress, port: Port, router: Router, events: Event
 }
 
 impl ClientPorts {
-    /// At the end of every turn of the loop.
+    /// Updates the routes. The event loop calls this after every iteration.
     pub(crate) fn publish(&self, routes: ClientRoutes) {
         self.members.send_replace(routes.members);
         let target = |server: ClientServer| Target {
@@ -146,7 +146,7 @@ impl ClientPorts {
         self.router.clone()
     }
 
-    /// What clients have met.
+    /// Returns the session and statement counters.
     pub(crate) fn counts(&self) -> Counts {
         self.router.counts()
     }

@@ -1,5 +1,5 @@
-//! The loop: it hands every input to the node, and carries out the actions that the node answers with. Nothing is
-//! decided here.
+//! The event loop: passes each input to the node and executes the actions that it returns. The node makes all
+//! decisions.
 
 use crate::alarm::Alarm;
 use crate::callers::Callers;
@@ -19,9 +19,9 @@ use xenon_api::{Call, Reply, Request, Response};
 use xenon_node::{Action, Node, Outside};
 use xenon_plan::health::Probe;
 
-/// How long a save may take before the node counts as one that cannot save.
+/// A slower save of the election record counts as failed.
 pub(crate) const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long what follows may wait for a note.
+/// How long later actions wait for a state file to be written.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest wait for an event.
 const EVENTS_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -39,7 +39,7 @@ pub(crate) struct Driver {
     pub(crate) http: Option<Outlet>,
     /// The ports for clients; `None` without any.
     pub(crate) clients: Option<ClientPorts>,
-    /// Why no other agent reaches this one, as long as that is so.
+    /// The reason why the agent's port is not listening, if it is not.
     pub(crate) not_reached: watch::Receiver<Option<String>>,
     /// This node's endpoint in the record, if the configured one differs.
     pub(crate) former_endpoint: Option<xenon_election::NodeId>,
@@ -100,7 +100,7 @@ impl Driver {
             }
             Input::Measure { reply } => {
                 self.tell(Told::Wake).await;
-                // Whoever asked may be gone.
+                // The caller may have disconnected.
                 let _ = reply.send(Box::new(self.measured()));
             }
             Input::Mysqld(mysqld) => {
@@ -108,7 +108,7 @@ impl Driver {
                 self.tell(Told::Started(known)).await;
             }
             Input::Probed { began, probe, detail } => {
-                // It is read from /proc, and matters for no other.
+                // This check reads /proc, and matters only for a refused connection.
                 let ending = probe == Probe::Refused && self.io.process.is_ending();
                 self.tell(Told::Probed { began, probe, detail, ending }).await;
             }
@@ -120,7 +120,7 @@ impl Driver {
         }
     }
 
-    /// Events and reports are kept here, and not by the node: requests for them are answered at once.
+    /// Answers requests for events and reports, which the node does not store. Returns any other call unchanged.
     fn answer_from_events(
         &self,
         call: Call,
@@ -150,7 +150,7 @@ impl Driver {
         None
     }
 
-    /// One turn of the node, and all that follows from it.
+    /// Passes one input to the node, executes the resulting actions, and publishes the new state.
     async fn tell(&mut self, input: xenon_node::Input) {
         self.node.note_outside(Outside {
             not_kept: self.events.event_store().not_kept(),
@@ -158,7 +158,7 @@ impl Driver {
             not_reached: self.not_reached.borrow().clone(),
             former_endpoint: self.former_endpoint.clone(),
         });
-        // A call may begin one, which then waits at its first phase.
+        // A call may start a rebuild, which a test may want to hold at its first phase.
         let may_rebuild = self.node.is_rebuilding() || matches!(input, xenon_node::Input::Call(..));
         if cfg!(debug_assertions) && may_rebuild {
             self.node.hold_rebuild_at(held_phases(self.io.context.meta_dir()));
@@ -236,7 +236,7 @@ impl Driver {
                     }
                 };
                 let reply = Reply::Ok(Response::Done { message });
-                // The loop is gone only when the agent ends.
+                // Sending fails only while the agent exits.
                 let _ = inputs.send(xenon_node::Input::Answered(caller, reply).into()).await;
             });
         } else {
@@ -257,7 +257,7 @@ impl Driver {
     }
 }
 
-/// Phases at which a test holds a rebuild, so that a failure strikes it there. No release build reads this.
+/// Returns the phases at which a test pauses a rebuild to inject a failure. Release builds never call this.
 fn held_phases(folder: &Path) -> Vec<String> {
     let wanted = std::fs::read_to_string(folder.join("rebuild.pause-at")).unwrap_or_default();
     wanted.split_whitespace().map(str::to_owned).collect()

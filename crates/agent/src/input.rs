@@ -1,4 +1,4 @@
-//! Everything that reaches the agent's loop.
+//! The inputs of the agent's event loop.
 
 use crate::io::address;
 use crate::metrics::Measured;
@@ -9,21 +9,21 @@ use xenon_channel::StreamedAnswer;
 use xenon_mysql::Mysqld;
 use xenon_plan::health::Probe;
 
-/// One thing that happened outside the loop.
+/// A message to the event loop.
 pub(crate) enum Input {
     /// Passed to the node as it is.
     Node(xenon_node::Input),
     /// A call of the command line, of another agent, or over HTTP.
     Call { call: Call, reply: oneshot::Sender<Reply> },
-    /// A member asks for a stream; the channel has proved who it is. The answer is the stream, or why not.
+    /// An authenticated member requests a stream. The reply is the stream or the reason for refusing it.
     Stream { request: StreamRequest, reply: oneshot::Sender<Result<StreamedAnswer, String>> },
-    /// Somebody wants a page of metrics.
+    /// A request for a metrics snapshot.
     Measure { reply: oneshot::Sender<Box<Measured>> },
     /// mysqld was started or found.
     Mysqld(Box<Mysqld>),
-    /// A probe has ended, which began then.
+    /// The result of a liveness probe.
     Probed { began: Instant, probe: Probe, detail: String },
-    /// The service address, as the agent itself moves it.
+    /// An event from the service address's worker or guard.
     Address(Box<address::ThreadEvent>),
 }
 

@@ -10,10 +10,11 @@ use xenon_gtid::Uuid;
 /// The Go tool's file in `raft.meta-datadir`.
 const FILE: &str = "peers.json";
 
-/// A first record out of the Go tool's member list; `None` when there is none, or it knows nobody else.
+/// Builds the first record from the Go tool's member list. Returns `None` if there is no list, or it does not name this
+/// node and at least one other.
 ///
 /// # Errors
-/// The file is there and cannot be used: starting as a node without a cluster would surprise its owner.
+/// Fails if the file exists but is unusable, because silently starting without a cluster would surprise the operator.
 pub(crate) fn record(meta_dir: &Path, me: &NodeId) -> anyhow::Result<Option<Record>> {
     let path = meta_dir.join(FILE);
     let text = match std::fs::read_to_string(&path) {
@@ -32,8 +33,8 @@ pub(crate) fn record(meta_dir: &Path, me: &NodeId) -> anyhow::Result<Option<Reco
     Ok(config(&peers, me).map(|config| Record { config: Some(config), ..Record::default() }))
 }
 
-/// Every node makes the same config out of the same list, so none has to be sent: the cluster's UUID is derived from
-/// the members. Lists that differ make two clusters, of which the smaller UUID prevails (C4).
+/// Derives the cluster UUID from the members, so that all nodes build the same config without communicating. Differing
+/// lists yield two clusters, and the smaller UUID wins (C4).
 fn config(peers: &LegacyPeers, me: &NodeId) -> Option<GroupConfig> {
     let mut members = BTreeMap::new();
     for idle in &peers.idle_peers {
@@ -53,7 +54,7 @@ fn config(peers: &LegacyPeers, me: &NodeId) -> Option<GroupConfig> {
     let digest: [u8; 32] = hash.finalize().into();
     let mut bytes = [0; 16];
     bytes.copy_from_slice(&digest[..16]);
-    // Version 8 of RFC 9562: content of one's own choice.
+    // Mark it as a version 8 (custom) UUID, per RFC 9562.
     bytes[6] = bytes[6] & 0x0f | 0x80;
     bytes[8] = bytes[8] & 0x3f | 0x80;
     let cluster = Uuid::from_bytes(bytes);

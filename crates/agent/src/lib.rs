@@ -67,7 +67,7 @@ pub fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => {
             let _ = error.print();
-            // As the Go tool: usage and 1; help and version are no failure.
+            // As in the Go tool, a usage error exits with 1, and help and version with 0.
             return if error.use_stderr() { ExitCode::from(1) } else { ExitCode::SUCCESS };
         }
     };
@@ -90,10 +90,9 @@ pub fn main() -> ExitCode {
     if let Some(role) = arguments.role {
         take_role(role, &mut config);
     }
-    // One thread: the loop never waits, and what may (the disk, the hooks, whoever asks over HTTP) has threads or
-    // processes of its own.
+    // One thread is enough, because disk writes, hooks and the HTTP API have their own threads or processes.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(4).build();
-    // An absolute path, for others to open: they may run in another folder.
+    // Other programs open this path, possibly from another working directory.
     let path = std::path::absolute(&file).unwrap_or(file);
     let outcome = match runtime {
         Ok(runtime) if arguments.stop_mysqld => runtime.block_on(stop_mysqld::run(&config)),
@@ -111,7 +110,7 @@ fn not_started(error: &anyhow::Error) -> ExitCode {
     ExitCode::from(1)
 }
 
-/// Warnings on standard error, and one line on standard output: whether the agent would start.
+/// Implements `--check`: prints warnings to standard error and a one-line verdict to standard output.
 fn check(loaded: &Loaded) -> ExitCode {
     let further = match boot::check(&loaded.config) {
         Ok(further) => further,
@@ -194,7 +193,7 @@ mod tests {
         }
     }
 
-    /// That such a node never votes nor leads is shown in sim/tests/scenarios.rs.
+    /// The simulator's scenarios show that an idle node never votes or leads.
     #[test]
     fn the_go_tools_roles_say_only_who_follows_for_ever() {
         for (word, follows_for_ever) in

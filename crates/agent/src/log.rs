@@ -1,5 +1,5 @@
-//! The log: written by a thread of its own, since standard error may be a file on the very disk that stalls, and the
-//! loop must go on to fence its server.
+//! Logging on a dedicated thread. Standard error may be a file on a stalled disk, and the event loop must still be able
+//! to fence its server.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -14,17 +14,17 @@ use xenon_config::{LogFormat, LogLevel};
 
 /// Lines that may wait for the disk; further ones are dropped and counted.
 const QUEUE: usize = 4096;
-/// A writer that has nothing more to do is not woken for so long.
+/// An idle writer sleeps this long to let a batch accumulate.
 const REST: Duration = Duration::from_millis(10);
-/// How long the end of the agent waits for the last lines.
+/// How long the agent waits for pending lines when it exits.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Starts the log. Drop what comes back at the very end: it waits, bounded, for the last lines.
+/// Starts logging. Drop the returned guard last: it waits briefly for pending lines.
 pub(crate) fn start(level: LogLevel, format: LogFormat) -> Flush {
     let (lines, queue) = sync_channel(QUEUE);
     let lost = Arc::new(AtomicU64::new(0));
     let writer_lost = Arc::clone(&lost);
-    // Without the thread nothing is logged, and nothing else is wrong.
+    // If the thread cannot start, the agent runs without a log.
     let _ =
         std::thread::Builder::new().name("log".to_owned()).spawn(move || write_lines(&queue, &writer_lost));
     let level = match level {
@@ -33,7 +33,7 @@ pub(crate) fn start(level: LogLevel, format: LogFormat) -> Flush {
         LogLevel::Warning => LevelFilter::WARN,
         LogLevel::Error | LogLevel::Panic => LevelFilter::ERROR,
     };
-    // Libraries speak at the level of a developer: only their warnings are of interest.
+    // Libraries log for developers, so only their warnings and errors are shown.
     let filter = Targets::new()
         .with_default(level.min(LevelFilter::WARN))
         .with_target("xenon", level)
@@ -56,7 +56,8 @@ enum Line {
     Flush(SyncSender<()>),
 }
 
-/// The next of a writer's queue. Lines come in bursts, and to wake a thread for each costs the loop more than the line.
+/// Receives the next item, sleeping first if the queue is empty. Lines come in bursts, and waking the writer for each
+/// would cost the event loop more than producing the line.
 pub(crate) fn in_bursts<T>(queue: &Receiver<T>, longest: Duration) -> Result<T, RecvTimeoutError> {
     queue.try_recv().or_else(|_| {
         std::thread::sleep(REST);

@@ -1,4 +1,5 @@
-//! The agent's side of the channel: checks who may send what, and passes it to the loop.
+//! Handles requests from other agents and `xenoncli`: checks the sender and version, then passes them to the event
+//! loop.
 
 use crate::input::Input;
 use std::net::IpAddr;
@@ -46,14 +47,14 @@ fn on_message(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing {
     }
     let from = incoming.peer.addr().ip().to_canonical();
     let input = xenon_node::Input::Peer(Box::new(envelope), from);
-    // Never waits: for a loop that is behind, the next message is better than all the old ones.
+    // Drop the message if the event loop is behind: the next one is more useful than a backlog.
     match inputs.try_send(input.into()) {
         Ok(()) => Outgoing { status: 200, body: b"{}".to_vec() },
         Err(_) => Outgoing::text(503, "this agent is behind with its messages"),
     }
 }
 
-/// A member proves who it is as with every message; the node decides whether it may have the stream, and whether now.
+/// Authenticates a stream request like any peer message. The node decides whether to serve it.
 async fn on_stream(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Answer {
     let request: StreamRequest = match serde_json::from_slice(&incoming.body) {
         Ok(request) => request,
@@ -123,7 +124,7 @@ async fn on_call(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing 
     }
 }
 
-/// Another agent that passes on what it was asked over HTTP says already where that came from.
+/// Appends the connection's address to the caller's name. A forwarded HTTP call already includes its origin.
 fn with_address(who: &str, from: IpAddr) -> String {
     match who.strip_suffix(')') {
         None => format!("{who} ({from})"),

@@ -1,7 +1,7 @@
-//! The port at which the other agents and xenoncli reach this one.
+//! The port for other agents and `xenoncli`.
 //!
-//! A host may boot before its name server answers, and its mysqld must not be without an agent for that: the agent
-//! starts all the same, and listens as soon as `server.endpoint` has an address of this host.
+//! A host may boot before DNS is available, but its mysqld still needs an agent. The agent therefore starts anyway, and
+//! listens as soon as `server.endpoint` resolves to a local address.
 
 use crate::storage::events::Events;
 use anyhow::{anyhow, bail};
@@ -17,14 +17,13 @@ use xenon_channel::{BindError, Handler, Identity, Limits, Server};
 use xenon_config::Endpoint;
 use xenon_election::{NodeId, Record};
 
-/// How long the start of the agent waits for the name.
+/// How long startup waits for name resolution.
 const START_TIMEOUT: Duration = Duration::from_millis(500);
-/// Between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Lookups under way at once. A name server that is silent keeps each waiting for long, and none can be ended.
+/// Limit on concurrent lookups, which hang and cannot be cancelled if DNS is unresponsive.
 const LOOKUPS_MAX: usize = 4;
 
-/// What is listened with.
+/// The parameters for opening the port.
 #[derive(Clone)]
 pub(crate) struct Listener {
     pub(crate) endpoint: Endpoint,
@@ -60,14 +59,14 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// What the node's cluster says of its name.
+/// How the configured endpoint relates to the stored member list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Known {
-    /// It is a member under that name, so this was the name of an address here.
+    /// The endpoint is a member, so it has resolved to this host before.
     Member,
-    /// It belongs to no cluster.
+    /// The node belongs to no cluster.
     Fresh,
-    /// All members have other names. An agent that starts would take its node for one that was removed.
+    /// The endpoint is not a member. If the agent started, it would conclude that its node was removed.
     Otherwise,
 }
 
@@ -80,7 +79,7 @@ impl Known {
         }
     }
 
-    /// The obstacle may pass, and the agent can do its work until then.
+    /// Returns whether the obstacle may be temporary and the agent can safely run meanwhile.
     fn may_wait(self, obstacle: &Obstacle) -> bool {
         match obstacle {
             Obstacle::Name(_) => self != Known::Otherwise,
@@ -91,10 +90,10 @@ impl Known {
 }
 
 impl Port {
-    /// Opens the port, or goes on trying it while the agent runs.
+    /// Opens the port, or keeps retrying in the background.
     ///
     /// # Errors
-    /// What stands in the way does not pass by itself.
+    /// Fails if the obstacle is permanent.
     pub(crate) async fn open(
         listener: Listener,
         id: &NodeId,
@@ -127,7 +126,7 @@ impl Port {
         Ok(Port { server, warning })
     }
 
-    /// Why nobody reaches this agent, as long as that is so.
+    /// Returns a channel that holds the reason while the port is not listening.
     pub(crate) fn warning(&self) -> watch::Receiver<Option<String>> {
         self.warning.clone()
     }
@@ -161,7 +160,7 @@ impl Listener {
         }
     }
 
-    /// At the first of the addresses that this host has.
+    /// Binds the first of the addresses that belongs to this host.
     fn bind(&self, found: &[SocketAddr]) -> Result<Server, Obstacle> {
         let mut first = None;
         for address in found {
@@ -189,7 +188,7 @@ impl Listener {
         let mut logged = None;
         loop {
             let text = format!("no other agent reaches this one, which cannot listen yet: {obstacle}");
-            // Name servers word the same failure in several ways.
+            // Compare by kind, because the text of the same DNS failure varies.
             let kind = std::mem::discriminant(&obstacle);
             if logged.replace(kind) != Some(kind) {
                 events.push(EventKind::Warning, format!("{text}. It is tried every second"));

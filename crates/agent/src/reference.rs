@@ -1,4 +1,4 @@
-//! docs/reference/http-api.md against the types that it describes.
+//! Checks that docs/reference/http-api.md matches the event and report types.
 
 use schemars::{JsonSchema, SchemaGenerator};
 use std::collections::BTreeSet;

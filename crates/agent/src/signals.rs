@@ -1,21 +1,20 @@
-//! SIGTERM, SIGINT and SIGHUP: the agent is asked to stop.
+//! Turns SIGTERM, SIGINT and SIGHUP into a stop request.
 
 use crate::input::Input;
 use std::io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
-/// The signals, held from now on; the loop need not run yet.
+/// Signal handlers, which can be installed before the event loop runs.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    /// The terminal that the agent was started on is closed. None below `nohup`, which is asked for so that the agent
-    /// outlives it.
+    /// `None` under `nohup`, where the agent must outlive its terminal.
     hangup: Option<Signal>,
 }
 
 impl Signals {
-    /// Takes them over from the system's defaults.
+    /// Installs the handlers.
     pub(crate) fn hold() -> io::Result<Signals> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         Ok(Signals {
@@ -25,7 +24,7 @@ impl Signals {
         })
     }
 
-    /// Reports each to the loop.
+    /// Forwards each signal to the event loop.
     pub(crate) fn report(self, inputs: mpsc::Sender<Input>) {
         let Signals { mut terminate, mut interrupt, mut hangup } = self;
         tokio::spawn(async move {
@@ -49,7 +48,7 @@ impl Signals {
     }
 }
 
-/// Of a process's `status`: the signals that it was started to ignore. SIGHUP is the lowest bit.
+/// Reads the mask of ignored signals from `/proc/self/status` text. SIGHUP is its lowest bit.
 fn ignores_hangup(status: &str) -> bool {
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());

@@ -1,8 +1,7 @@
-//! Notifies systemd: that the agent is ready, what it does, that its loop turns, that it stops (`Type=notify`,
-//! `WatchdogSec=`).
+//! Sends readiness, status, watchdog and stop notifications to systemd (`Type=notify`, `WatchdogSec=`).
 //!
-//! Written here and not by a library because the loop must never wait: when systemd does not read its socket, these
-//! messages are dropped.
+//! No library is used because the event loop must never block: if systemd does not read its socket, messages are
+//! dropped.
 
 use std::ffi::OsStr;
 use std::os::linux::net::SocketAddrExt;
@@ -10,21 +9,20 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
 
-/// Longest line of status, characters.
 const LINE: usize = 200;
 
 /// The service manager that started this agent, if one did.
 #[derive(Debug, Default)]
 pub(crate) struct Supervisor {
     socket: Option<UnixDatagram>,
-    /// Between two signs of life: half of what it allows.
+    /// Interval between watchdog pings: half of the watchdog timeout.
     every: Option<Duration>,
     next: Option<Instant>,
     told: String,
 }
 
 impl Supervisor {
-    /// As the environment names it.
+    /// Connects to `NOTIFY_SOCKET`, if it is set.
     pub(crate) fn of_environment() -> Supervisor {
         let text = |name| std::env::var(name).ok();
         let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return Supervisor::default() };
@@ -45,18 +43,18 @@ impl Supervisor {
         Supervisor { socket: Some(socket), every, next: None, told: String::new() }
     }
 
-    /// The loop is about to turn. That others reach it may have to wait for a name server.
+    /// Reports that the event loop is starting. The agent's port may still be waiting for DNS.
     pub(crate) fn ready(&mut self) {
         self.send("READY=1");
         self.next = self.every.map(|every| Instant::now() + every);
     }
 
-    /// The loop must turn by then.
+    /// Returns when the next watchdog ping is due.
     pub(crate) fn wake_at(&self) -> Option<Instant> {
         self.next
     }
 
-    /// Called by the loop itself, so that a loop that hangs gives no sign of life.
+    /// Runs on the event loop, so that a hung loop triggers the watchdog.
     fn ping(&mut self, now: Instant) {
         if let (Some(next), Some(every)) = (self.next, self.every)
             && next <= now
@@ -75,12 +73,11 @@ impl Supervisor {
         }
     }
 
-    /// Somebody listens.
     pub(crate) fn is_there(&self) -> bool {
         self.socket.is_some()
     }
 
-    /// At the end of every turn of the loop, with what the node is.
+    /// Pings the watchdog and updates the status. The event loop calls this after every iteration.
     pub(crate) fn on_lock(&mut self, line: String) {
         self.ping(Instant::now());
         self.status(line);

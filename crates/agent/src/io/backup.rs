@@ -1,5 +1,5 @@
-//! A backup of this node's data. A note in the agent's folder says where one is being made, so that an agent that was
-//! killed in the middle removes what is there of it when it is started again.
+//! Runs backups of this node. A state file records the target directory, so that an agent that was killed mid-backup
+//! can remove the partial backup after its restart.
 
 use super::Context;
 use super::copy::{self, BackupAt, BackupEnd};
@@ -9,16 +9,15 @@ use tokio::sync::{mpsc, watch};
 use xenon_mysql::{BackupOrigin, StreamSettings};
 use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 
-/// In the agent's own folder.
+/// The state file in `raft.meta-datadir`.
 const NOTE: &str = "backup.running";
-/// The longest note that is read, bytes.
 const NOTE_BYTES: u64 = 8192;
-/// Progress reports of a backup that wait to be passed on.
+/// Capacity of the progress queue.
 const QUEUE: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Backup {
-    /// Ends the one under way.
+    /// Cancels the running backup.
     cancel: Option<watch::Sender<bool>>,
 }
 
@@ -58,7 +57,7 @@ async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Rec
         },
     };
     let note = context.meta_dir().join(NOTE);
-    // Noted before anything is made. What is there by that name and is not ours is left alone in any case.
+    // Record the target before writing to it. Cleanup never touches files that the agent did not create.
     let checked = match copy::check_backup(&order).await {
         Ok(bytes) => write_note(&note, &order.to).await.map(|()| bytes),
         Err(why) => Err(why),
@@ -85,7 +84,7 @@ async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Rec
     .await;
 }
 
-/// Removes what an earlier agent has left of a backup.
+/// Removes the partial backup that an earlier agent left.
 pub(super) async fn remove(context: Arc<Context>, number: u64, to: PathBuf) {
     let why = match copy::clean_up_backup(&context.mysql_client, &to, context.meta_dir()).await {
         Ok(()) => "the agent ended before it was done".to_owned(),
@@ -109,7 +108,7 @@ async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
     }
 }
 
-/// The folder of a backup that an earlier agent was making. Blocking: for the start.
+/// Returns the directory of an interrupted backup. Blocks, so call it only at startup.
 pub(crate) fn left_in(folder: &Path) -> Option<PathBuf> {
     let note = folder.join(NOTE);
     let meta = std::fs::metadata(&note).ok()?;
@@ -120,6 +119,6 @@ pub(crate) fn left_in(folder: &Path) -> Option<PathBuf> {
 
 async fn remove_note(note: &Path) {
     let note = note.to_owned();
-    // One that stays only makes the next agent look for what is not there.
+    // A stale state file is harmless: the next agent finds nothing to clean up.
     let _ = tokio::task::spawn_blocking(move || std::fs::remove_file(note)).await;
 }

@@ -1,4 +1,4 @@
-//! The binary log as files: what its transactions do, and the operations on a dead server's log.
+//! Direct access to binlog files: classifies transactions, reads a dead server's position, and rewinds its log.
 
 use super::Context;
 use std::path::PathBuf;
@@ -14,22 +14,20 @@ use xenon_node::{Input, NotCut, NumbersOutcome, Reading, RewindOutcome, TailFoun
 use xenon_plan::Search;
 use xenon_plan::rewind::{Named, Tail};
 
-/// How much is read for a position, and for how long. A voter that takes longer than an election answers for the next
-/// one.
+/// Limits for reading a position. A voter that misses the current election answers in the next one.
 pub(super) const POSITION_LIMITS: DiskLimits =
     DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(10) };
-/// The same for the tail that only a crashed primary has.
+/// Limits for reading the tail that only a crashed primary has.
 const TAIL_LIMITS: DiskLimits = DiskLimits { bytes_max: 16 << 30, deadline: Duration::from_secs(60) };
-/// The same for transactions that were written a moment ago: a vote waits for the answer.
+/// Limits for reading recent transactions while a vote waits for the result.
 const SOON_LIMITS: DiskLimits = DiskLimits { bytes_max: 256 << 20, deadline: Duration::from_millis(400) };
-/// The same for transactions that may be anywhere in the log.
+/// Limits for searching the whole log.
 const THOROUGH_LIMITS: DiskLimits = DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(30) };
-/// A process that has begun to end holds its folder until the kernel has freed its memory, 80 ms a GB.
+/// An exiting mysqld holds its data directory until the kernel has freed its memory, which takes 80 ms per GB.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two checks of it.
 const END_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What the rewind of a dead server needs from one step to the next.
+/// State kept between the steps of a dead server's rewind.
 #[derive(Default)]
 pub(crate) struct DeadServer {
     tail: Arc<Mutex<Option<BinlogTail>>>,
@@ -37,7 +35,7 @@ pub(crate) struct DeadServer {
 }
 
 impl DeadServer {
-    /// With the rewind that an earlier agent has begun.
+    /// `rewind` is an unfinished rewind of an earlier agent.
     pub(crate) fn new(rewind: Option<Rewind>) -> DeadServer {
         DeadServer { tail: Arc::default(), rewind: Arc::new(Mutex::new(rewind)) }
     }
@@ -55,7 +53,7 @@ impl DeadServer {
         });
     }
 
-    /// W3, before anything is changed.
+    /// W3: copies the tail to the quarantine before any file is changed.
     pub(super) fn keep_tail(
         &self,
         context: Arc<Context>,
@@ -112,7 +110,7 @@ impl DeadServer {
         });
     }
 
-    /// Forgets a rewind that is verified, or given up.
+    /// Clears the state of a verified or aborted rewind.
     pub(super) fn forget(&self, context: &Arc<Context>) {
         *self.rewind.lock().unwrap_or_else(PoisonError::into_inner) = None;
         let meta = context.meta_dir().to_owned();
@@ -124,7 +122,7 @@ impl DeadServer {
     }
 }
 
-/// What the node knows of a rewind. `kept`: bytes and folders in the quarantine.
+/// Summarizes a rewind for the node. `kept` is the quarantine's size in bytes and directories.
 pub(crate) fn known(rewind: &Rewind, kept: (u64, usize)) -> xenon_node::Rewind {
     xenon_node::Rewind {
         quarantine: rewind.quarantine.clone(),
@@ -136,7 +134,7 @@ pub(crate) fn known(rewind: &Rewind, kept: (u64, usize)) -> xenon_node::Rewind {
     }
 }
 
-/// Reads files of a server that may still be on its way out.
+/// Runs `read`, retrying while mysqld is still exiting.
 async fn dead<T, F: Future<Output = Result<T, DiskError>>>(read: impl Fn() -> F) -> Result<T, String> {
     let until = Instant::now() + END_TIMEOUT;
     loop {
@@ -164,13 +162,13 @@ fn seen(tail: &BinlogTail) -> Tail {
     }
 }
 
-/// V4, V5: what the dead server of these files has received, its unacknowledged tail included.
+/// V4, V5: returns the GTIDs that a dead server received, including its unacknowledged tail.
 pub(super) async fn position(places: &LogPaths, context: &Context) -> Result<GtidSet, String> {
     let position = dead(|| position_on_disk(places, POSITION_LIMITS)).await?;
     Ok(context.mysql_client.with_terms(position.received()))
 }
 
-/// F2.
+/// F2: finds the `wanted` transactions in the binlog and reports what they change.
 pub(super) async fn judge(
     context: Arc<Context>,
     reading: Reading,
@@ -187,14 +185,15 @@ pub(super) async fn judge(
     context.report(Input::Judged { reading, judged: judged.map_err(|error| error.to_string()) }).await;
 }
 
-/// I4. Files that do not show how the server ended count as those of a crash: a new server_uuid does no harm.
+/// I4: reports whether mysqld shut down cleanly. An unclear result counts as a crash, because a new `server_uuid` is
+/// harmless.
 pub(super) async fn ask_end(context: Arc<Context>, places: Box<LogPaths>) {
     let ended = tokio::task::spawn_blocking(move || ended_in_order(&places)).await;
     let in_order = matches!(ended, Ok(Ok(true)));
     context.report(Input::Numbers(NumbersOutcome::Ended { in_order })).await;
 }
 
-/// I4.
+/// I4: gives the stopped server a new `server_uuid`.
 pub(super) async fn rename(context: Arc<Context>, data_dir: PathBuf, server_uuid: Uuid) {
     let renamed = tokio::task::spawn_blocking(move || rename_server(&data_dir, server_uuid)).await;
     let result = match renamed {

@@ -1,4 +1,4 @@
-//! What every task here needs: the server, the other agents, the config, and the channel back to the node.
+//! State shared by all IO tasks: the config, clients for mysqld and other agents, and the channel to the node.
 
 use super::process;
 use crate::input::Input;
@@ -14,7 +14,7 @@ use xenon_election::NodeId;
 use xenon_mysql::{KitPlaces, MysqlClient, MysqldOptions, PeerTls, Secret};
 use xenon_node::Caller;
 
-/// Lookups of names at a time: one that hangs cannot be ended.
+/// Limit on concurrent name lookups, which cannot be cancelled if they hang.
 const LOOKUPS_MAX: usize = 4;
 /// The least time the marker may wait for its acknowledgements: replicas reconnect within a second of losing their
 /// source.
@@ -33,9 +33,9 @@ pub(crate) struct Context {
     pub(crate) replication_tls: PeerTls,
     pub(crate) primary_variables: Vec<(String, String)>,
     pub(crate) replica_variables: Vec<(String, String)>,
-    /// How long the marker may wait for its acknowledgements when no replica is seen to come.
+    /// How long the term marker waits for acknowledgements while no replica is logging in.
     pub(crate) marker_timeout: Duration,
-    /// For lookups of names, which may hang.
+    /// Permits for name lookups.
     pub(crate) names: Arc<Semaphore>,
 }
 
@@ -71,7 +71,7 @@ impl Context {
         }
     }
 
-    /// Sends an input to the node. The loop is gone only when the agent ends.
+    /// Sends an input to the node. This fails only while the agent exits.
     pub(crate) async fn report(&self, input: xenon_node::Input) {
         let _ = self.inputs.send(Input::Node(input)).await;
     }
@@ -92,18 +92,18 @@ impl Context {
         self.client.call(node.as_str(), PATH_CALL, &call, timeout).await
     }
 
-    /// The agent's own folder.
+    /// Returns the agent's state directory.
     pub(crate) fn meta_dir(&self) -> &Path {
         &self.config.raft.meta_datadir
     }
 
-    /// Where this host's programs for copies by stream are.
+    /// Returns the locations to search for xtrabackup and mariadb-backup.
     pub(crate) fn kit_places(&self) -> KitPlaces {
         let bindir = self.config.backup.xtrabackup_bindir.clone();
         KitPlaces { bindir, mysqld: process::options(&self.config).mysqld }
     }
 
-    /// `data_dir`: as the server has reported it.
+    /// Returns mysqld's launch options, with the data directory that the server reported.
     pub(crate) fn mysqld_options(&self, data_dir: Option<PathBuf>) -> MysqldOptions {
         MysqldOptions { data_dir, ..process::options(&self.config) }
     }
@@ -111,7 +111,7 @@ impl Context {
 
 fn variables(list: &SysVars) -> Vec<(String, String)> {
     list.iter()
-        // These two are the agent's own: they say who is the primary.
+        // Only the agent may set these two, because they determine which server is writable.
         .filter(|variable| !matches!(variable.name.as_str(), "read_only" | "super_read_only"))
         .map(|variable| (variable.name.clone(), variable.value.clone()))
         .collect()

@@ -1,8 +1,7 @@
-//! Writing to the server's disks as the server would: a small file, made durable, in a thread of its own for each
-//! disk.
+//! Probes each of the server's disks by writing and syncing a small file.
 //!
-//! A disk that stalls keeps its thread in the kernel, where nothing ends it; so there is one thread for a disk and
-//! never a second, and a task reports for how long an attempt has been under way.
+//! A stalled disk blocks the writing thread uninterruptibly. Each disk therefore has exactly one thread, and a separate
+//! task reports probes that take too long.
 
 use super::Context;
 use rustix::fs::{Mode, OFlags, StatVfsMountFlags};
@@ -21,24 +20,23 @@ use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskAttempt, Input, Target}
 use xenon_plan::Folder;
 use xenon_plan::disk::{DiskReport, Written};
 
-/// After an attempt has taken so long, the device's counters are read.
+/// Once a probe has taken this long, the device's IO counters are polled.
 const LONG: Duration = Duration::from_secs(1);
-/// Between two readings of them.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Written in one attempt: one block of most file systems.
 const BLOCK: [u8; 4096] = [0x78; 4096];
-/// Its name where the system makes no file without one.
+/// Fallback file name if O_TMPFILE is unsupported.
 const NAME: &str = "xenon-disk-probe.tmp";
 
-/// When the attempt under way began.
+/// The start time of the running probe.
 type Under = Arc<Mutex<Option<Instant>>>;
 
-/// The disks that are written to.
+/// The monitored disks, by probed directory.
 #[derive(Default)]
 pub(super) struct Disks(BTreeMap<PathBuf, Watched>);
 
 struct Watched {
-    /// Closes with it, which ends the thread.
+    /// Dropping this sender stops the thread.
     orders: Sender<Target>,
     checks: AbortHandle,
 }
@@ -50,10 +48,10 @@ impl Drop for Watched {
 }
 
 impl Disks {
-    /// Begins, or goes on with this from the next attempt on.
+    /// Starts probing a directory, or updates its target for the next probe.
     pub(super) fn watch(&mut self, target: Target, context: &Arc<Context>) {
         if let Some(watched) = self.0.get(&target.folder) {
-            // Its thread is gone only together with the loop.
+            // The thread exits only when the event loop does.
             let _ = watched.orders.send(target);
             return;
         }
@@ -76,21 +74,21 @@ impl Disks {
     }
 }
 
-/// Reports, of an attempt that takes long, whether the device does anything at all.
+/// During a slow probe, reports whether the device is completing any writes.
 async fn watch_device(folder: PathBuf, counters: Option<PathBuf>, under: Under, context: Arc<Context>) {
     let mut pause = LONG;
     let mut before = None;
     loop {
         tokio::time::sleep(pause).await;
         let began = *under.lock().unwrap_or_else(PoisonError::into_inner);
-        // No attempt can be long before that, and an idle agent pays for every waking.
+        // Sleep until a probe could first count as slow, to save wake-ups in an idle agent.
         pause =
             LONG.saturating_sub(began.map_or(Duration::ZERO, |began| began.elapsed())).max(CHECK_INTERVAL);
         match began {
             None => before = None,
             Some(began) if began.elapsed() >= LONG => {
                 let finished = counters.as_deref().and_then(finished_writes);
-                // Compared from the first check on; before it nobody knows.
+                // The first reading has nothing to compare with, so it shows no progress.
                 let stands_still = finished.is_some() && (before.is_none() || finished == before);
                 before = finished;
                 context.report(Input::DiskWaits { folder: folder.clone(), stands_still }).await;
@@ -100,14 +98,14 @@ async fn watch_device(folder: PathBuf, counters: Option<PathBuf>, under: Under, 
     }
 }
 
-/// Where the kernel counts what the device has done; `None` when it is no device.
+/// Returns the sysfs statistics file of the directory's block device, if it has one.
 fn counters_of(folder: &Path) -> Option<PathBuf> {
     let device = std::fs::metadata(folder).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
     Some(PathBuf::from(format!("/sys/dev/block/{major}:{minor}/stat"))).filter(|path| path.exists())
 }
 
-/// Writes that the device has finished since boot: the fifth number. Answered by the kernel from memory.
+/// Returns the writes completed since boot (the fifth field). Reading it does not touch the disk.
 fn finished_writes(counters: &Path) -> Option<u64> {
     std::fs::read_to_string(counters).ok()?.split_ascii_whitespace().nth(4)?.parse().ok()
 }
@@ -137,7 +135,7 @@ fn attempts(
         let pause = if is_bad && !was_bad { CONFIRM_INTERVAL } else { ATTEMPT_INTERVAL };
         was_bad = is_bad;
         match orders.recv_timeout(pause) {
-            // At once: it is another process, or another file.
+            // The process or file has changed, so probe again immediately.
             Ok(other) => target = other,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
@@ -156,15 +154,14 @@ fn attempt(target: &Target) -> DiskReport {
     let free = if target.as_root { space.f_bfree } else { space.f_bavail };
     DiskReport {
         written,
-        // Some file systems count nothing.
+        // Some file systems report no sizes.
         free_bytes: (space.f_blocks > 0).then(|| free.saturating_mul(space.f_frsize)),
         total_bytes: space.f_blocks.saturating_mul(space.f_frsize),
         read_only: space.f_flag.contains(StatVfsMountFlags::RDONLY),
     }
 }
 
-/// What an error says of the disk. Most say something of this agent only: its rights, its descriptors, its view of the
-/// files.
+/// Classifies a write error. Most errors concern only the agent (permissions, descriptors, mounts), not the disk.
 fn of_error(error: &std::io::Error) -> Written {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::NOSPC | Errno::DQUOT) => Written::NoSpace,
@@ -176,7 +173,7 @@ fn of_error(error: &std::io::Error) -> Written {
     }
 }
 
-/// A file without a name leaves nothing behind, whatever becomes of this agent meanwhile.
+/// Prefers an unnamed file, which leaves nothing behind if the agent is killed.
 fn write_block(folder: &Path) -> std::io::Result<()> {
     let mode = Mode::RUSR | Mode::WUSR;
     match rustix::fs::open(folder, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, mode) {

@@ -1,5 +1,5 @@
-//! What the primary does beside taking writes (scheduled events, channels): asked of its agent, or observed and taken
-//! over here. `xenon_plan::duties` decides what is taken over.
+//! Tracks the primary's scheduled events and external replication channels, and takes them over after a promotion.
+//! `xenon_plan::duties` decides what is taken over.
 
 use super::Context;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one statement at the server may take; enabling an event waits for an acknowledgement, too.
 const STATEMENT: Duration = Duration::from_secs(10);
 
-/// `leader`: it is asked; `None`: this node is the primary.
+/// Fetches the list from `leader`, or from the local server if this node is the primary (`None`).
 pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known: Option<Known>) {
     let news = match leader {
         Some(leader) => {
@@ -29,7 +29,7 @@ pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known
     context.report(Input::Duties(Box::new(news))).await;
 }
 
-/// The answer of another agent; `None` when there is none, or it is an older one.
+/// Returns `None` if the agent does not reply or is too old to know the request.
 async fn ask(context: &Context, node: &NodeId) -> Option<Duties> {
     match context.ask(node, Request::Duties, ANSWER_TIMEOUT).await {
         Ok(Reply::Ok(Response::Duties(duties))) => Some(*duties),
@@ -37,7 +37,7 @@ async fn ask(context: &Context, node: &NodeId) -> Option<Duties> {
     }
 }
 
-/// The primary: takes over what the former one did, once, and observes its own server.
+/// Takes over the former primary's events once, then reads those of the local server.
 async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
     let (mysql_client, me) = (&context.mysql_client, context.me.clone());
     let mut news = DutiesOutcome::default();
@@ -45,7 +45,7 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
     let mut here = match mysql_client.doings(STATEMENT).await {
         Ok(here) => here,
         Err(error) => {
-            // Tried again at the next observation, since nothing is noted.
+            // `known` stays unset, so the next observation retries.
             news.taken_up = former;
             news.failed.push(format!(
                 "scheduled events and channels of the former primary are not taken over yet: those of this server \
@@ -55,7 +55,7 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
         }
     };
     if let Some(former) = former {
-        // After a planned switchover it still lives, and knows what was changed a moment before.
+        // After a switchover, the former primary is still up and knows the latest changes.
         let duties = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
             Ok(Reply::Ok(Response::Duties(duties))) => *duties,
             // Asked again at the next observation.
@@ -79,7 +79,7 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
             let name = format!("{}.{}", event.schema, event.name);
             match mysql_client.enable_event(event, STATEMENT).await {
                 Ok(()) => enabled += 1,
-                // Without an answer the others would wait as long.
+                // The server did not respond, so the remaining events would time out too.
                 Err(error) if error.code().is_none() => {
                     news.failed
                         .push(format!("scheduled events of the former primary are not enabled yet: {error}"));

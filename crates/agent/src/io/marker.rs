@@ -1,5 +1,4 @@
-//! L3: the term's marker, and the address that a replica is pointed at. Neither waits for a name server that does not
-//! answer.
+//! L3: writes a new term's marker transaction, and chooses a replica's source address. Both tolerate a DNS outage.
 
 use super::Context;
 use crate::storage::events::patiently;
@@ -12,11 +11,11 @@ use xenon_mysql::{Control, MarkerWritten, SqlError};
 use xenon_node::{Input, Surroundings};
 use xenon_plan::observation::SourceAddress;
 
-/// A lookup gets this long where an address is known as well.
+/// Timeout for a name lookup when a fallback address is known.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
-/// How long replicas that are logging in are waited for. A promotion without progress is given up after a minute.
+/// Longest wait for replicas that are logging in. A promotion without progress is aborted after a minute.
 const LOGINS_TIMEOUT: Duration = Duration::from_secs(50);
-/// Between two checks of who is logging in; a login takes less where all is well.
+/// Interval between checks for pending logins. A healthy login is faster than this.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The source for mysqld: the name, or a known address of that host when the name cannot be resolved here now.
@@ -30,8 +29,8 @@ pub(super) async fn reachable(source: &SourceAddress, known: &[String], context:
     }
 }
 
-/// Where a name server is silent, mysqld takes ten seconds and more for each login (seen on 9.7.4), at whichever node:
-/// another leader would only begin to wait for the same replicas. So they are waited for while they log in.
+/// Writes the marker, extending the timeout while replicas are logging in. If DNS is unresponsive, each login takes ten
+/// seconds or more on any node (seen on 9.7.4), so electing another leader would only restart the wait.
 pub(super) async fn write(
     control: &mut Control,
     (markers, term): (&Uuid, u64),

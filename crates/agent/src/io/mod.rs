@@ -1,4 +1,5 @@
-//! The actions of the node: each runs in a task of its own that only reports back. Nothing is decided here.
+//! Executes the node's actions. Each runs in its own task and reports its result to the node, which makes all
+//! decisions.
 
 pub(crate) mod address;
 mod agents;
@@ -44,21 +45,21 @@ use xenon_node::{Action, ServedStream};
 
 /// Messages to one peer that wait for the network.
 const LINK_QUEUE: usize = 64;
-/// A link that was not used for so long goes: the node is no member any more.
+/// A link that is idle for this long is dropped, because its peer is no longer a member.
 const LINK_IDLE_MAX: Duration = Duration::from_secs(60);
 /// How long the server may take to end sessions, or to set a variable.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// All that is under way, as far as a later action may want to change or end it.
+/// Handles to running work that a later action may change or cancel.
 pub(crate) struct Io {
     pub(crate) context: Arc<Context>,
     pub(crate) process: Process,
     pub(crate) address: ServiceAddress,
-    /// Asks for an observation now.
+    /// Triggers an immediate observation of the server.
     pub(crate) observe: Arc<Notify>,
     pub(crate) dead: DeadServer,
     pub(crate) rebuild: Rebuild,
-    /// Each with when it was used last.
+    /// The link to each peer, and the time of its last use.
     links: BTreeMap<NodeId, (Link, Instant)>,
     operation: Option<AbortHandle>,
     disks: Disks,
@@ -96,7 +97,7 @@ impl Io {
         }
     }
 
-    /// Begins an action, and waits for nothing.
+    /// Starts an action without waiting for it.
     pub(crate) fn carry_out(&mut self, action: Action) {
         let context = Arc::clone(&self.context);
         match action {

@@ -16,7 +16,7 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before the watching session is opened again.
 const SESSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts the tasks; what it gives asks for an observation now.
+/// Starts the monitoring tasks. Notifying the returned handle triggers an immediate observation.
 pub(crate) fn spawn(
     mysql_client: MysqlClient,
     times: Timers,
@@ -50,8 +50,8 @@ async fn observe(
     }
 }
 
-/// L6: probes with their own deadline on their own connections. They overlap: a server that hangs is found after one
-/// deadline and a pause, not after two deadlines.
+/// L6: sends liveness probes, each with its own deadline and connection. Probes overlap, so a hung server is detected
+/// after one deadline plus one interval instead of two deadlines.
 async fn probes(
     mysql_client: MysqlClient,
     times: Timers,
@@ -64,7 +64,7 @@ async fn probes(
     while !inputs.is_closed() {
         let (mysql_client, inputs) = (mysql_client.clone(), inputs.clone());
         tokio::spawn(async move { probe(&mysql_client, deadline, &inputs).await });
-        // Not at once after one that left late: two misses must not be the same moment.
+        // Keep a gap after a late probe, so that one short stall cannot cause two misses.
         alarm.ring_at(next_beat(first, interval, Instant::now() + interval / 2)).await;
     }
 }
@@ -79,20 +79,18 @@ async fn probe(mysql_client: &MysqlClient, deadline: Duration, inputs: &mpsc::Se
     }
 }
 
-/// What a probe shows of the server; `None` when it shows something of this host only.
+/// Classifies a probe result. Returns `None` if the failure lies with the agent or its host.
 fn told_by(result: &Result<(), SqlError>, deadline: Duration) -> Option<Probe> {
     let late = |after_ms: u64| u128::from(after_ms) * 2 < deadline.as_millis();
     Some(match result {
         Ok(()) => Probe::Answered,
-        // The question that had no answer was asked when most of the time was over: a host without time to spare has
-        // stopped this agent in the middle.
+        // The query started with less than half of the time left, because an overloaded host suspended the agent.
         Err(SqlError::Timeout { after_ms, .. }) if late(*after_ms) => return None,
         Err(SqlError::Timeout { .. }) => Probe::TimedOut,
-        // Only "nobody listens" shows that it goes down; a connection that was dropped is a miss like a late answer.
+        // Only a refused connection indicates a shutdown. A dropped connection counts as a missed probe.
         Err(SqlError::Unreachable { cause, .. }) if nobody_listens(cause) => Probe::Refused,
         Err(SqlError::Lost { .. }) => Probe::TimedOut,
-        // A fault of the agent's own (no descriptor, no address, a name that does not resolve) shows nothing of the
-        // server.
+        // Local failures (no descriptor, no address, unresolved name) say nothing about the server.
         Err(SqlError::Unreachable { .. }) => return None,
         Err(_) => Probe::TurnedAway,
     })
@@ -102,7 +100,7 @@ fn nobody_listens(cause: &str) -> bool {
     cause.contains("refused") || cause.contains("No such file")
 }
 
-/// A session that only sleeps in the server: a shutdown ends sessions first of all, a second before the process ends.
+/// Holds an idle session to detect a shutdown early: mysqld closes sessions about a second before it exits.
 async fn session(mysql_client: MysqlClient, times: Timers, inputs: mpsc::Sender<Input>) {
     let deadline = Duration::from_millis(times.probe_deadline_ms);
     loop {
@@ -112,7 +110,7 @@ async fn session(mysql_client: MysqlClient, times: Timers, inputs: mpsc::Sender<
         }
         if held {
             tracing::debug!(%error, "the watching session was lost");
-            // Lost for whatever reason (an operator's KILL, too): a probe shows whether the server goes down.
+            // The cause may also be an operator's KILL, so probe to see whether the server is shutting down.
             probe(&mysql_client, deadline, &inputs).await;
         }
         tokio::time::sleep(SESSION_RETRY_INTERVAL).await;

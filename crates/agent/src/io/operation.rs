@@ -16,9 +16,8 @@ use xenon_node::{
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Planned, Step, Variables};
 
-/// What most single statements get.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Waiting for an applier is done in pieces, with a new observation in between.
+/// Waits for the applier are split into slices of this length, with an observation between them.
 const APPLY_PIECE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a new source may take to get its first replicas: waiting longer would gain nothing.
 const REPLICAS_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,8 +26,8 @@ const QUIESCE_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// How long the target of a handover may take to apply the last transactions.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs `op` to its end and reports the outcome, whatever it is. `clear`: a rescue may have left a channel whose
-/// applier runs on, which must not run when a position is read or a leader followed.
+/// Runs `op` and always reports an outcome. If `clear` is set, first removes any leftover rescue channel, whose applier
+/// must not run while the node reads its position or follows a leader.
 pub(super) async fn run(id: u64, op: Op, clear: bool, context: Arc<Context>) {
     let all = async {
         let cleared = if clear { clear_rescue(&context).await } else { Ok(false) };
@@ -129,14 +128,14 @@ async fn run_steps(
         }
     }
     drop(control);
-    // A new primary's first clients come before an observation, which costs as much as ten of their statements.
+    // Skip the observation on a new primary: it costs as much as ten statements of the waiting clients.
     if !changed || opened {
         return None;
     }
     context.mysql_client.observe(STATEMENT_TIMEOUT).await.ok()
 }
 
-/// No statement comes before the opening.
+/// Returns whether `Step::Open` is the next step that sends a statement.
 fn opens_next<'a>(mut later: impl Iterator<Item = &'a Step>, has_variables: bool) -> bool {
     let sends = |step: &&Step| has_variables || **step != Step::SetVariables { role: Variables::Primary };
     later.find(sends) == Some(&Step::Open)
@@ -155,7 +154,7 @@ async fn run_step(
     let control = match held {
         Some(control) if control.is_usable() => control,
         other => {
-            // One connection must be dropped before the next can be had.
+            // Only one control connection can exist at a time.
             drop(other.take());
             other.insert(context.mysql_client.control(STATEMENT_TIMEOUT).await?)
         }
@@ -177,7 +176,7 @@ async fn run_step(
             let (user, password) = (&context.replication_user, &context.replication_password);
             let ensured =
                 control.ensure_replication_account(user, password, members, STATEMENT_TIMEOUT).await;
-            // The marker shows whether replicas can log in all the same.
+            // A failure is only a warning, because the marker will show whether replicas can log in.
             return Ok(StepOutcome::Account(ensured.unwrap_or_else(|error| Ensured {
                 repaired: Vec::new(),
                 warnings: vec![format!("the replication account could not be checked: {error}")],
@@ -224,7 +223,7 @@ async fn run_step(
             };
             match switch_on(control).await {
                 Err(SqlError::Unsupported { .. }) => {
-                    // Rarely: looking for the plugins first would take longer than switching on.
+                    // The plugins are rarely missing, and checking first would take longer than enabling them.
                     control.load_semi_sync_plugins(STATEMENT_TIMEOUT).await?;
                     switch_on(control).await?;
                 }
@@ -275,7 +274,7 @@ async fn run_step(
     Ok(StepOutcome::Done(None))
 }
 
-/// D1: the bound belongs to the deposition, not to the attempt. One that is used up is not begun again.
+/// D1: makes the server read-only. `drain` is the time left for the whole demotion; a retry does not reset it.
 async fn close_writes(control: &mut Control, drain: Duration) -> Result<ReadOnlyOutcome, SqlError> {
     if drain.is_zero() {
         return Ok(ReadOnlyOutcome::TimedOut);
@@ -310,21 +309,21 @@ async fn freeze(context: &Context, request: Freeze) -> Result<ServerState, Freez
     state.ok_or_else(|| FreezeError::Failed("no position was read".to_owned()))
 }
 
-/// T1: closed and drained within the bound, or open as before.
+/// T1: makes the server read-only and drains writes. If the drain times out, makes it writable again.
 async fn quiesce(context: &Context) -> (Result<GtidSet, String>, Option<ServerState>) {
     let closed = async {
         let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await?;
         let executed = control.close_for_handover(QUIESCE_TIMEOUT).await?;
         if executed.is_err() {
             drop(control);
-            // Undone here already, so that the server is read-only no longer than necessary.
+            // Reopen immediately, so that the server is read-only no longer than necessary.
             let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await?;
             control.open_for_writes(STATEMENT_TIMEOUT).await?;
         }
         Ok::<_, SqlError>(executed)
     };
     match closed.await {
-        // No observation: clients wait for what comes next.
+        // Skip the observation, because clients are waiting for the handover.
         Ok(Ok(executed)) => (Ok(executed), None),
         Ok(Err(reason)) => (
             Err(format!(
@@ -345,7 +344,7 @@ async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), String> {
         if !matches!(at_once, Err(SqlError::Lost { .. })) {
             return at_once;
         }
-        // Somebody has ended the idle connection.
+        // The idle connection was killed. Retry on a new one.
         client.control(STATEMENT_TIMEOUT).await?.wait_applied(set, CATCH_UP_TIMEOUT).await
     };
     match applied.await {

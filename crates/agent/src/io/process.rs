@@ -1,4 +1,4 @@
-//! The local mysqld process: started, found, watched, ended.
+//! Starts, finds, monitors and stops the local mysqld process.
 
 use super::Context;
 use crate::input::Input;
@@ -9,17 +9,16 @@ use xenon_config::Config;
 use xenon_mysql::{ExitRecord, Mysqld, MysqldOptions, StartError};
 use xenon_node::Input as Told;
 
-/// How long finding may take.
 const FIND_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a process that is ending may take before that is logged.
 const GONE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two checks of a process that the kernel does not let be watched.
+/// Polling interval if the kernel cannot notify the agent of the exit.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Overrides the option file: a server purges by age when it starts, too, whatever other members lack. Servers before
-/// 8.0.29 do not know this option, and are set otherwise.
+/// Overrides the option file, because mysqld also expires binlogs at startup, even those that other members need.
+/// Servers before 8.0.29 ignore this option and are configured differently.
 const NO_EXPIRY: &str = "--loose-binlog-expire-logs-auto-purge=OFF";
 
-/// The process's options out of the config.
+/// Builds mysqld's launch options from the config.
 pub(crate) fn options(config: &Config) -> MysqldOptions {
     let candidates = config.mysqld_candidates();
     let mysqld =
@@ -41,7 +40,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Gives what the node knows of it.
+    /// Starts monitoring a process, and returns its description for the node.
     pub(crate) fn watch(&mut self, mysqld: Mysqld, context: &Arc<Context>) -> xenon_node::Mysqld {
         let known = known(&mysqld);
         let mysqld = Arc::new(mysqld);
@@ -65,7 +64,7 @@ impl Process {
         }
     }
 
-    /// SIGKILL, or SIGTERM.
+    /// Sends SIGKILL if `at_once`, and otherwise SIGTERM.
     pub(super) fn end(&self, pid: i32, context: &Arc<Context>, at_once: bool) {
         let Some(mysqld) = self.mysqld.as_ref().filter(|mysqld| mysqld.pid() == pid) else { return };
         let ended = if at_once { mysqld.kill() } else { mysqld.terminate(&context.mysql_client) };
@@ -78,7 +77,7 @@ impl Process {
     }
 }
 
-/// What the node knows of a process.
+/// Describes a process for the node.
 pub(crate) fn known(mysqld: &Mysqld) -> xenon_node::Mysqld {
     xenon_node::Mysqld { pid: mysqld.pid(), start_id: mysqld.start_id(), is_child: mysqld.is_child() }
 }
@@ -116,7 +115,7 @@ pub(super) async fn find(context: Arc<Context>, data_dir: Option<PathBuf>) {
 async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
     let pid = mysqld.pid();
     if let Err(error) = mysqld.wait_exit().await {
-        // No descriptor left: fall back to checks now and then; probes watch, too.
+        // Out of file descriptors: fall back to polling. Probes also detect the exit.
         tracing::warn!(%error, pid, "mysqld cannot be watched closely");
         while mysqld.is_alive() {
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -130,8 +129,8 @@ async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
     context.report(Told::Gone { pid, words }).await;
 }
 
-/// Errors that only report the end of a session of the agent or of a replica; and those of replication, which ends no
-/// server: a receiver loses its source at every change of the primary.
+/// Log entries that never explain an exit: ended agent or replica sessions, and replication errors, which occur at
+/// every change of primary.
 const NOISE: [&str; 4] = ["MY-013129", "MY-013935", "MY-011161", "[Repl]"];
 
 /// How mysqld ended, and the errors among the last lines of its log.

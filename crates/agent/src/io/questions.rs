@@ -1,4 +1,4 @@
-//! Queries of the server, or of its files, beside observations.
+//! On-demand queries of the server and its files, as opposed to the periodic observation.
 
 use super::Context;
 use super::copy::note_disk;
@@ -13,12 +13,12 @@ use xenon_node::{Input, Question};
 
 /// How long a small query may take.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the server may take to persist how it starts.
+/// Timeout for persisting the variables that make the server start read-only.
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the server may take for one round of purging.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// `pid`: of the server's process, where that is known.
+/// Answers one of the node's questions. `pid` is mysqld's, if known.
 pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i32>) {
     let (mysql_client, began) = (&context.mysql_client, Instant::now());
     let answer = match question {
@@ -65,7 +65,7 @@ pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i
     context.report(answer).await;
 }
 
-/// One folder of each disk, and whom the server runs as; on which disk the data is is noted, too.
+/// Finds one directory per disk and whether mysqld runs as root. Also records which disk holds the data.
 async fn where_files_are(context: &Context, places: ServerPaths, pid: Option<i32>) -> Input {
     let options = context.mysqld_options(Some(places.data.clone()).filter(|data| data.is_absolute()));
     tokio::spawn(note_disk(options));
@@ -75,8 +75,8 @@ async fn where_files_are(context: &Context, places: ServerPaths, pid: Option<i32
     Input::ServerPaths { places: Box::new(places), disks, as_root }
 }
 
-/// The disks to watch, each once; one that this agent cannot see is left out. The data folder may have been deleted
-/// already: then it has no device, and is watched all the more.
+/// Returns one directory for each disk that the agent can see. Always includes the data directory, even if it has been
+/// deleted.
 fn disks(places: &ServerPaths) -> Vec<PathBuf> {
     let folders = [Some(&places.data), places.binlog.as_ref(), places.redo.as_ref()];
     let mut devices = BTreeSet::new();
@@ -91,7 +91,7 @@ fn disks(places: &ServerPaths) -> Vec<PathBuf> {
     disks
 }
 
-/// The owner of its folder in /proc is whom it runs as.
+/// A process's directory in /proc belongs to the user that it runs as.
 fn runs_as_root(pid: i32) -> bool {
     std::fs::metadata(format!("/proc/{pid}")).is_ok_and(|meta| meta.uid() == 0)
 }
@@ -101,7 +101,7 @@ pub(super) async fn purge(context: Arc<Context>, within: Option<GtidSet>) {
     let age_s =
         tokio::time::timeout(PURGE_TIMEOUT, tokio::task::spawn_blocking(move || options.binlog_age_s()))
             .await;
-    // With an option file that cannot be read in time, every file is too young.
+    // If the option file cannot be read in time, no binlog counts as old enough.
     let age_s = age_s.ok().and_then(Result::ok).unwrap_or(u64::MAX);
     let result = context.mysql_client.purge_binlogs(within.as_ref(), age_s, PURGE_TIMEOUT).await;
     context.report(Input::Purged(Box::new(result))).await;

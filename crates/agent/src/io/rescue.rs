@@ -1,4 +1,4 @@
-//! W2, the side of the candidate: what only a dead server has is fetched, and executed by this one.
+//! W2, the candidate's side: fetches missing transactions from another node's log files and applies them locally.
 
 use super::Context;
 use std::os::unix::fs::MetadataExt;
@@ -13,25 +13,22 @@ use xenon_node::Rescue;
 
 /// The most that is fetched, bytes. A node that lacks more is rebuilt instead.
 const BYTES_MAX: u64 = 256 << 20;
-/// How long a statement may take.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
-/// From asking to the answer's head.
+/// Timeout for the response headers.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The other side reads its files before the first byte.
+/// Allows for the donor scanning its files before it sends the first byte.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long fetching may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long applying may take, earlier received transactions included.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two checks of the applier.
 const APPLY_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The longest first line, bytes.
 const HEAD_MAX: usize = 1 << 20;
 /// More files than any tail within the limit has.
 const FILES_MAX: usize = 100_000;
 
-/// Fetches, applies and cleans up; gives the number of transactions and bytes. An error leaves nothing behind but what
-/// is executed; being dropped in the middle leaves the channel to the next operation here, which removes it first.
+/// Fetches and applies the transactions, and returns their count and size. After an error, only transactions that were
+/// already applied remain. If the future is dropped, the next operation removes the rescue channel first.
 pub(super) async fn rescue(order: &Rescue, context: &Context) -> Result<(u64, u64), String> {
     let files = {
         let mut control = control(context).await?;
@@ -46,7 +43,7 @@ pub(super) async fn rescue(order: &Rescue, context: &Context) -> Result<(u64, u6
     let mut control = control(context).await?;
     let cleared = control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(text);
     remove(&files).await;
-    // Removed or not: what is executed stays executed, and the next freeze removes the channel first.
+    // This failure is not fatal: applied transactions stay applied, and the next freeze removes the channel.
     if let Err(why) = cleared {
         tracing::warn!(why, "the channel of a rescue could not be removed yet");
     }
@@ -61,9 +58,9 @@ fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// Into relay log files; no channel knows of them yet.
+/// Downloads the transactions into relay log files that no replication channel uses yet.
 async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result<BinlogTailHead, String> {
-    // Left by an agent that crashed before it had made the channel.
+    // An agent may have crashed after writing these files but before creating the channel.
     remove(files).await;
     let bounds = StreamBounds { max_bytes: BYTES_MAX + HEAD_MAX as u64, idle: IDLE_TIMEOUT };
     let peer = order.from.as_str();
@@ -83,7 +80,7 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
         let path = files.file(number + 1);
         write_file(&path, *length, &mut inflow, &mut rest).await?;
     }
-    // Nothing counts before the end mark has proved that it is all.
+    // The download is valid only after the stream's end mark has proved it complete.
     if !rest.is_empty() || inflow.next().await.map_err(text)?.is_some() {
         return Err("it sends more than it said".to_owned());
     }
@@ -128,8 +125,7 @@ async fn write_file(path: &Path, length: u64, inflow: &mut Inflow, rest: &mut By
     give_to_server(path).await
 }
 
-/// An agent that is root made it; mysqld, which most often is not, must read and remove it: so it gets the owner of
-/// the folder.
+/// Gives a file the owner of its directory. The agent may run as root, but mysqld must read and delete the file.
 async fn give_to_server(path: &Path) -> Result<(), String> {
     let file = path.to_owned();
     let given = tokio::task::spawn_blocking(move || {
@@ -151,7 +147,7 @@ fn cannot_write(path: &Path, error: &std::io::Error) -> String {
     )
 }
 
-/// The server's own applier executes the files, behind all that was received before.
+/// Has the server's applier execute the files, after all previously received transactions.
 async fn apply(
     order: &Rescue,
     files: &RescueFiles,
@@ -163,8 +159,8 @@ async fn apply(
     let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await.map_err(text)?;
     let mut control = control(context).await?;
     if state.semi_sync_source.is_some_and(|source| source.enabled) {
-        // It has led before. An applier's commit would wait for ever, and no STOP ends that. Nothing is released to a
-        // client (D2): a candidate is closed and drained.
+        // On a former primary, the applier's commit would wait forever for a semi-sync ACK, and STOP cannot interrupt
+        // it. Disabling semi-sync releases no client commit (D2), because a candidate is read-only and drained.
         control.semi_sync_source_off(STATEMENT_TIMEOUT).await.map_err(text)?;
     }
     if state.replication.as_ref().is_some_and(|replication| !replication.applier_running)
@@ -191,7 +187,7 @@ async fn apply(
     Ok((head.transactions, head.files.iter().sum()))
 }
 
-/// Files that no channel knows of; most often there are none.
+/// Removes any rescue files that no channel uses.
 async fn remove(files: &RescueFiles) {
     for number in 1..=FILES_MAX {
         if tokio::fs::remove_file(files.file(number)).await.is_err() {

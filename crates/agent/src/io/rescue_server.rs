@@ -11,7 +11,6 @@ use xenon_gtid::GtidSet;
 use xenon_mysql::{FileRange, binlog_tail_outside, relay_ranges, replica_tail};
 use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailOrder, TailSource};
 
-/// Read at once.
 const PIECE: usize = 64 << 10;
 
 /// Sends the tail, or the reason why there is none. Whole transactions only.
@@ -31,7 +30,7 @@ pub(super) async fn serve(context: Arc<Context>, order: Box<TailOrder>, mut writ
     context.report(Input::Served(result)).await;
 }
 
-/// Gives how many transactions and bytes.
+/// Sends the tail, and returns its transaction count and size in bytes.
 async fn write(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), String> {
     let TailSource::Replica { required } = &order.source else {
         return write_of_dead_server(order, writer).await;
@@ -57,7 +56,7 @@ async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result
     }
     let files = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
     let sent = send_files(order, tail.gtids.clone(), tail.count, &files, writer).await?;
-    // One that was started meanwhile may have cut off what was read.
+    // If mysqld started meanwhile, it may have truncated the data that was sent.
     let again = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
     if again != files {
         return Err("the binary log here has changed while it was read".to_owned());

@@ -1,4 +1,4 @@
-//! `/metrics`: what the node's status, its counters and the kernel say, as Prometheus reads it.
+//! Renders `/metrics` for Prometheus from the node's status, its counters and process statistics.
 
 mod names;
 mod page;
@@ -18,18 +18,18 @@ use xenon_gtid::GtidSet;
 use xenon_node::{By, Measures, MetricCounters};
 use xenon_router::Counts;
 
-/// All that a page shows, taken from the loop at one moment.
+/// A consistent snapshot of the values, taken by the event loop.
 #[derive(Debug, Clone)]
 pub(crate) struct Measured {
     pub(crate) node: Measures,
-    /// Events by the word of their kind.
+    /// Event counts by kind.
     pub(crate) events: BTreeMap<&'static str, u64>,
     pub(crate) started_unix_ms: u64,
-    /// It has no mysqld, and nothing is said of one.
+    /// A witness has no mysqld, so server metrics are omitted.
     pub(crate) witness: bool,
     /// `None` without a port for clients.
     pub(crate) clients: Option<Counts>,
-    /// Over HTTP.
+    /// Failed logins to the HTTP API.
     pub(crate) wrong_logins: u64,
 }
 
@@ -51,7 +51,6 @@ pub(crate) async fn page(
     Some((format.content_type(), render(&measured, health.as_ref(), format)))
 }
 
-/// The page.
 fn render(measured: &Measured, health: Option<&Health>, format: Format) -> String {
     let mut page = Page::new(format);
     let status = &measured.node.status;
@@ -210,7 +209,7 @@ fn put_mysqld(page: &mut Page, measured: &Measured) {
 }
 
 fn put_positions(page: &mut Page, measured: &Measured) {
-    // Of a server that was never observed nothing is known; 0 would be a claim.
+    // Omit the values of a server that was never observed, because 0 would be misleading.
     let known = |set: &GtidSet| measured.node.server.is_some().then(|| set.count());
     page.put_known(&names::EXECUTED, known(&measured.node.status.mysql.executed));
     page.put_known(&names::RECEIVED, measured.node.server.as_ref().map(|server| server.received().count()));
@@ -280,7 +279,7 @@ fn put_last_promotion(page: &mut Page, measured: &Measured) {
     page.put(&names::RESCUED, &[], measured.node.metric_counters.rescued_transactions);
 }
 
-/// The kind of a promotion's cause; the sentence itself has names in it and would create ever new series.
+/// Maps a promotion's cause to a fixed label. The message itself has node names, and so unbounded cardinality.
 fn cause(sentence: &str) -> &'static str {
     const SORTS: [(&str, &str); 10] = [
         ("no leader is known", "start"),
@@ -297,7 +296,8 @@ fn cause(sentence: &str) -> &'static str {
     SORTS.iter().find(|(part, _)| sentence.contains(part)).map_or("other", |(_, sort)| sort)
 }
 
-/// How long each phase took, seconds. One that came twice is one; a number in a name would make ever new series.
+/// Returns the seconds spent in each phase. Sums repeated phases, and keeps only the first word of each name to bound
+/// the label's cardinality.
 fn phases(timing: &TimingStatus) -> Vec<(&str, f64)> {
     let mut phases: Vec<(&str, f64)> = Vec::new();
     let mut before = 0.0;
@@ -336,7 +336,7 @@ fn put_jobs(page: &mut Page, metric_counters: &MetricCounters, job: Option<&JobS
 
 fn put_binlogs(page: &mut Page, status: &NodeStatus) {
     let purge = &status.purge;
-    // Nothing is known of them before the first round.
+    // Binlog sizes are unknown before the first purge round.
     let known = !purge.oldest.is_empty();
     page.put_known(&names::BINLOG_BYTES, known.then_some(purge.bytes));
     page.put_known(&names::BINLOG_FILES, known.then_some(purge.files));

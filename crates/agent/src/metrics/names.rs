@@ -1,5 +1,5 @@
-//! Every metric: name, kind, labels and meaning. `docs/reference/metrics.md` is written from this list, and a test holds a
-//! real page against it.
+//! Defines every metric. `docs/reference/metrics.md` is generated from this list, and a test compares real output with
+//! it.
 
 use super::page::{Family, Kind};
 
@@ -9,7 +9,7 @@ macro_rules! families {
             pub(crate) static $id: Family =
                 Family { name: $name, kind: Kind::$kind, labels: &[$($label),*], help: $help };
         )*
-        /// All of them, in the order of a page.
+        /// All metrics, in output order.
         #[cfg(test)]
         pub(crate) static ALL: &[&Family] = &[$(&$id),*];
     };

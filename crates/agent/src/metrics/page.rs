@@ -2,10 +2,10 @@
 
 use std::fmt::{Display, Write};
 
-/// Longest label value, characters; what is longer is cut.
+/// Longer label values are truncated.
 const LABEL: usize = 200;
 
-/// What a number means.
+/// The metric type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Goes up and down.
@@ -33,7 +33,7 @@ pub(crate) struct Family {
     pub(crate) help: &'static str,
 }
 
-/// How a page is spelled.
+/// The exposition format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
     /// Prometheus' text format 0.0.4.
@@ -43,7 +43,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    /// What a request's `Accept` header asks for.
+    /// Chooses the format from an `Accept` header.
     pub(crate) fn of(accept: &str) -> Format {
         if accept.contains("application/openmetrics-text") { Format::OpenMetrics } else { Format::Prometheus }
     }
@@ -57,7 +57,7 @@ impl Format {
     }
 }
 
-/// A page that is being written. The samples of a family stand together.
+/// An output buffer. The samples of one family must be added consecutively.
 pub(crate) struct Page {
     format: Format,
     text: String,
@@ -69,7 +69,7 @@ impl Page {
         Page { format, text: String::with_capacity(16 * 1024), last: "" }
     }
 
-    /// A sample; `values` go with the family's labels, in order.
+    /// Adds a sample. `values` correspond to the family's labels, in order.
     pub(crate) fn put(&mut self, family: &'static Family, values: &[&str], number: impl Display) {
         if self.last != family.name {
             self.last = family.name;
@@ -88,7 +88,7 @@ impl Page {
         let _ = writeln!(self.text, "{end} {number}");
     }
 
-    /// A sample whose number may not be known: then there is none.
+    /// Adds a sample if its value is known.
     pub(crate) fn put_known(&mut self, family: &'static Family, number: Option<impl Display>) {
         if let Some(number) = number {
             self.put(family, &[], number);

@@ -1,4 +1,4 @@
-//! What the agent itself uses, as the kernel tells.
+//! The standard `process_*` metrics of the agent itself.
 
 use super::names;
 use super::page::Page;
@@ -9,11 +9,11 @@ pub(super) fn put(page: &mut Page, started_unix_ms: u64) {
     let used = clock_gettime(ClockId::ProcessCPUTime);
     let nanoseconds = u64::try_from(used.tv_nsec).unwrap_or(0);
     page.put(&names::CPU, &[], format_args!("{}.{nanoseconds:09}", used.tv_sec));
-    // Of procfs, and so no disk: the loop does not wait.
+    // Reading procfs cannot block on a disk.
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     page.put_known(&names::RESIDENT, number(&status, "VmRSS:").map(|kilobytes| kilobytes << 10));
     page.put_known(&names::VIRTUAL, number(&status, "VmSize:").map(|kilobytes| kilobytes << 10));
-    // One of them is this listing itself.
+    // Do not count the descriptor of this directory listing.
     let open = std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count().saturating_sub(1));
     page.put_known(&names::FDS, open);
     page.put_known(&names::MAX_FDS, getrlimit(Resource::Nofile).current);

@@ -1,4 +1,4 @@
-//! The page, its reference and the samples beside it.
+//! Tests the metrics output, its reference page, and the sample alerts and dashboard.
 
 use super::names::ALL;
 use super::page::{Family, Kind};
@@ -10,7 +10,7 @@ use xenon_api::{AgentDown, CopyMethod, GivenCopy, MemberStatus, MysqlStatus, Mys
 use xenon_election::NodeId;
 use xenon_plan::observation::{Replication, SemiSyncSource, ServerState};
 
-/// The reference is written again with this in the environment.
+/// Setting this environment variable regenerates the reference page.
 const WRITE: &str = "XENON_UPDATE";
 
 fn repository() -> PathBuf {
@@ -170,7 +170,7 @@ fn render(measured: &Measured, format: Format) -> String {
     super::render(measured, Some(&Cluster::new(status.id.as_str(), nodes).health()), format)
 }
 
-/// Of a sample: its name and the names of its labels.
+/// Returns a sample's metric name and label names.
 fn shape(sample: &str) -> (String, Vec<String>) {
     let (name, labels) = sample
         .rsplit_once(' ')
@@ -242,7 +242,7 @@ fn values_as_they_are() {
         "xenon_last_promotion_seconds 0.015",
         "xenon_last_promotion_phase_seconds{phase=\"elected\"} 0.01",
         "xenon_last_promotion_phase_seconds{phase=\"rescued\"} 0.0025",
-        // Twice among the phases, once here.
+        // This phase occurs twice and is summed.
         "xenon_last_promotion_phase_seconds{phase=\"set-variables\"} 0.0015",
         "xenon_jobs_total{kind=\"rebuild\",outcome=\"done\"} 1",
         "xenon_job_active{kind=\"backup\"} 1",
@@ -355,7 +355,7 @@ labels, which stand in braces.
         ALL.iter().partition(|family| family.name.starts_with("process_"));
     for family in ours {
         let name = family.name;
-        // What the top of the page says.
+        // Check the naming rules that the reference page states.
         assert_eq!(name.ends_with("_total"), family.kind == Kind::Counter, "{name}");
         let info = family.help.strip_prefix("Always 1; ");
         assert_eq!(name.ends_with("_info"), info.is_some(), "{name}");
@@ -426,7 +426,7 @@ fn the_dashboard_is_one() {
     }
 }
 
-/// Prometheus' own tool, where it is installed (Debian: prometheus).
+/// Runs promtool if it is installed (Debian package: prometheus).
 #[test]
 fn promtool_finds_nothing_to_mend() {
     use std::io::Write as _;

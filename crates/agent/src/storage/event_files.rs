@@ -1,5 +1,5 @@
-//! Events and reports on disk: in files of a bounded size and number, written by a thread of their own. A disk that
-//! hangs or is full does not delay the agent: lines are lost then, which is a warning.
+//! Stores events and reports in files of bounded size and number. A dedicated thread writes them, so a hung or full
+//! disk does not delay the agent. Entries are then dropped, with a warning.
 
 use super::unsynced::Unsynced;
 use crate::log::in_bursts;
@@ -14,19 +14,17 @@ use xenon_api::{Event, EventQuery, Report, ReportHead};
 
 /// Lines that may wait for the disk.
 const QUEUE: usize = 4096;
-/// A file of events is followed by the next when it has grown to this, bytes.
+/// Event files are rotated at this size.
 const FILE_BYTES: u64 = 4 << 20;
-/// Files of events that are kept.
 const FILES: usize = 4;
 /// How much of the newest file is read at the start, bytes.
 const TAIL_BYTES: u64 = 256 << 10;
-/// More of a file is not read, bytes: nothing of ours is larger.
+/// Read limit per file. The agent never writes a larger one.
 const READ_BYTES: u64 = 2 * FILE_BYTES;
-/// Reports that are kept.
 pub(crate) const REPORTS: usize = 200;
-/// A larger report is none of ours, bytes.
+/// Read limit per report. The agent never writes a larger one.
 const REPORT_BYTES: u64 = 4 << 20;
-/// How long the end of the agent waits for the last lines.
+/// How long the agent waits for pending writes when it exits.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_millis(500);
 
 const EVENTS: &str = "events";
@@ -38,19 +36,19 @@ enum Job {
     Flush(SyncSender<()>),
 }
 
-/// Opens a file for events, at its end.
+/// Opens an event file for appending.
 type Open = Box<dyn FnMut(&Path) -> io::Result<Box<dyn Write + Send>> + Send>;
 
-/// Hands events and reports to the thread, and finds them again.
+/// The handle to the writer thread.
 pub(crate) struct EventStore {
     jobs: SyncSender<Job>,
     meta: PathBuf,
-    /// Why they are not kept; `None` while they are.
+    /// The reason why writes currently fail, if they do.
     warning: Arc<Mutex<Option<String>>>,
 }
 
 impl EventStore {
-    /// Below the agent's own folder. Gives the newest events of earlier, oldest first.
+    /// Opens the store in the agent's state directory. Also returns the most recent stored events, oldest first.
     pub(crate) fn open(meta: &Path) -> (EventStore, Vec<Event>) {
         let earlier = tail(&meta.join(EVENTS));
         (EventStore::start(meta, Box::new(open_for_events)), earlier)
@@ -71,14 +69,14 @@ impl EventStore {
         EventStore { jobs, meta: meta.to_owned(), warning }
     }
 
-    /// Never waits.
+    /// Queues an event without blocking.
     pub(crate) fn event(&self, event: &Event) {
         let Ok(mut line) = serde_json::to_vec(event) else { return };
         line.push(b'\n');
         self.give(Job::Event { seq: event.seq, line });
     }
 
-    /// Never waits.
+    /// Queues a report without blocking.
     pub(crate) fn report(&self, report: &Report) {
         let Ok(bytes) = serde_json::to_vec_pretty(report) else { return };
         self.give(Job::Report { id: report.head.id.clone(), bytes });
@@ -94,17 +92,17 @@ impl EventStore {
         }
     }
 
-    /// Why events and reports are not kept now.
+    /// Returns why events and reports currently cannot be stored.
     pub(crate) fn not_kept(&self) -> Option<String> {
         self.warning.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Waits, bounded, for the last lines. Blocking: for the end of the agent.
+    /// Blocks briefly until pending writes are done. Called when the agent exits.
     pub(crate) fn flush(&self) {
         self.flush_within(LAST_LINES_TIMEOUT);
     }
 
-    /// The same with another bound: a test does not end because a disk is slow.
+    /// Like `flush` with a custom timeout, so that tests tolerate a slow disk.
     pub(crate) fn flush_within(&self, bound: Duration) {
         let (done, written) = sync_channel(1);
         if self.jobs.try_send(Job::Flush(done)).is_ok() {
@@ -158,7 +156,7 @@ fn work(queue: &Receiver<Job>, files: &mut Files, warning: &Mutex<Option<String>
     }
 }
 
-/// What the thread writes to.
+/// The writer thread's state.
 struct Files {
     meta: PathBuf,
     open: Open,
@@ -180,7 +178,7 @@ impl Files {
         if self.current.as_ref().is_none_or(|current| current.bytes >= FILE_BYTES) {
             let opened = self.next_file(&folder, seq).map_err(|error| (folder.clone(), error))?;
             self.current = Some(opened);
-            // What is too much by now goes.
+            // Delete the oldest files beyond the limit.
             let all = event_files(&folder);
             for (_, path) in all.iter().rev().skip(FILES) {
                 let _ = std::fs::remove_file(path);
@@ -194,7 +192,7 @@ impl Files {
                 Ok(())
             }
             Err(error) => {
-                // Opened again with the next line, which then begins behind whatever half of this one is there.
+                // The next event reopens the file and starts a new line after any partial one.
                 let path = current.path.clone();
                 self.current = None;
                 Err((path, error))
@@ -246,7 +244,7 @@ fn open_for_events(path: &Path) -> io::Result<Box<dyn Write + Send>> {
     Ok(Box::new(file))
 }
 
-/// In the order of their first events.
+/// Lists the event files, sorted by their first sequence number.
 fn event_files(folder: &Path) -> Vec<(u64, PathBuf)> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
     let mut files: Vec<(u64, PathBuf)> = entries
@@ -262,7 +260,7 @@ fn event_files(folder: &Path) -> Vec<(u64, PathBuf)> {
     files
 }
 
-/// In the order of their names, which is that of their times.
+/// Lists the report files by name, which is also chronological order.
 fn report_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = match std::fs::read_dir(folder) {
         Ok(entries) => entries,
@@ -279,7 +277,7 @@ fn report_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The newest events of earlier. A line that is none (torn by a crash) is passed over.
+/// Reads the most recent events, skipping lines that a crash has torn.
 fn tail(folder: &Path) -> Vec<Event> {
     let mut events = Vec::new();
     for (_, path) in event_files(folder).iter().rev().take(2).rev() {
@@ -288,7 +286,7 @@ fn tail(folder: &Path) -> Vec<Event> {
     events
 }
 
-/// The events at the end of a file, in at most so many bytes.
+/// Reads the events in the last `bytes_max` bytes of a file.
 fn read_events(path: &Path, bytes_max: u64) -> io::Result<Vec<Event>> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
@@ -296,16 +294,16 @@ fn read_events(path: &Path, bytes_max: u64) -> io::Result<Vec<Event>> {
     file.seek(SeekFrom::Start(from))?;
     let mut bytes = Vec::new();
     file.take(bytes_max).read_to_end(&mut bytes)?;
-    // Where it begins in the middle of a line, that is none.
+    // A partial first line fails to parse and is skipped.
     Ok(bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect())
 }
 
-/// Finds what is kept. Blocking.
+/// Reads stored events and reports. All methods block.
 pub(crate) struct Shelf {
     meta: PathBuf,
 }
 
-/// Reports that were found, and the files that are none.
+/// The readable reports, and an error for each damaged file.
 pub(crate) struct Found {
     /// Newest first.
     pub(crate) heads: Vec<ReportHead>,
@@ -346,7 +344,7 @@ impl Shelf {
         query.pick(picked)
     }
 
-    /// What lists show of the reports.
+    /// Lists the summaries of the stored reports.
     pub(crate) fn reports(&self) -> Found {
         let mut found = Found { heads: Vec::new(), damaged: Vec::new() };
         let files = report_files(&self.meta.join(REPORTS_FOLDER)).unwrap_or_default();
@@ -359,20 +357,20 @@ impl Shelf {
         found
     }
 
-    /// The newest one that is meant, whole, if it is among so many.
+    /// Returns the newest matching report of the last `among`.
     pub(crate) fn newest(&self, among: usize, meant: impl Fn(&ReportHead) -> bool) -> Option<Report> {
         let files = report_files(&self.meta.join(REPORTS_FOLDER)).unwrap_or_default();
         files.iter().rev().take(among).find_map(|path| {
             let bytes = read_report(path).ok()?;
-            // The head alone is looked at first: most are passed over.
+            // Parse only the summary first, because most reports do not match.
             let is_meant = serde_json::from_slice(&bytes).is_ok_and(|head| meant(&head));
             if is_meant { serde_json::from_slice(&bytes).ok() } else { None }
         })
     }
 
-    /// One of them, whole; `None` when there is none of this name.
+    /// Reads a report by its ID.
     pub(crate) fn report(&self, id: &str) -> io::Result<Option<Report>> {
-        // The name comes from outside: nothing of it may lead elsewhere.
+        // The ID is untrusted, so prevent path traversal.
         if id.is_empty() || id.len() > 200 || !id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-') {
             return Ok(None);
         }

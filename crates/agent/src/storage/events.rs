@@ -1,4 +1,4 @@
-//! What happened: one sentence each, to the log, to a bounded list that operators read, and to the disk.
+//! The event log. Each event goes to the agent's log, to a bounded in-memory list, and to disk.
 
 use super::event_files::EventStore;
 use super::reports::Recent;
@@ -10,20 +10,18 @@ use tokio::time::Instant;
 use xenon_api::{Event, EventKind, EventPage, EventQuery};
 use xenon_election::NodeId;
 
-/// How the event begins with which a node says that it has become the primary.
+/// Prefix of the event that announces a promotion.
 pub(crate) const IS_PRIMARY: &str = "this node is the primary";
-/// Events kept.
 const KEPT: usize = 2000;
-/// Events in one page.
 const PAGE: usize = 500;
-/// The longest text of one, bytes: what servers and operators say has no bound of its own.
+/// Event texts are truncated, because they can quote unbounded input from servers and operators.
 const TEXT: usize = 4000;
-/// How long reading from the disk may take; then the answer is made without it.
+/// Timeout for disk reads. After it, the reply contains only what is in memory.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
-/// Beginnings of failovers and handovers that are remembered until their reports are made.
+/// Limit on the failovers and handovers whose start is remembered for their reports.
 const STORIES: usize = 4;
 
-/// The list; a clone is another handle of it.
+/// A handle to the event log, shared between clones.
 #[derive(Clone)]
 pub(crate) struct Events {
     inner: Arc<Inner>,
@@ -35,14 +33,14 @@ struct Inner {
     list: Mutex<List>,
     news: Notify,
     event_store: EventStore,
-    /// One read of the disk at a time: one that hangs must not take up every thread there is.
+    /// Allows one disk read at a time, so that a hung disk cannot exhaust the blocking threads.
     reading: Arc<Semaphore>,
 }
 
 #[derive(Default)]
 pub(super) struct List {
     pub(crate) last_seq: u64,
-    /// Of all events since the start, by the kind's word.
+    /// Event counts by kind since the agent started.
     counts: BTreeMap<&'static str, u64>,
     pub(crate) events: VecDeque<Event>,
     /// When each failover or handover began, milliseconds since 1970, and the last event before it.
@@ -51,9 +49,9 @@ pub(super) struct List {
 }
 
 impl Events {
-    /// With the newest events of earlier, oldest first.
+    /// `earlier` holds the most recent stored events, oldest first.
     pub(crate) fn new(node: NodeId, event_store: EventStore, earlier: Vec<Event>) -> Events {
-        // Where nothing is known of earlier ones: greater than any number that can have been given out.
+        // Without stored events, start from the current time, which exceeds any sequence number used before.
         let last_seq = earlier.iter().map(|event| event.seq).max().unwrap_or_else(unix_ms);
         let events = earlier.into_iter().rev().take(KEPT).rev().collect();
         let inner = Inner {
@@ -79,12 +77,12 @@ impl Events {
         self.inner.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Something happened that is part of no failover or handover.
+    /// Logs an event that is not part of a failover or handover.
     pub(crate) fn push(&self, kind: EventKind, text: impl Into<String>) {
         self.log(kind, text.into(), None);
     }
 
-    /// Something happened. `since_start_ms`: since the failover or handover under way began.
+    /// Logs an event. `since_start_ms` is the time since the current failover or handover began.
     pub(crate) fn log(&self, kind: EventKind, text: String, since_start_ms: Option<f64>) {
         let text = shortened(text);
         let event = {
@@ -107,7 +105,7 @@ impl Events {
         };
         self.inner.event_store.event(&event);
         let (kind, text) = (event.kind.word(), &event.text);
-        // The milliseconds of a failover or handover stand first: the log reads in order of time.
+        // The elapsed time comes first, so that the log reads as a timeline.
         match (event.kind, event.since_start_ms) {
             (EventKind::Warning, Some(ms)) => tracing::warn!(kind, ms, "[+{ms:.1} ms] {text}"),
             (EventKind::Warning, None) => tracing::warn!(kind, "{text}"),
@@ -117,7 +115,7 @@ impl Events {
         self.inner.news.notify_waiters();
     }
 
-    /// A failover or handover begins here.
+    /// Marks the start of a failover or handover.
     pub(crate) fn trace_begins(&self, began_unix_ms: u64) {
         let mut list = self.list();
         let last_seq = list.last_seq;
@@ -127,7 +125,7 @@ impl Events {
         }
     }
 
-    /// Those of the failover or handover that began then.
+    /// Returns the events of the failover or handover that began at the given time.
     pub(super) fn of_trace(&self, began_unix_ms: u64, most: usize) -> Vec<Event> {
         let list = self.list();
         let begin = list.stories.iter().rev().find(|(began, _)| *began == began_unix_ms);
@@ -135,12 +133,10 @@ impl Events {
         list.events.iter().filter(|event| event.seq > after).take(most).cloned().collect()
     }
 
-    /// How many there were of each kind.
     pub(crate) fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.list().counts.clone()
     }
 
-    /// The number of the last one.
     pub(crate) fn last_seq(&self) -> u64 {
         self.list().last_seq
     }
@@ -177,7 +173,7 @@ impl Events {
         EventPage { events, agent_started_unix_ms: self.inner.started_unix_ms, gap }
     }
 
-    /// What is asked for, from memory and, where that does not reach back far enough, from the disk.
+    /// Searches the events in memory, and those on disk if the query reaches further back.
     pub(crate) async fn find(&self, query: EventQuery) -> EventPage {
         let (in_memory, oldest) = {
             let list = self.list();
@@ -186,7 +182,7 @@ impl Events {
         };
         let limit = query.limit.clamp(1, EventQuery::LIMIT_MAX) as usize;
         let Some((before, oldest_unix_ms)) = oldest else { return self.page_of(in_memory, false) };
-        // Times of a clock that was set back are not in order; the numbers are.
+        // Timestamps are out of order after the clock is set back. Sequence numbers never are.
         let reaches = query.after + 1 >= before || query.since_unix_ms > oldest_unix_ms;
         if reaches || query.newest && in_memory.len() >= limit {
             return self.page_of(in_memory, false);
@@ -208,9 +204,8 @@ impl Events {
     }
 }
 
-/// Does work that may hang (a disk, a name service) on a thread that may wait for it; `None` when that takes longer
-/// than `bound`. Its turn ends with the thread, not with the waiting: threads cannot be ended, there are few, and
-/// starting mysqld needs one.
+/// Runs work that may hang (disk, DNS) on a blocking thread, and returns `None` after `bound`. The permit is held until
+/// the work ends, even after a timeout: blocking threads are few, cannot be cancelled, and are needed to start mysqld.
 pub(crate) async fn patiently<T: Send + 'static>(
     turns: &Arc<Semaphore>,
     bound: Duration,
@@ -228,7 +223,7 @@ pub(crate) async fn patiently<T: Send + 'static>(
     tokio::time::timeout(bound, done).await.ok().flatten()
 }
 
-/// Cut at a character's end.
+/// Truncates a long text at a character boundary.
 fn shortened(mut text: String) -> String {
     if text.len() > TEXT {
         let end = text.floor_char_boundary(TEXT);

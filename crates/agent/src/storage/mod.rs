@@ -1,4 +1,4 @@
-//! What the agent keeps in its own folder: the record that votes depend on, small notes, events and reports.
+//! The agent's files in `raft.meta-datadir`: the election record, small state files, events and reports.
 
 pub(crate) mod endpoint;
 pub(crate) mod event_files;

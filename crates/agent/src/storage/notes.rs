@@ -1,4 +1,5 @@
-//! Small files in the agent's own folder, written by a thread of their own: a disk that hangs delays nothing else.
+//! Small state files ("notes") in `raft.meta-datadir`. A dedicated thread writes them, so a hung disk delays nothing
+//! else.
 
 use super::unsynced::Unsynced;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,12 +15,11 @@ use xenon_node::NoteFile;
 
 /// Size of a note that is written in place, bytes.
 const NOTE_BYTES: usize = 4096;
-/// Between two attempts to write what the disk did not take.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Digits of the checksum before it.
+/// Hex digits of the checksum that precedes the content.
 const SUM_DIGITS: usize = 8;
 
-/// What is to be in a file, and who waits for that.
+/// A file's pending content, and the callers that wait for the write.
 struct Waiting {
     text: Option<Vec<u8>>,
     done: Vec<oneshot::Sender<()>>,
@@ -33,7 +33,7 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
-    /// Writes below the agent's own folder.
+    /// Starts the writer thread.
     pub(crate) fn start(folder: &Path) -> io::Result<Notes> {
         let (wake, woken) = sync_channel(1);
         let queue = Queue::default();
@@ -43,30 +43,30 @@ impl Notes {
         Ok(Notes { queue, wake })
     }
 
-    /// What comes back answers when the file is on disk, and fails when it cannot be.
+    /// Queues a write. The returned channel completes once the file is written, and closes if the write fails.
     pub(crate) fn write(&self, file: NoteFile, text: Option<Vec<u8>>) -> oneshot::Receiver<()> {
         let (done, written) = oneshot::channel();
         self.give(file, text, Some(done));
         written
     }
 
-    /// The newest text of a file takes the place of one that is not written yet. `None`: the file is removed. Where
-    /// nobody waits for it, the sync comes later.
+    /// Queues a write, replacing any pending content of that file. `None` deletes the file. If no caller waits, the
+    /// sync is deferred.
     pub(crate) fn give(&self, file: NoteFile, text: Option<Vec<u8>>, done: Option<oneshot::Sender<()>>) {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = queue.entry(file).or_insert(Waiting { text: None, done: Vec::new() });
         waiting.text = text;
-        // Whoever has given up waiting takes no room.
+        // Drop callers that have stopped waiting.
         waiting.done.retain(|done| !done.is_closed());
         waiting.done.extend(done);
         drop(queue);
-        // Full: the thread will read the queue anyway.
+        // If the channel is full, a wake-up is already pending.
         let _ = self.wake.try_send(());
     }
 }
 
 fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>) {
-    // Files that could not be written, and are tried again: a disk that was full has room again some time.
+    // Failed writes are retried, because a full disk may get free space again.
     let mut failed = BTreeSet::new();
     let mut unsynced = Unsynced::default();
     loop {
@@ -76,7 +76,7 @@ fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>) {
         }
         for (path, error) in unsynced.sync_if_due() {
             tracing::warn!(%error, "{} could not be saved, and is removed", path.display());
-            // As after a write that fails.
+            // As after a failed write, a missing file is safer than a stale one.
             let _ = std::fs::remove_file(path);
         }
         let all = std::mem::take(&mut *queue.lock().unwrap_or_else(PoisonError::into_inner));
@@ -93,7 +93,7 @@ fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>) {
                     if failed.insert(file) {
                         tracing::warn!(%error, "{}", loss(file));
                     }
-                    // A newer text has come meanwhile, or this one waits on. Whoever waits for it hears that it failed.
+                    // Requeue the content unless a newer one has arrived. Dropping `done` reports the failure.
                     let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
                     queue.entry(file).or_insert(Waiting { text, done: Vec::new() });
                 }
@@ -109,7 +109,7 @@ fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Un
             _ => Ok(()),
         },
         Some(text) if is_in_place(file) => write_in_place(path, text, later).inspect_err(|_| {
-            // An older note lacks something, or begins a switchover that was cancelled.
+            // A stale note would be incomplete, or would start a cancelled switchover.
             let _ = std::fs::remove_file(path);
         }),
         Some(text) => {
@@ -123,7 +123,7 @@ fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Un
     }
 }
 
-/// What an earlier agent has noted. `None`: nothing, or nothing that is whole. Blocking: for the start.
+/// Reads a note, or returns `None` if it is missing or damaged. Blocks, so call it only at startup.
 pub(crate) fn read(folder: &Path, file: NoteFile) -> Option<Vec<u8>> {
     let path = path_of(folder, file);
     if is_in_place(file) { read_in_place(&path) } else { std::fs::read(path).ok() }
@@ -144,12 +144,12 @@ pub(crate) fn path_of(folder: &Path, file: NoteFile) -> PathBuf {
     })
 }
 
-/// Commits of the mysqld on the same disk must not wait for these.
+/// These notes are overwritten in place, so that they do not delay mysqld's commits on the same disk.
 fn is_in_place(file: NoteFile) -> bool {
     matches!(file, NoteFile::RunHistory | NoteFile::Planned | NoteFile::Maintenance | NoteFile::PauseEnd)
 }
 
-/// What follows from a note that is not written.
+/// Returns the warning for a failed write.
 fn loss(file: NoteFile) -> &'static str {
     match file {
         NoteFile::RunHistory => {
@@ -169,8 +169,8 @@ fn loss(file: NoteFile) -> &'static str {
     }
 }
 
-/// Without a new block or name the file system writes no journal for it, behind which the commits of the mysqld on the
-/// same disk would wait. One that a crash tears is none for [`read_in_place`].
+/// Overwrites a fixed-size file. That needs no new block or directory entry, and so no file system journal write that
+/// could delay mysqld's commits. [`read_in_place`] rejects a torn write.
 fn write_in_place(path: &Path, text: &[u8], later: Option<&mut Unsynced>) -> io::Result<()> {
     let bytes = padded(text)?;
     if std::fs::metadata(path).is_ok_and(|meta| meta.len() == NOTE_BYTES as u64) {
@@ -191,7 +191,7 @@ fn write_in_place(path: &Path, text: &[u8], later: Option<&mut Unsynced>) -> io:
 fn padded(text: &[u8]) -> io::Result<Vec<u8>> {
     let mut bytes = format!("{:0SUM_DIGITS$x}\n", crc32c::crc32c(text)).into_bytes();
     bytes.extend_from_slice(text);
-    // JSON of ours has no line breaks: the first one after it ends it.
+    // The content is single-line JSON, so a newline terminates it.
     bytes.push(b'\n');
     if bytes.len() > NOTE_BYTES {
         return Err(io::Error::other(format!("a note of {} bytes is too long", text.len())));
@@ -200,7 +200,7 @@ fn padded(text: &[u8]) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// A note as it was written; `None` when there is none, or a damaged one. Those of earlier versions have no checksum.
+/// Returns the content, or `None` if the file is missing or damaged. Files of earlier versions have no checksum.
 fn read_in_place(path: &Path) -> Option<Vec<u8>> {
     let bytes = std::fs::read(path).ok()?;
     if bytes.first() == Some(&b'{') {
@@ -231,7 +231,7 @@ mod tests {
         }
         assert!(write_in_place(&path, &vec![b'x'; NOTE_BYTES], None).is_err());
 
-        // The first half of one, the second half of another.
+        // Simulate a torn write.
         let file = std::fs::File::options().write(true).open(&path).expect("there");
         file.write_all_at(&padded(long.as_bytes()).expect("short")[..1024], 0).expect("written");
         assert_eq!(read_in_place(&path), None);
@@ -251,10 +251,10 @@ mod tests {
         notes.write(NoteFile::Duties, None).await.expect("removed");
         assert_eq!(read(folder.path(), NoteFile::Duties), None);
         notes.write(NoteFile::Duties, None).await.expect("not there is as good");
-        // A folder in its place.
+        // A directory at the file's path makes the write fail.
         std::fs::create_dir(path_of(folder.path(), NoteFile::RunHistory)).expect("made");
         assert!(notes.write(NoteFile::RunHistory, Some(b"{}".to_vec())).await.is_err());
-        // As soon as the disk takes it, it is there.
+        // The write is retried until it succeeds.
         std::fs::remove_dir(path_of(folder.path(), NoteFile::RunHistory)).expect("removed");
         let deadline = std::time::Instant::now() + RETRY_INTERVAL * 20;
         while read(folder.path(), NoteFile::RunHistory).as_deref() != Some(&b"{}"[..]) {

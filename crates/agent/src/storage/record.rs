@@ -1,9 +1,9 @@
-//! The durable record on disk (rules S1 and S2).
+//! Stores the election record durably (rules S1 and S2).
 //!
-//! One file of four fixed slots, in two pairs that take turns. A save writes both slots of one pair and makes them
-//! durable together: whatever moment a crash hits, the other pair is whole and holds the record saved last, and on the
-//! one being saved nothing depends yet. Two copies of each, so that a slot that goes bad later is told from a save
-//! that was cut short (decision 4). The file keeps its size for ever, so a full disk does not hinder a save.
+//! The file has four fixed slots in two pairs, and saves alternate between the pairs. A save writes both slots of one
+//! pair and syncs them together. If it crashes, the other pair still holds the previous record, and nothing depends on
+//! the new one yet. The two copies distinguish later corruption from an interrupted save (decision 4). The file never
+//! changes size, so a full disk does not prevent a save.
 
 use super::saver::Saver;
 use serde::{Deserialize, Serialize};
@@ -16,13 +16,13 @@ use xenon_election::Record;
 
 /// Name of the file in `raft.meta-datadir`.
 const FILE: &str = "xenon.record";
-/// Bytes of one slot; room for some thousands of members.
+/// Large enough for several thousand members.
 const SLOT_BYTES: usize = 512 * 1024;
 /// Magic, format version, length, sequence number, checksum.
 const HEADER_BYTES: usize = 8 + 4 + 4 + 8 + 4;
 const MAGIC: &[u8; 8] = b"XENONREC";
 const FORMAT: u32 = 2;
-/// Of two slots, one pair: what agents before 0.1 wrote. Read once and rewritten.
+/// The two-slot format of agents before 0.1. Such a file is migrated when it is opened.
 const FORMAT_OF_ONE_PAIR: u32 = 1;
 /// Slots in the file.
 const SLOTS: u64 = 4;
@@ -30,13 +30,13 @@ const SLOTS: u64 = 4;
 /// Why the record cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreError {
-    /// The system said no.
+    /// A file operation failed.
     #[error(
         "cannot {doing} {path}: {source}; check that the folder exists, belongs to the agent's user and is not \
          read-only"
     )]
     Io { doing: &'static str, path: PathBuf, source: io::Error },
-    /// Another agent has it.
+    /// Another agent holds the lock.
     #[error("{path} is in use by another agent; is one running for this folder (raft.meta-datadir) already?")]
     Locked { path: PathBuf },
     /// No slot can be trusted.
@@ -52,17 +52,16 @@ pub(crate) enum StoreError {
     /// The disk does not answer.
     #[error("the disk of {path} did not answer within {after_ms} ms")]
     Stalled { path: PathBuf, after_ms: u64 },
-    /// It does not fit.
+    /// The record exceeds its slot.
     #[error("the record of {bytes} bytes does not fit into its slot of {SLOT_BYTES}")]
     TooLarge { bytes: usize },
 }
 
-/// How long a predecessor that was killed may take to end: a thread of its own may still wait for the disk.
+/// How long to wait for the lock of a killed agent, one of whose threads may still be blocked on the disk.
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two tries.
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Blocking; nothing else of the agent runs yet.
+/// Tries to lock the file until the timeout. Blocking is harmless, because nothing else runs yet.
 fn locked(file: &File) -> bool {
     let until = std::time::Instant::now() + PREDECESSOR_TIMEOUT;
     loop {
@@ -109,7 +108,7 @@ impl Store {
         }
         let length = file.metadata().map_err(io_error("read"))?.len();
         let (record, seq) = if length < 2 * SLOT_BYTES as u64 {
-            // Shorter than it is ever left: a first start that did not get through, so nothing was saved in it.
+            // A complete file is never this short, so the first start was interrupted before any save.
             if length > 0 && has_record(&file, &path)? {
                 return Err(StoreError::Damaged { path, detail: "it was cut short".to_owned() });
             }
@@ -129,8 +128,8 @@ impl Store {
     /// S1: returns only when the record is on disk, in both slots of a pair.
     pub(crate) async fn save(&mut self, record: &Record, deadline: Duration) -> Result<(), StoreError> {
         let seq = self.seq + 1;
-        // A save that fails may be on the disk in part, or will be. The next one takes the same turn and number: it
-        // must not touch the pair that is whole.
+        // A failed save may still reach the disk in part. The next save reuses its number and pair, so that the intact
+        // pair stays untouched.
         self.saver.save(Pair::of(seq), encode(record, seq)?, deadline).await?;
         self.seq = seq;
         Ok(())
@@ -161,7 +160,7 @@ fn checksum(header: &[u8], body: &[u8]) -> u32 {
 pub(crate) struct Pair(u64);
 
 impl Pair {
-    /// Of the save with this number, the first of which is 1: they take turns.
+    /// Returns the pair for a save. Sequence numbers start at 1.
     fn of(seq: u64) -> Pair {
         Pair((seq + 1) % 2)
     }
@@ -170,17 +169,17 @@ impl Pair {
         [self.0 * 2, self.0 * 2 + 1]
     }
 
-    /// Blocking.
+    /// Writes and syncs both slots. Blocking.
     pub(crate) fn write(self, file: &File, bytes: &[u8]) -> io::Result<()> {
         for slot in self.slots() {
             file.write_all_at(bytes, slot * SLOT_BYTES as u64)?;
         }
-        // Once for both: a crash that tears both leaves the other pair, and so does one in between.
+        // One sync is enough: even if a crash tears both slots, the other pair survives.
         file.sync_data()
     }
 }
 
-/// Real zeros from slot `from` on, so that no later write needs a new block.
+/// Writes zeros from slot `from` onward, so that no later write has to allocate a block.
 fn prepare(file: &File, from: u64) -> io::Result<()> {
     let zeros = vec![0; SLOT_BYTES];
     file.set_len(from * SLOT_BYTES as u64)?;
@@ -190,8 +189,7 @@ fn prepare(file: &File, from: u64) -> io::Result<()> {
     file.sync_all()
 }
 
-/// A file of one pair becomes one of two, both with what was in it: an older agent that is put back must not find an
-/// older record that it takes for whole.
+/// Migrates a two-slot file. Both pairs are rewritten, so that a downgraded agent cannot accept a stale record.
 fn take_over(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError> {
     let write_error = |source| StoreError::Io { doing: "write", path: path.to_owned(), source };
     let slots = [read_slot(file, path, 0)?, read_slot(file, path, 1)?];
@@ -201,7 +199,7 @@ fn take_over(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreErr
     let old = decide(slots, path)?;
     prepare(file, 2).map_err(write_error)?;
     let Some((seq, record)) = old else { return Ok((None, 0)) };
-    // The new pair first, while the old one is whole.
+    // Write the new pair first, while the old one is intact.
     let first = if Pair::of(seq + 1) == Pair(1) { seq + 1 } else { seq + 2 };
     for seq in [first, first + 1] {
         Pair::of(seq).write(file, &encode(&record, seq)?).map_err(write_error)?;
@@ -215,12 +213,12 @@ enum Slot {
     Whole { format: u32, seq: u64, record: Box<Record> },
 }
 
-/// What is wrong with a slot.
+/// The kind of damage in a slot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Torn {
-    /// Begins as a record does: a save that was cut short leaves that, bytes of two saves.
+    /// A mix of old and new bytes, as an interrupted save leaves.
     Mixed,
-    /// Never written by an agent.
+    /// Content that no agent would write.
     Strange(&'static str),
 }
 
@@ -261,7 +259,7 @@ fn read_newest(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreE
     let newest = match [Found::of(one, two), Found::of(three, four)] {
         // The first save was never begun, or cut short: nothing was ever saved.
         [Found::Nothing | Found::CutShort, Found::Nothing] => return Ok((None, 0)),
-        // It was the only one so far. A later one would have an elder beside it.
+        // Only the first save can have an empty pair beside it.
         [Found::Save { seq: 1, record }, Found::Nothing] => (1, record),
         [Found::Save { seq: a, record: first }, Found::Save { seq: b, record: second }] => {
             if a > b {
@@ -277,27 +275,26 @@ fn read_newest(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreE
     };
     let (seq, record) = newest;
     let write_error = |source| StoreError::Io { doing: "write", path: path.to_owned(), source };
-    // The next save goes to the other pair: until it is done there must be two of this one. What is whole is not
-    // touched.
+    // Repair damaged slots of the newest pair: it must have two copies while the next save overwrites the other pair.
     for slot in Pair::of(seq).slots().into_iter().filter(|slot| bad.contains(slot)) {
         file.write_all_at(&encode(&record, seq)?, slot * SLOT_BYTES as u64).map_err(write_error)?;
     }
-    // What a predecessor had written may be in memory only.
+    // The previous agent's last write may still be only in the page cache.
     file.sync_data().map_err(write_error)?;
     Ok((Some(*record), seq))
 }
 
-/// What a pair holds.
+/// The state of a pair of slots.
 enum Found {
-    /// It was never written to.
+    /// Never written.
     Nothing,
-    /// A save that did not come to its end.
+    /// An interrupted save.
     CutShort,
     Save {
         seq: u64,
         record: Box<Record>,
     },
-    /// What no save leaves.
+    /// Damage that an interrupted save cannot explain.
     Strange,
 }
 
@@ -317,7 +314,7 @@ impl Found {
     }
 }
 
-/// The record of a pair: of its newer slot, when an agent of one pair was ended between the two.
+/// Picks the record of a two-slot file. If a save stopped between the slots, the newer one wins.
 fn decide(slots: [Slot; 2], path: &Path) -> Result<Option<(u64, Box<Record>)>, StoreError> {
     match slots {
         [Slot::Whole { seq: a, record: first, .. }, Slot::Whole { seq: b, record: second, .. }] => {

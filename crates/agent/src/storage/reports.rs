@@ -9,13 +9,13 @@ use xenon_node::{FollowUp, printable, timing_of};
 
 /// Events that a report holds.
 const EVENTS: usize = 300;
-/// Reports that are held in memory: where the disk takes none, the last ones are there all the same.
+/// Recent reports stay in memory, so they are available even if the disk fails.
 const RECENT: usize = 8;
-/// Reports that are searched at the start: a leader must be back within its lease (T3).
+/// Limit on the reports read at startup, because a restarted leader must be back within its lease (T3).
 const AT_START: usize = 20;
 
 impl Events {
-    /// In memory at once; the disk follows. Returns the report with its events.
+    /// Attaches the events to a report and returns it. Stores it in memory now, and on disk asynchronously.
     pub(crate) fn keep_report(&self, mut report: Report) -> Report {
         report.events = self.of_trace(report.head.began_unix_ms, EVENTS);
         self.event_store().report(&report);
@@ -26,8 +26,7 @@ impl Events {
         report
     }
 
-    /// Adds what became known of an old primary to the newest report about it, which may have been made by an agent
-    /// that has been restarted since.
+    /// Adds a follow-up about a former primary to the newest report on it, which may predate an agent restart.
     pub(crate) async fn amend(self, node: NodeId, follow_up: FollowUp, back: bool) {
         if !self.recalls_report_about(&node).await {
             return;
@@ -54,13 +53,13 @@ impl Events {
         true
     }
 
-    /// What an earlier agent of this node kept of its last promotion. Blocking: for the start.
+    /// Loads the timings of this node's last promotion. Blocks, so call it only at startup.
     pub(crate) fn last_promotion(&self) -> Option<TimingStatus> {
         let mine = |head: &ReportHead| head.node == *self.node() && head.outcome == ReportOutcome::Promoted;
         self.event_store().shelf().newest(AT_START, mine).as_ref().map(timing_of)
     }
 
-    /// Of this node, newest first.
+    /// Lists this node's reports, newest first.
     pub(crate) async fn reports(&self) -> Reply {
         let shelf = self.event_store().shelf();
         let found = self.read(move || shelf.reports()).await;
@@ -107,7 +106,7 @@ impl Events {
     }
 }
 
-/// Who is the primary now, instead of whom, and why.
+/// Formats the event that announces a promotion, with the former primary and the cause.
 fn in_one_line(head: &ReportHead) -> String {
     let before = match &head.old_primary {
         Some(old) if *old == head.node => " again".to_owned(),
@@ -206,11 +205,11 @@ pub(super) mod tests {
         let Reply::Ok(Response::Reports { reports }) = next.reports().await else { panic!("no list") };
         assert_eq!(reports, [found.head]);
         assert!(matches!(next.report("../x".to_owned()).await, Reply::Refused(_)));
-        // One that came to nothing since does not hide the last promotion.
+        // A later aborted attempt does not hide the last promotion.
         next.keep_report(report("two", ReportOutcome::GivenUp));
         next.event_store().flush_within(Duration::from_secs(60));
         assert_eq!(next.last_promotion().unwrap().unix_ms, 1008);
-        // The numbers of events go on.
+        // Sequence numbers continue after the restart.
         let before = next.page(0, Duration::ZERO).await.events;
         next.push(EventKind::Agent, "after");
         let after = next.page(0, Duration::ZERO).await.events;

@@ -1,4 +1,4 @@
-//! The thread that writes the record: a stalled disk stalls the thread, and the agent must go on to report it.
+//! Writes the election record on a dedicated thread, so that the agent can keep running and report a stalled disk.
 
 use super::record::{Pair, StoreError};
 use std::fs::File;
@@ -28,7 +28,7 @@ impl Saver {
         let (saves, queue) = mpsc::sync_channel::<Save>(QUEUE);
         let write = move || {
             while let Ok(save) = queue.recv() {
-                // The receiver may have given up: then the write still matters, for it may hold a vote.
+                // Write even if the caller has timed out, because the record may hold a vote.
                 let _ = save.done.send(save.pair.write(&file, &save.bytes));
             }
         };

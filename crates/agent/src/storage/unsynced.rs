@@ -1,7 +1,7 @@
-//! Files that are written, and made durable a little later.
+//! Deferred syncing of written files.
 //!
-//! Most are written when the primary changes, and a sync would then delay the first commits on the same disk (decision 21).
-//! An agent that is killed meanwhile loses nothing by that; only a host that goes down does.
+//! Most files are written during a change of primary, when a sync would delay the first commits on the same disk
+//! (decision 21). Only a host crash can lose the unsynced data; killing the agent does not.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// From the first write to the sync of all.
+/// Delay from the first write until all pending files are synced.
 const SYNC_DELAY: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
@@ -24,12 +24,12 @@ impl Unsynced {
         self.due.get_or_insert_with(|| Instant::now() + SYNC_DELAY);
     }
 
-    /// How long its thread may wait for other work.
+    /// Returns the time until the next sync is due.
     pub(super) fn time_left(&self) -> Duration {
         self.due.map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()))
     }
 
-    /// Blocking. Gives the files that the disk did not take; one that was removed meanwhile is none of them.
+    /// Syncs the pending files if due and returns the failures, ignoring deleted files. Blocking.
     pub(super) fn sync_if_due(&mut self) -> Vec<(PathBuf, io::Error)> {
         if !self.time_left().is_zero() {
             return Vec::new();
@@ -55,7 +55,7 @@ mod tests {
         unsynced.add(&folder.path().join("note"));
         let due = unsynced.due;
         unsynced.add(&folder.path().join("removed"));
-        // It takes no sync.
+        // Syncing /dev/null fails.
         unsynced.add(Path::new("/dev/null"));
         assert_eq!(unsynced.due, due);
         unsynced.due = Some(Instant::now());

@@ -1,4 +1,4 @@
-//! What a message is about, and how it reads.
+//! Selects the events for the webhook, and renders their JSON bodies.
 
 use super::NOT_ARRIVING;
 use super::service::{escape, length_limit};
@@ -9,7 +9,7 @@ use xenon_api::{Event, EventKind};
 use xenon_config::{WebhookBody, WebhookEvent, WebhookService};
 use xenon_gtid::Uuid;
 
-/// How the event of a warning's end begins.
+/// Prefix of the event that reports a resolved warning.
 const OVER: &str = "over: ";
 
 /// An event, with the cluster that it happened in.
@@ -64,7 +64,7 @@ fn filled(body: &Value, fields: &Map<String, Value>, service: WebhookService) ->
     }
 }
 
-/// What stands in braces in a field's own text is left as it is.
+/// Substitutes `{field}` placeholders. Braces within substituted values are not expanded.
 fn with_fields(text: &str, fields: &Map<String, Value>, event_text: &str) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, behind)) = rest.split_once('{') {

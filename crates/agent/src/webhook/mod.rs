@@ -1,6 +1,6 @@
-//! Messages about this node's events, sent as HTTP POST: in order, one at a time, again while the receiver is away. On a
-//! thread of its own, since looking up names and TLS must delay no heartbeat. It reads the list of events as any client
-//! does, so that nobody ever waits for a receiver.
+//! Sends this node's events to a webhook by HTTP POST: in order, one at a time, with retries.
+//! A dedicated thread keeps DNS and TLS from delaying heartbeats. It reads the event log like any other client, so the
+//! agent never waits for the receiver.
 
 mod message;
 mod receiver;
@@ -22,20 +22,20 @@ use xenon_api::{Event, EventKind};
 use xenon_config::{Config, WebhookBody, WebhookEvent};
 use xenon_gtid::Uuid;
 
-/// Messages that wait for the receiver. A person who finds more of them reads none.
+/// Limit on queued messages. A longer backlog would be too much for anyone to read.
 const WAITING_MAX: usize = if cfg!(test) { 5 } else { 100 };
 /// How often one message is tried.
 const TRIES_MAX: u32 = if cfg!(test) { 6 } else { 10 };
-/// So many tries in a row fail before the receiver counts as away: a single one is no news.
+/// Consecutive failures before the receiver is reported as down. A single failure is not worth a warning.
 const AWAY_AFTER: u32 = 3;
-/// Pauses after a failed try: doubling between these.
+/// Initial delay of the exponential backoff.
 const PAUSE_MIN: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
 const PAUSE_MAX: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 60_000 });
 /// How long to wait for an event before waiting again.
 const QUIET: Duration = Duration::from_secs(3600);
-/// How long the loop may take to name the cluster; while it waits for a disk, that is what the message is about.
+/// Timeout for getting the cluster UUID from the event loop, which may be blocked by the very disk fault to report.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How the event begins that says that messages do not arrive. It is no message itself.
+/// Prefix of the delivery failure event, which is never sent to the webhook itself.
 const NOT_ARRIVING: &str = "messages do not arrive at";
 
 /// Starts to send messages when the config names a receiver. Events before this moment are not sent.
@@ -47,7 +47,7 @@ pub(crate) fn start(config: &Config, inputs: mpsc::Sender<Input>, events: &Event
             Ok(runtime) => runtime.block_on(messenger.run()),
             Err(error) => messenger.events.push(EventKind::Warning, format!("no messages are sent: {error}")),
         };
-    // It ends with the process.
+    // The thread runs until the process exits.
     if let Err(error) = thread::Builder::new().name("webhook".to_owned()).spawn(run) {
         events.push(EventKind::Warning, format!("no messages are sent: {error}"));
     }
@@ -59,18 +59,18 @@ struct Messenger {
     body: Option<WebhookBody>,
     inputs: mpsc::Sender<Input>,
     events: Events,
-    /// The number of the last event that was looked at.
+    /// Sequence number of the last event read.
     seen: u64,
     waiting: VecDeque<Event>,
-    /// Of the first one that waits.
+    /// Failed attempts for the first queued message.
     tries: u32,
-    /// In a row, of whichever messages.
+    /// Consecutive failures across all messages.
     failures: u32,
-    /// An event has said that the receiver takes nothing.
+    /// A delivery failure has been logged.
     is_away: bool,
-    /// Messages since the last one that was taken.
+    /// Messages dropped since the last successful delivery.
     dropped: u64,
-    /// As known last.
+    /// The last known cluster UUID.
     cluster: Option<Uuid>,
 }
 
@@ -105,7 +105,7 @@ impl Messenger {
         }
     }
 
-    /// Takes in what has happened; waits for it when there is nothing to send.
+    /// Queues new events. Waits for one if the queue is empty.
     async fn collect(&mut self) {
         let mut wait = if self.waiting.is_empty() { QUIET } else { Duration::ZERO };
         loop {

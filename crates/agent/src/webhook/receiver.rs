@@ -1,4 +1,4 @@
-//! One POST to the receiver of messages.
+//! The webhook's HTTP client: sends one POST, with optional TLS and proxy.
 
 use super::service;
 use anyhow::Context;
@@ -28,33 +28,33 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use xenon_config::{Config, Secret, WebhookService, WebhookUrl};
 
-/// From looking up the receiver's name to its answer.
+/// Timeout for one attempt, from name lookup to response.
 const TRY_TIMEOUT: Duration = if cfg!(test) { Duration::from_secs(5) } else { Duration::from_secs(10) };
 /// The longest `Retry-After` that is honoured.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The longest reply that is searched for an error code, bytes.
 const REPLY_MAX: usize = 64 << 10;
-/// Where systems keep the certificates of the authorities that they trust: Debian, Red Hat, SUSE.
+/// The CA bundle paths of Debian, Red Hat and SUSE.
 const AUTHORITIES: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
 
-/// Where messages go.
+/// The webhook's endpoint and credentials.
 pub(super) struct Receiver {
     pub(super) url: WebhookUrl,
     token: Option<Secret>,
     pub(super) service: WebhookService,
     proxy: Option<WebhookUrl>,
     proxy_login: Option<Secret>,
-    /// Files with certificates of authorities; the first one that is there counts.
+    /// Candidate CA bundles. The first that exists is used.
     pub(super) authorities: Vec<PathBuf>,
 }
 
-/// A message was not taken.
+/// A failed delivery.
 #[derive(Debug)]
 pub(super) struct Failure {
-    /// Holds no secret: neither of the request nor of the answer.
+    /// Contains no secret from the request or the response.
     pub(super) why: String,
-    /// The receiver would never take it.
+    /// A retry cannot succeed.
     pub(super) is_final: bool,
     /// The pause that the receiver has asked for.
     pub(super) retry_after: Duration,
@@ -67,7 +67,7 @@ impl Failure {
 }
 
 impl Receiver {
-    /// None when the config names none.
+    /// Returns `None` if no webhook is configured.
     pub(super) fn new(config: &Config) -> Option<Receiver> {
         let url = config.webhook.url.clone()?;
         let authorities = AUTHORITIES.map(PathBuf::from).to_vec();
@@ -81,11 +81,11 @@ impl Receiver {
         })
     }
 
-    /// Sends a message once. It may have been taken though this fails: an answer can be lost.
+    /// Sends a message once. It may have been delivered despite an error, because the response can be lost.
     pub(super) async fn post(&self, message: String) -> Result<(), Failure> {
         // Drives the connections, and closes them when this call ends.
         let mut connections = JoinSet::new();
-        // On the heap: the states of a handshake are large.
+        // The handshake future is large, so it is boxed.
         let response = timeout(TRY_TIMEOUT, Box::pin(self.exchange(message, &mut connections)))
             .await
             .map_err(|_| Failure::temporary(format!("no answer within {} ms", TRY_TIMEOUT.as_millis())))?
@@ -162,7 +162,7 @@ impl Receiver {
         }
     }
 
-    /// Read for each message, so that a certificate that was added counts without a restart.
+    /// Reloads the CA bundle for each message, so that a new certificate needs no restart.
     fn tls(&self) -> anyhow::Result<Arc<ClientConfig>> {
         let mut roots = RootCertStore::empty();
         let files = self.authorities.iter().find_map(|path| CertificateDer::pem_file_iter(path).ok());

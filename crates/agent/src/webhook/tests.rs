@@ -1,4 +1,4 @@
-//! Messages to a small server of the test's own, which does not always do what it should.
+//! Tests webhook delivery against a local server with scripted failures.
 
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "a helper that fails fails the test")]
 
@@ -16,7 +16,7 @@ use tokio_rustls::TlsAcceptor;
 use xenon_config::Secret;
 use xenon_election::NodeId;
 
-/// Nothing here takes longer, on a busy machine either.
+/// Generous enough for a busy machine.
 const BOUND: Duration = Duration::from_secs(30);
 const TOKEN: &str = "geheim-token";
 const PATH: &str = "/geheim-path?key=geheim-key";
@@ -34,8 +34,7 @@ enum Act {
 
 const FINE: Act = Act::Answer("200 OK");
 
-/// Serves one connection after the other, and gives each request: its head and its body. When no act is left, all is
-/// fine.
+/// Serves connections in sequence, and passes on each request's head and body. Once the script ends, all succeed.
 fn serve(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
@@ -103,7 +102,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// An agent's events, and its messenger to this address.
+    /// Starts an event log and a webhook sender for this address.
     fn begin(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>) -> Scene {
         Self::with_config(scheme, to, authorities, Config::default())
     }
@@ -134,7 +133,7 @@ impl Scene {
         self.events.push(EventKind::Warning, text);
     }
 
-    /// Waits for an event that begins like this; gives all until then, none of which holds a secret.
+    /// Waits for an event with this prefix. Returns all events so far, and asserts that none leaks a secret.
     async fn told(&self, wanted: &str) -> Vec<String> {
         let looked_for = async {
             loop {
@@ -229,7 +228,7 @@ async fn while_the_receiver_is_away_the_oldest_are_dropped_and_counted() {
     let texts = scene.told(NOT_ARRIVING).await;
     assert!(texts.iter().any(|text| text.contains("refused")), "{texts:?}");
     let mut requests = serve(TcpListener::bind(address).await.unwrap(), None, Vec::new());
-    // All may be gone until it is back.
+    // All earlier messages may be dropped before the receiver is back.
     scene.warn("number 99");
     let mut arrived = Vec::new();
     let dropped = loop {

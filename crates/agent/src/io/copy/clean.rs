@@ -1,4 +1,4 @@
-//! W3, W4: the end of a rebuild that went well. The old data is removed, and what only it had is kept.
+//! W3, W4: cleanup after a successful rebuild. Quarantines transactions that only the old data has, then removes it.
 
 use super::{CopyRequest, blocking, work};
 use std::path::PathBuf;
@@ -6,24 +6,24 @@ use std::time::Duration;
 use xenon_gtid::GtidSet;
 use xenon_mysql::{DiskLimits, OldData, Swap};
 
-/// More of an old binary log is not copied into the quarantine: then the old data is kept whole.
+/// If the quarantine would be larger, the whole old data directory is kept instead.
 const QUARANTINE_BYTES_MAX: u64 = 1 << 30;
 const QUARANTINE_LIMITS: DiskLimits = DiskLimits { bytes_max: 16 << 30, deadline: Duration::from_secs(120) };
 
-/// What a quarantine must know of the transactions that only the old data has.
+/// Describes the transactions to quarantine.
 #[derive(Debug, Clone)]
 pub(crate) struct Dropped {
     pub(crate) meta_dir: PathBuf,
     pub(crate) errant: GtidSet,
-    /// What this node has executed now.
+    /// The GTIDs that this node has executed after the rebuild.
     pub(crate) known: GtidSet,
     pub(crate) node: String,
-    /// A word for the name of what is kept.
+    /// One word that becomes part of the quarantine directory's name.
     pub(crate) reason: String,
     pub(crate) why: String,
 }
 
-/// Removes the work folder and, unless it is kept, the old data. Gives a sentence on what was kept.
+/// Removes the work directory, and the old data unless it must be kept. Returns a message about anything kept.
 pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String> {
     work::remove(&order.mysqld).await?;
     let Some(swap) = order.places.swap.clone() else { return Ok(None) };
@@ -43,7 +43,7 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
             "the old data may be the only copy of something and is kept in {aside}: check it, then remove it"
         )));
     };
-    // Also where no errant transactions are known: its server may have died with some that were never observed.
+    // Search even if no errant transactions are known: the server may have died before they were observed.
     match quarantine(order, dropped, &swap).await {
         Ok(kept) => {
             blocking(move || swap.remove_old()).await?;
@@ -61,7 +61,7 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
     }
 }
 
-/// W3. An error says why the old data is kept as a whole.
+/// W3: extracts the dropped transactions. After an error, the caller must keep all of the old data.
 async fn quarantine(order: &CopyRequest, dropped: &Dropped, swap: &Swap) -> Result<Option<PathBuf>, String> {
     let data = OldData {
         mysqld: order.mysqld.clone(),

@@ -1,8 +1,7 @@
-//! W1, the last check: compares the tables that a crashed primary's dropped transactions had touched with the
-//! leader's.
+//! W1, final check after a rewind: compares the tables that the dropped transactions touched with the leader's.
 //!
-//! Both servers make a checksum of what a snapshot at the same position sees. For that the applier here pauses for a
-//! few milliseconds: the leader's snapshot comes first, and this server applies up to exactly that position.
+//! Both servers checksum a snapshot at the same GTID position. The local applier pauses for a few milliseconds while
+//! the leader takes its snapshot, and then applies up to exactly that position.
 
 use crate::io::Context;
 use std::path::PathBuf;
@@ -17,25 +16,21 @@ use xenon_node::Comparison;
 
 /// How long the applier may pause: a vote for a candidate waits for it.
 const HOLD: Duration = Duration::from_secs(1);
-/// How long a statement may take.
 const STATEMENT: Duration = Duration::from_secs(2);
 /// How long the leader may wait for a moment between two commits.
 const FIND: Duration = Duration::from_millis(500);
-/// Limits at the leader, for one table and for all, in bytes and time: a larger table would slow it down.
+/// This limit and the next three keep the checksums from slowing the leader down.
 const TABLE_BYTES_MAX: u64 = 128 << 20;
 const TABLE_LEADER: Duration = Duration::from_secs(3);
 const ALL_BYTES_MAX: u64 = 512 << 20;
 const ALL_LEADER: Duration = Duration::from_secs(10);
-/// How long one table may take here.
 const TABLE: Duration = Duration::from_secs(10);
 /// How long the leader's answer for one table may take.
 const IDLE: Duration = Duration::from_secs(15);
-/// Tables that are compared at most.
 const TABLES_MAX: usize = 32;
-/// All answers together, bytes.
+/// Limit on the leader's whole response, in bytes.
 const ANSWER_MAX: u64 = 8 << 20;
 
-/// What is to be compared with whom.
 pub(crate) struct CompareRequest {
     pub(crate) leader: NodeId,
     pub(crate) cluster: Uuid,
@@ -55,7 +50,7 @@ pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<
     let summary = match summary {
         Ok(summary) => summary,
         Err(error) => {
-            // An operator has checked it and removed it: no later try finds it.
+            // An operator has probably reviewed and removed the quarantine, so a retry would not help.
             comparison.left_out.push(format!("all of them (their list cannot be read: {error})"));
             return Ok(comparison);
         }
@@ -79,7 +74,7 @@ pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<
     compared.map(|()| comparison)
 }
 
-/// Two snapshots at one position: the leader's, which is in its answers, and this server's.
+/// The leader's checksum stream, and a local snapshot at the same position.
 struct Pair {
     answers: Answers,
     exact: bool,
@@ -108,7 +103,7 @@ impl Pair {
 
 async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> Result<Pair, String> {
     let mut control = context.mysql_client.control(STATEMENT).await.map_err(text)?;
-    // If that fails, the applier runs on; or it stops later, which the next observation shows, and the plan starts it.
+    // If the pause fails, the applier either keeps running or stops late. The node then notices and restarts it.
     control.pause_applier(HOLD).await.map_err(text)?;
     let begun = timeout(HOLD, both(context, order, tables, &mut control)).await;
     if !control.is_usable() {
@@ -146,7 +141,7 @@ async fn both(
     Ok(Pair { answers, exact: head.exact, own })
 }
 
-/// Lines of JSON.
+/// Reads the leader's response, one JSON value per line.
 struct Answers {
     inflow: Inflow,
     read: Vec<u8>,
@@ -160,7 +155,7 @@ impl Answers {
                 return serde_json::from_slice(&line)
                     .map_err(|error| format!("the leader's answer is not understood: {error}"));
             }
-            // Its bound ends an answer that never has a line's end.
+            // The stream's size limit also bounds an unterminated line.
             let piece =
                 self.inflow.next().await.map_err(text)?.ok_or("the leader's answer ends too early")?;
             self.read.extend_from_slice(&piece);
@@ -168,7 +163,7 @@ impl Answers {
     }
 }
 
-/// A checksum that took too long is still being made.
+/// Kills a checksum statement that timed out but still runs in the server.
 async fn end_given_up(mysql_client: &MysqlClient) {
     if let Err(error) = mysql_client.kill_abandoned(STATEMENT).await {
         tracing::warn!(%error, "an abandoned checksum statement could not be killed: it ends by itself, or with the \
@@ -176,7 +171,7 @@ async fn end_given_up(mysql_client: &MysqlClient) {
     }
 }
 
-/// As the leader: checksums of these tables at one position, in their order.
+/// The leader's side: streams the checksums of `tables` in order, all from one snapshot.
 pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table>, mut writer: Outflow) {
     match write(&mysql_client, &tables, &mut writer).await {
         // A replica that has hung up needs no answer.
@@ -200,7 +195,7 @@ async fn write_sums(snapshot: &mut Snapshot, tables: &[Table], writer: &mut Outf
     let until = Instant::now() + ALL_LEADER;
     let mut bytes_left = ALL_BYTES_MAX;
     for table in tables.iter().take(TABLES_MAX) {
-        // After one that takes too long, the snapshot is gone: the others say so, too.
+        // A timeout invalidates the snapshot, so the remaining tables report an error too.
         let answer = sum(snapshot, table, &mut bytes_left, until).await;
         let answer =
             answer.unwrap_or_else(|error| TableChecksum { checksum: None, why: Some(error.to_string()) });

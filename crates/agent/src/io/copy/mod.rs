@@ -1,4 +1,4 @@
-//! W4: what a rebuild and a backup do to disks and servers, one phase a call. Decides nothing.
+//! W4: the disk and server operations of rebuilds and backups, one function per phase. The node decides when each runs.
 
 mod clean;
 mod compare;
@@ -28,30 +28,28 @@ use xenon_plan::rebuild::{CopyMethod, OnDisk};
 
 /// How long a donor's server may take to list its tables.
 const ASK: Duration = Duration::from_secs(10);
-/// The copy in its work folder.
+/// The subdirectory of the work directory that holds the copy.
 const COPY: &str = "data";
-/// How long it may take to make a scratch server.
 const SCRATCH: Duration = Duration::from_secs(180);
-/// Its memory, MiB: it only receives.
+/// A small buffer pool is enough, because the scratch server only receives the copy.
 const SCRATCH_MIB: u32 = 64;
-/// How long ending a copy under way may take.
+/// Timeout for killing a running copy.
 const END: Duration = Duration::from_secs(10);
 /// How long the donor's agent may take to measure its data.
 const SIZE: Duration = Duration::from_secs(20);
 
 /// How long this node's own server may take to report what data it has.
 const FACTS: Duration = Duration::from_secs(5);
-/// Between two progress reports of a copy.
 const TELL_EVERY: Duration = Duration::from_millis(200);
 
-/// Where a rebuild's folders are; durable as part of its journal.
+/// The directories of a rebuild. Stored in its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct CopyPaths {
     swap: Option<Swap>,
-    /// There was a data folder, so there must be old data after the swap.
+    /// A data directory existed, so the swap must leave old data behind.
     #[serde(default)]
     had_data: bool,
-    /// The transactions that the copy has, where its data does not say it all. Agents of earlier versions lack it.
+    /// The copy's GTID set, if its files do not record all of it. Absent in the journals of earlier versions.
     #[serde(default)]
     executed: GtidSet,
     /// The old data's tablespaces outside the data directory.
@@ -59,11 +57,11 @@ pub(crate) struct CopyPaths {
     external: ExternalFiles,
 }
 
-/// What a phase needs to know.
+/// The parameters of a rebuild phase.
 #[derive(Debug, Clone)]
 pub(crate) struct CopyRequest {
     pub(crate) mysqld: MysqldOptions,
-    /// Something else starts mysqld whenever it has ended.
+    /// An external supervisor restarts mysqld whenever it exits.
     pub(crate) started_elsewhere: bool,
     pub(crate) mysql_client: MysqlClient,
     pub(crate) host: String,
@@ -73,11 +71,11 @@ pub(crate) struct CopyRequest {
     pub(crate) tls: PeerTls,
     pub(crate) throttle_mib_s: u32,
     pub(crate) places: CopyPaths,
-    /// Names the old data's folder.
+    /// Part of the name under which the old data is kept.
     pub(crate) stamp: String,
-    /// By a stream through the agents; without it by CLONE.
+    /// Set for a copy that is streamed between agents. `None` means CLONE.
     pub(crate) stream: Option<StreamCopyRequest>,
-    /// W3: how to keep what only the old data has; without it all of that is kept.
+    /// W3: the transactions to quarantine. `None` keeps all of the old data.
     pub(crate) dropped: Option<Dropped>,
 }
 
@@ -92,7 +90,8 @@ async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Whose owner and mode the copy gets: the old data folder's, or, when that is lost, the one's above it.
+/// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the
+/// data directory is missing.
 fn model(layout: &Layout) -> (PathBuf, bool) {
     match layout.data.exists() {
         true => (layout.data.clone(), true),
@@ -111,8 +110,8 @@ pub(crate) async fn on_disk(places: &CopyPaths) -> OnDisk {
     }
 }
 
-/// Copies the donor's data into a new folder: through this node's own server when it serves, else through one made for
-/// it.
+/// Copies the donor's data into the work directory. CLONE runs on the local server if it is usable (`own`), and
+/// otherwise on a scratch server.
 pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &Tell) -> Result<(), String> {
     if let Some(stream) = &order.stream {
         return stream::copy(order, stream, tell).await;
@@ -182,9 +181,9 @@ async fn clone(
     }
 }
 
-/// The copy is whole, has no other server's identity, the right owner, and is on disk. Plans the swap.
+/// Checks that the copy is complete, strips the donor's identity, sets the owner, syncs it, and plans the swap.
 pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths, String> {
-    // L5: this node's own server is ended next, and something else starts it at once on the old data.
+    // L5: mysqld is stopped next, and its supervisor will restart it immediately on the old data.
     if order.started_elsewhere
         && let Err(error) = order.mysql_client.persist_closed_start(ASK).await
     {
@@ -235,7 +234,7 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
     xenon_mysql::check_keys(&scratch, &copy).await.map_err(|error| error.to_string())
 }
 
-/// The old data aside, the copy in its place.
+/// Moves the old data aside and the copy into its place.
 pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     let Some(swap) = order.places.swap.clone() else { return Err("no swap was planned".to_owned()) };
     let renewed = xenon_mysql::renew_server_id(&order.mysqld, rand::random()).await;
@@ -243,7 +242,7 @@ pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     let order = order.clone();
     blocking(move || {
         let options = &order.mysqld;
-        // An operator has insisted on another disk; that is noted when a server serves there.
+        // An operator has forced the use of another disk, which is recorded once a server runs on it.
         if xenon_mysql::disk_missing(options).is_some()
             && let Err(error) = xenon_mysql::forget_disk(options)
         {
@@ -254,7 +253,7 @@ pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     .await
 }
 
-/// A swap, in a folder in which nothing else starts a server meanwhile.
+/// Runs a swap while preventing an external supervisor from starting mysqld.
 fn replace(
     order: &CopyRequest,
     swap: &Swap,
@@ -267,15 +266,15 @@ fn replace(
     }
 }
 
-/// The copy away, the old data in its place.
+/// Rolls the swap back.
 pub(crate) async fn put_back(order: &CopyRequest) -> Result<(), String> {
     let Some(swap) = order.places.swap.clone() else { return Ok(()) };
     let order = order.clone();
     blocking(move || {
         let had_data = order.places.had_data;
-        // Before it, logs may be aside already.
+        // The `Before` state still needs the undo, because logs may already have been moved aside.
         if had_data && !swap.old().exists() && swap.state() == SwapState::After {
-            // Then what is in the data folder is the old data, or all that is left.
+            // The data directory holds either the old data or the only data that is left.
             return Ok(());
         }
         replace(&order, &swap, || order.places.external.put_back().and_then(|()| swap.undo()))
@@ -283,7 +282,7 @@ pub(crate) async fn put_back(order: &CopyRequest) -> Result<(), String> {
     .await
 }
 
-/// Ends a copy that was given up, and removes what is there of it.
+/// Kills an aborted copy and removes its files.
 pub(crate) async fn give_up(order: &CopyRequest) -> Result<(), String> {
     if let Err(error) = order.mysql_client.kill_abandoned(END).await {
         tracing::debug!(%error, "the copy's statement ends with mysqld, or at the next change");
@@ -291,7 +290,7 @@ pub(crate) async fn give_up(order: &CopyRequest) -> Result<(), String> {
     work::remove(&order.mysqld).await
 }
 
-/// How much data a server has, its logs left out.
+/// Returns the size of a data directory without its logs.
 pub(crate) async fn data_bytes(data: &Path) -> Result<u64, String> {
     let data = data.to_owned();
     let sum = blocking(move || {
@@ -303,11 +302,11 @@ pub(crate) async fn data_bytes(data: &Path) -> Result<u64, String> {
         .unwrap_or_else(|_| Err(format!("its data could not be measured within {} s", SIZE.as_secs())))
 }
 
-/// Binary and relay logs, which no copy has: `name.000001`, directly in the data folder.
+/// Sums the binlogs and relay logs (`name.000001`) at the top of the data directory. Copies exclude them.
 fn log_bytes(data: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(data) else { return 0 };
     let is_log = |path: &Path| {
-        // MariaDB's, which a copy has.
+        // Copies do include MariaDB's Aria logs.
         let is_engines = path.file_stem().is_some_and(|name| name == "aria_log");
         let number = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
         !is_engines && number.len() >= 6 && number.bytes().all(|byte| byte.is_ascii_digit())
@@ -316,7 +315,7 @@ fn log_bytes(data: &Path) -> u64 {
     logs.filter_map(|entry| entry.metadata().ok()).map(|meta| meta.len()).sum()
 }
 
-/// As a donor: checks that all can be copied, loads the CLONE plugin, and gives the size of the data.
+/// Prepares a CLONE donor: checks that all tables can be copied, loads the plugin, and returns the data size.
 pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64, String> {
     if mysql_client.is_mariadb(ASK).await.map_err(|error| error.to_string())? {
         return Err("its server is MariaDB, which has no CLONE".to_owned());
@@ -328,16 +327,16 @@ pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64
     data_bytes(data).await
 }
 
-/// What a backup holds, and what keeps it from being restored here.
+/// The facts that decide whether a backup can be restored here.
 #[derive(Debug)]
 pub(crate) struct BackupFacts {
     pub(crate) data_bytes: u64,
     pub(crate) executed: GtidSet,
     pub(crate) wanted_bytes: u64,
     pub(crate) free_bytes: u64,
-    /// The data of this node, as a sentence; `None` when it has none.
+    /// A description of this node's existing data, if it has any.
     pub(crate) own_data: Option<String>,
-    /// The backup, as a sentence.
+    /// A description of the backup.
     pub(crate) line: String,
 }
 
@@ -376,7 +375,7 @@ pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<B
     })
 }
 
-/// A server that was only initialised has none.
+/// Describes this node's existing data. A freshly initialized server has none.
 async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
     match mysql_client.facts(FACTS).await {
         Ok(facts) if facts.executed.is_empty() && facts.tables == 0 => None,
@@ -397,12 +396,12 @@ async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
     }
 }
 
-/// Copies a backup into a new folder beside the data folder; each byte is compared with its checksum.
+/// Copies a backup into the work directory, verifying its checksums.
 pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell) -> Result<(), String> {
     let (_, work) = work::open_empty(&order.mysqld).await?;
     let manifest = xenon_mysql::read_backup(backup).await.map_err(|error| error.to_string())?;
     let (to, total) = (work.path().join(COPY), manifest.bytes);
-    // Dropped with this future: then the copying ends, too.
+    // Dropping this future drops the sender, which cancels the copy.
     let (_hold, cancel) = watch::channel(false);
     let (count, mut counted) = watch::channel(0_u64);
     let each = move |bytes| count.send_modify(|done| *done += bytes);
@@ -414,7 +413,7 @@ pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell)
                 copied.map_err(|error| error.to_string())?;
                 let _ = tell.send(Told::Bytes { done: total, total }).await;
                 let (backup, to) = (backup.join("data"), to.clone());
-                // Where the data folder is lost, nothing else says whose it was.
+                // If the data directory is lost, only the backup shows the right owner.
                 return blocking(move || xenon_mysql::own_like(&to, &backup)).await;
             }
             Ok(()) = counted.changed() => {
@@ -428,10 +427,9 @@ pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell)
     }
 }
 
-/// A backup's order, from what the agent knows.
 pub(crate) type BackupRequest = xenon_mysql::BackupRequest;
 
-/// Checks all that can be checked before a backup begins; gives the size of the data.
+/// Checks the preconditions of a backup and returns the data size.
 pub(crate) async fn check_backup(order: &BackupRequest) -> Result<u64, String> {
     let room = xenon_mysql::check_backup_target(order).await.map_err(|error| error.to_string())?;
     Ok(room.data_bytes)
@@ -445,7 +443,7 @@ pub(crate) enum BackupEnd {
     Failed(String),
 }
 
-/// How far a backup is: its phase's word, and bytes of that phase.
+/// The current phase of a backup, and its progress in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BackupAt {
     pub(crate) phase: &'static str,
@@ -453,7 +451,7 @@ pub(crate) struct BackupAt {
     pub(crate) total: u64,
 }
 
-/// Makes a backup; dropping the future ends it, and leaves the rest to [`clean_up_backup`].
+/// Takes a backup. Dropping the future aborts it and leaves its files for [`clean_up_backup`].
 pub(crate) async fn take_backup(
     order: &BackupRequest,
     cancel: watch::Receiver<bool>,
@@ -485,14 +483,13 @@ pub(crate) async fn take_backup(
     }
 }
 
-/// Removes what an agent that was killed has left of a backup. The statement that it left in the server is ended
-/// first.
+/// Removes a killed agent's partial backup, after killing the statement that the agent left running.
 pub(crate) async fn clean_up_backup(
     mysql_client: &MysqlClient,
     to: &Path,
     meta: &Path,
 ) -> Result<(), String> {
-    // Without a server there is none.
+    // Opening a control connection kills such statements. A server that is down has none.
     if let Err(error) = mysql_client.control(FACTS).await {
         tracing::debug!(%error, "statements of an earlier agent were not looked for");
     }

@@ -1,4 +1,4 @@
-//! W4: whether a copy can be made here at all, and on the right disk.
+//! W4: disk checks for a rebuild: permissions, free space, and which disk holds the data.
 
 use super::{CopyPaths, blocking, work};
 use std::path::Path;
@@ -7,18 +7,18 @@ use xenon_mysql::{CopyError, Layout, MysqldOptions};
 use xenon_node::DiskSpace;
 
 impl CopyPaths {
-    /// What the copy has, as far as its data does not say it.
+    /// Returns the copy's GTID set, if its files do not record all of it.
     pub(crate) fn executed(&self) -> &GtidSet {
         &self.executed
     }
 
-    /// Where the data is that a copy has taken the place of; `None` when there was none.
+    /// Returns the location of the replaced data, if there was any.
     pub(crate) fn old_data(&self) -> Option<&Path> {
         self.swap.as_ref().filter(|_| self.had_data).map(xenon_mysql::Swap::old)
     }
 }
 
-/// Checks that the data folder can be replaced, and measures the free space for it. Changes nothing.
+/// Checks that the data directory can be replaced, and measures the free space. Changes nothing.
 pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace, String> {
     let options = options.clone();
     blocking(move || {
@@ -42,7 +42,7 @@ pub(crate) async fn outside_bytes(options: MysqldOptions) -> u64 {
     blocking(move || Ok(Layout::of(&options)?.outside_bytes())).await.unwrap_or(0)
 }
 
-/// The server serves: its data is on the right disk.
+/// Records which disk holds the data directory. Called while the server is running, which proves the disk right.
 pub(crate) async fn note_disk(options: MysqldOptions) {
     let noted = tokio::task::spawn_blocking(move || xenon_mysql::note_disk(&options)).await;
     if let Ok(Err(error)) = noted {
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    /// A node whose data folder lies beside others', as `/var/lib/mysql1` and `/var/lib/mysql2` do.
+    /// Creates a node whose data directory has siblings, like `/var/lib/mysql1` and `/var/lib/mysql2`.
     fn node(beside: &Path, name: &str) -> MysqldOptions {
         let data = beside.join(name);
         std::fs::create_dir(&data).expect("create");

@@ -1,4 +1,4 @@
-//! W4: copying by the stream of a backup tool, both ends: the tool's output through the agents' own channel (no SSH).
+//! W4: sends and receives a backup tool's output over the channel between agents, without SSH.
 
 use super::{ASK, COPY, CopyRequest, SCRATCH_MIB, Tell, blocking, logical, model, work};
 use std::path::Path;
@@ -18,23 +18,22 @@ use xenon_mysql::{
 use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, ToolSeen, server_name};
 
-/// From asking to the answer's head.
+/// Timeout for the response headers.
 const OPEN: Duration = Duration::from_secs(10);
-/// Longer than the donor waits for its own tool, so that its reason arrives.
+/// Longer than the donor's timeout for its tool, so that the donor's error arrives first.
 const IDLE: Duration = Duration::from_secs(90);
-/// How long the donor may take to know of everything that its copy has, and the pause between two questions.
+/// How long to poll the donor until its status includes the copy's position.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
-/// Between two progress reports of the copy.
 const TELL_EVERY: Duration = Duration::from_millis(200);
-/// The stream holds the data, and the log that was written meanwhile: so many times the data, and so much beside it,
-/// is more than any. The disk is looked after by its own limit.
+/// A stream holds the data and the log written during the copy. Its generous limit is this multiple of the data size,
+/// plus `STREAM_BESIDE`. A separate limit protects the disk.
 const STREAM_TIMES: u64 = 4;
 /// SQL text can be much larger than the compressed tables that it comes from.
 const LOGICAL_TIMES: u64 = 100;
 const STREAM_BESIDE: u64 = 64 << 30;
 
-/// How a copy by stream is asked for and received.
+/// The recipient's parameters for a streamed copy.
 #[derive(Debug, Clone)]
 pub(crate) struct StreamCopyRequest {
     pub(crate) client: Client,
@@ -46,11 +45,11 @@ pub(crate) struct StreamCopyRequest {
     pub(crate) memory: String,
     /// How much data the donor has.
     pub(crate) data_bytes: u64,
-    /// What the donor had executed before the copy began.
+    /// The donor's executed GTIDs before the copy began.
     pub(crate) executed: GtidSet,
 }
 
-/// As a donor: what is given to whom.
+/// The donor's parameters for a streamed copy.
 pub(crate) type ServeRequest = xenon_mysql::ServeRequest;
 
 pub(super) fn text(error: impl ToString) -> String {
@@ -66,7 +65,7 @@ fn tool_of(way: CopyMethod) -> Option<Tool> {
     }
 }
 
-/// Which tools are on this host.
+/// Finds the backup tools that are installed on this host.
 pub(crate) async fn tools(places: &KitPlaces) -> Vec<ToolSeen> {
     let find = |way, tool| async move {
         ToolSeen { way, found: find_kit(tool, places).await.map(|kit| kit.version) }
@@ -78,7 +77,7 @@ pub(crate) async fn tools(places: &KitPlaces) -> Vec<ToolSeen> {
     vec![xtrabackup, mariabackup]
 }
 
-/// Why this node's own programs cannot receive a CLONE.
+/// Returns why the local MySQL installation cannot receive a CLONE.
 pub(crate) async fn no_clone_here(options: &MysqldOptions) -> Option<String> {
     xenon_mysql::clone_missing(options).await
 }
@@ -104,7 +103,7 @@ pub(crate) async fn describe_for_streams(
     Ok(DonorFacts { data_bytes, no_clone, tools, logical: Some(no_logical.map_or(Ok(()), Err)), ..facts })
 }
 
-/// Into the work folder, unpacked and prepared. What is there of it when it fails is removed.
+/// Receives, unpacks and prepares the copy in the work directory. Removes a partial copy on failure.
 pub(super) async fn copy(order: &CopyRequest, stream: &StreamCopyRequest, tell: &Tell) -> Result<(), String> {
     let (_, work) = work::open_empty(&order.mysqld).await?;
     let limits = StreamLimits::default();
@@ -191,8 +190,8 @@ async fn prepare(
     xenon_mysql::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(text)
 }
 
-/// The prepared copy becomes a data folder: a server starts on it, and has what the tool says the copy has. Gives what
-/// of that its data does not say.
+/// Turns the prepared copy into a data directory, and starts a server on it to verify the position that the tool
+/// reported. Returns the full GTID set for MariaDB, whose files do not record it, and an empty set for MySQL.
 pub(super) async fn make_whole(
     order: &CopyRequest,
     stream: &StreamCopyRequest,
@@ -232,8 +231,8 @@ pub(super) async fn make_whole(
     }
 }
 
-/// What all servers had written when the copy was made: its own data says that of the last one only. The donor is asked
-/// until its answer is younger than the copy.
+/// Reconstructs the full GTID set of a MariaDB copy, whose own position covers only the last writer. Polls the donor
+/// until its status is at least as recent as the copy.
 async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Result<GtidSet, String> {
     let until = Instant::now() + STATUS_TIMEOUT;
     let mut later = GtidSet::new();
@@ -242,8 +241,8 @@ async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Resul
         let call = Call { version: PROTOCOL_VERSION, who, request: Request::Status };
         match stream.client.call(stream.from.as_str(), PATH_CALL, &call, OPEN).await {
             Ok(Reply::Ok(Response::Status(status))) => later = status.mysql.executed,
-            // It may be gone since. What it had before is known, and lacks something only if the primary has changed
-            // twice meanwhile.
+            // The donor may be gone. Its set from before the copy is enough, unless the primary has changed twice
+            // since.
             answer => tracing::warn!(?answer, donor = %stream.from, "the donor does not say what it has"),
         }
         tokio::time::sleep(STATUS_INTERVAL).await;
@@ -257,9 +256,9 @@ async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Resul
     }
 }
 
-/// Removes what an agent that was killed as a donor has left.
+/// Removes the temporary files of a served copy, such as those of a donor agent that was killed.
 pub(crate) async fn forget_given(meta: &Path) {
-    // The next copy that is given tries again.
+    // The next served copy retries the cleanup.
     if let Err(error) = xenon_mysql::forget_given(meta).await {
         tracing::warn!(%error, "temporary files of a served copy could not be removed");
     }
@@ -283,7 +282,7 @@ pub(crate) async fn give(
             Err(why)
         }
     };
-    // Its temporary files, which a tool that was ended has left, are in the way of nobody but the disk.
+    // A killed tool leaves temporary files, which waste disk space.
     forget_given(&order.parent).await;
     result
 }
@@ -299,7 +298,7 @@ async fn pump(
     loop {
         let piece = tokio::select! {
             piece = give.next() => piece.map_err(text)?,
-            // Else a tool that is silent for long would run on without a recipient.
+            // Without this branch, a silent tool would keep running after the recipient has left.
             () = writer.hung_up() => return Err("the recipient has hung up".to_owned()),
         };
         match piece {

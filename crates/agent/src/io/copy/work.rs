@@ -1,25 +1,24 @@
-//! W4: the folder in which a copy is made, and what is left of one that came to nothing, or of old data that was being
-//! removed.
+//! W4: manages a rebuild's work directory, and removes the leftovers of failed copies and interrupted deletions.
 
 use super::{blocking, model};
 use xenon_mysql::{CopyError, Layout, MysqldOptions, Scratch, WorkFolder, end_marked};
 
-/// Part of the folder's name.
+/// Part of the work directory's name.
 const WORK: &str = "xenon-rebuild";
-/// The name that an earlier version gave it, whosever data folders lay there.
+/// An earlier version used this one name for all data directories with the same parent.
 const SHARED: &str = ".xenon-rebuild";
 
-/// Makes it, or takes it as it was left. Blocking.
+/// Creates the work directory or opens the existing one. Blocking.
 pub(super) fn open(layout: &Layout) -> Result<WorkFolder, CopyError> {
     WorkFolder::open(layout.beside(), &layout.own_name(WORK), &model(layout).0)
 }
 
-/// Checks that nothing else has its name. Blocking.
+/// Checks that no unrelated file has the work directory's name. Blocking.
 pub(super) fn check_name(layout: &Layout) -> Result<(), CopyError> {
     WorkFolder::check_name(layout.beside(), &layout.own_name(WORK))
 }
 
-/// Makes it, with nothing in it of an earlier try, or of an agent that was killed.
+/// Opens the work directory, and clears the processes and files of earlier attempts.
 pub(super) async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkFolder), String> {
     let options = options.clone();
     let (layout, work) = blocking(move || {
@@ -30,7 +29,7 @@ pub(super) async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkF
     .await?;
     end(&work).await?;
     clear(&work).await?;
-    // It takes room, and is in the way of nothing else.
+    // These leftovers only waste space, so a failure is not fatal.
     if let Err(error) = remove_rest(&layout).await {
         tracing::warn!(error, "leftovers of an earlier rebuild beside the data folder could not be removed");
     }
@@ -42,7 +41,7 @@ pub(super) async fn clear(work: &WorkFolder) -> Result<(), String> {
     blocking(move || ["data", "scratch-data"].iter().try_for_each(|name| work.clear(name))).await
 }
 
-/// Ends what works there, and removes it with all else that rebuilds have left.
+/// Kills the processes in the work directory, then removes it and all other leftovers of rebuilds.
 pub(super) async fn remove(options: &MysqldOptions) -> Result<(), String> {
     let options = options.clone();
     let (layout, work) = blocking(move || {
@@ -58,7 +57,7 @@ pub(super) async fn remove(options: &MysqldOptions) -> Result<(), String> {
     remove_rest(&layout).await
 }
 
-/// Old data that was being removed, and the work folder of an earlier version.
+/// Removes partly deleted old data and an earlier version's work directory.
 async fn remove_rest(layout: &Layout) -> Result<(), String> {
     let layout = layout.clone();
     let shared = blocking(move || {
@@ -76,7 +75,7 @@ pub(super) async fn end(work: &WorkFolder) -> Result<(), String> {
     Scratch::end_stale(work.path()).await.map(drop).map_err(|error| error.to_string())
 }
 
-/// What an earlier version has left, where it cannot be another node's. Blocking.
+/// Finds an earlier version's work directory, unless it could belong to another node. Blocking.
 fn shared(layout: &Layout) -> Option<WorkFolder> {
     WorkFolder::find(layout.beside(), SHARED).filter(|_| !layout.inside && layout.is_alone())
 }

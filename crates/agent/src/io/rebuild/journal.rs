@@ -1,4 +1,4 @@
-//! The journal of a rebuild, on disk before each phase begins.
+//! Stores the rebuild journal, which is made durable before each phase begins.
 
 use crate::io::copy::CopyPaths;
 use serde::{Deserialize, Serialize};
@@ -9,12 +9,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use xenon_plan::rebuild::Journal;
 
-/// In the agent's own folder.
+/// The journal's name in `raft.meta-datadir`.
 const FILE: &str = "rebuild.json";
-/// How long writing it may take.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What is durable of a rebuild: what it is, and where its folders are.
+/// The content of the journal file: the rebuild's state and its directories.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Kept {
     pub(crate) journal: Journal,
@@ -26,8 +25,7 @@ pub(super) fn file(folder: &Path) -> PathBuf {
     folder.join(FILE)
 }
 
-/// `None` when there is none, or none that is understood: then a half copy beside the data folder is all that is left
-/// of that rebuild, and the next one removes it.
+/// Returns `None` if the journal is missing or unreadable. The next rebuild then removes any partial copy.
 pub(crate) fn load(folder: &Path) -> Option<Kept> {
     let file = file(folder);
     let text = std::fs::read(&file).ok()?;
@@ -40,7 +38,7 @@ pub(crate) fn load(folder: &Path) -> Option<Kept> {
     }
 }
 
-/// Whole or not at all, and on disk when it returns.
+/// Replaces the journal atomically and durably.
 pub(super) async fn save(file: &Path, kept: Kept) -> Result<(), String> {
     let text = serde_json::to_vec_pretty(&kept).map_err(|error| error.to_string())?;
     let path = file.to_owned();

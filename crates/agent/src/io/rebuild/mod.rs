@@ -25,12 +25,12 @@ use xenon_node::{
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::Phase;
 
-/// How long one statement may take that makes a copy a server of its own.
+/// Timeout for each statement that detaches the copy from its donor.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Reports of a phase that wait to be passed on.
+/// Capacity of the progress queue.
 const QUEUE: usize = 16;
 
-/// Where the folders of the rebuild are that began then, milliseconds since 1970.
+/// A rebuild's start time (Unix milliseconds), which identifies it, and its directories.
 type Known = Arc<Mutex<(u64, CopyPaths)>>;
 
 pub(crate) struct Rebuild {
@@ -40,7 +40,7 @@ pub(crate) struct Rebuild {
 }
 
 impl Rebuild {
-    /// With what an earlier agent has left.
+    /// `kept` is the journal that an earlier agent left.
     pub(crate) fn new(kept: Option<&Kept>) -> Rebuild {
         let places = kept.map(|kept| (kept.journal.started_unix_ms, kept.places.clone()));
         Rebuild { places: Arc::new(Mutex::new(places.unwrap_or_default())), task: None }
@@ -58,7 +58,7 @@ impl Rebuild {
                     Some(told) = told.recv() => report(PhaseOutcome::Told(told)).await,
                 }
             };
-            // Its last reports come before its end.
+            // Deliver the remaining progress reports before the result.
             while let Ok(told) = told.try_recv() {
                 report(PhaseOutcome::Told(told)).await;
             }
@@ -107,14 +107,14 @@ async fn carry_out(
         Work::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await),
         Work::Settle => {
             let wanted = order.journal.donor.map(|donor| donor.executed).unwrap_or_default();
-            // A backup says what it has.
+            // For a restore, `wanted` is the backup's own GTID set.
             let has = Some(for_copy.places.executed()).filter(|has| !has.is_empty()).unwrap_or(&wanted);
             PhaseOutcome::Settled(settle(&context.mysql_client, &wanted, has).await)
         }
         Work::PutBack => PhaseOutcome::PutBack(copy::put_back(&for_copy).await),
         Work::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await),
         Work::GiveUp => {
-            // First: removing may take long, and an agent that is killed meanwhile is not to go on with it.
+            // Save first: removal can be slow, and an agent that is killed meanwhile must not resume the rebuild.
             let noted = journal::save(&file, kept).await;
             // Only an incomplete copy can be left; the next rebuild removes it, too.
             if let Err(error) = copy::give_up(&for_copy).await {
@@ -178,10 +178,10 @@ fn stream_order(context: &Context, order: &PhaseRequest) -> Option<StreamCopyReq
     })
 }
 
-/// The copy must have what the donor had; and what the donor followed, with relay logs that are not here, is
-/// forgotten: else replication does not start at all (error 1872, seen on 9.7.4). Not where this node has followed
-/// with the copy before, and its agent could not note that: what it has received since stays (S3). `has`: all that the
-/// copy has, which the data of MariaDB does not say.
+/// Checks that the copy has the donor's transactions (`wanted`), and resets the replication state inherited from the
+/// donor. That state names missing relay logs, so replication would fail with error 1872 (seen on 9.7.4).
+/// Skips the reset if this node has already replicated onto the copy without the agent recording it, because received
+/// transactions must be kept (S3). `has` is the copy's full GTID set, which MariaDB's files do not record.
 async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> Result<(), String> {
     let settled = async {
         let state = mysql_client.observe(STATEMENT_TIMEOUT).await?;
@@ -209,7 +209,7 @@ async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> 
     ))
 }
 
-/// What a rebuild would do. Changes nothing.
+/// Replies with the plan of a rebuild, without changing anything.
 pub(super) async fn dry_run(context: Arc<Context>, order: Box<CheckRequest>, caller: Caller) {
     let answer = match admission::admit(&RealHost::new(&context, order.data_dir.clone()), *order).await {
         Ok(checked) => Reply::Ok(Response::Done { message: in_words(&checked) }),
@@ -232,7 +232,7 @@ fn in_words(checked: &Checked) -> String {
     text
 }
 
-/// Another agent wants to copy this node's data.
+/// Answers an agent that is considering this node as its donor.
 pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, caller: Caller) {
     let DonorRequest { facts, data_dir, streams } = order;
     if let Some(refusal) =
@@ -257,7 +257,7 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
     context.answer(caller, answer).await;
 }
 
-/// A copy of the data here, by stream.
+/// A request to stream this node's data to another member.
 pub(super) struct Donation {
     pub(super) to: NodeId,
     pub(super) method: CopyMethod,

@@ -6,8 +6,8 @@ use xenon_api::{BlockCause, BlockedRepair};
 use xenon_node::{CheckRequest, Checked, Host, admission};
 use xenon_plan::rebuild::{CopyMethod, Donor};
 
-/// Checks all that can be checked before a restore, and changes nothing. `cluster`: this node's data and
-/// acknowledgements count there.
+/// Checks the preconditions of a restore without changing anything. `cluster` is set if a cluster relies on this node's
+/// data and acknowledgements.
 pub(super) async fn check(
     host: &impl Host,
     order: &copy::CopyRequest,

@@ -1,4 +1,4 @@
-//! What is kept on disk, and what becomes of a disk that takes nothing.
+//! Tests the storage of events and reports, including full and hung disks.
 
 use super::*;
 use crate::storage::reports::tests::report;
@@ -152,7 +152,7 @@ fn the_oldest_reports_go_when_there_are_too_many() {
     for number in 0..REPORTS + 7 {
         report.head.id = id(number);
         if number < REPORTS {
-            // As an earlier agent has left them.
+            // Simulate the files of an earlier agent.
             let bytes = serde_json::to_vec(&report).unwrap();
             std::fs::write(reports.join(format!("{}.json", id(number))), bytes).unwrap();
         } else {

@@ -42,7 +42,7 @@ async fn s1_what_was_saved_is_read_again() {
         let folder = tempfile::tempdir().unwrap();
         let terms: Vec<u64> = (1..=count).collect();
         assert_eq!(save_and_reopen(folder.path(), &terms).await, Some(record(count)));
-        // And once more, over what was there.
+        // Save again over the existing file.
         assert_eq!(save_and_reopen(folder.path(), &[count + 1]).await, Some(record(count + 1)));
     }
 }
@@ -72,7 +72,7 @@ async fn s2_any_one_damaged_slot_loses_nothing_and_is_mended() {
     }
 }
 
-/// A save that is cut short at any sector of either slot, in any order: the record before it is read, or the new one.
+/// Interrupts a save at every sector of either slot, in any order. Reading must return the old or the new record.
 #[tokio::test]
 async fn s1_a_save_cut_short_leaves_the_one_before_it() {
     const SECTOR: usize = 32;
@@ -101,7 +101,7 @@ async fn s1_a_save_cut_short_leaves_the_one_before_it() {
                         read == before || read == Some(record(seq)),
                         "{saved}, {torn}, {other}: {read:?}"
                     );
-                    // And what was read is what is read again, after the next save, too.
+                    // The result is stable across reopening, and the next save works.
                     assert_eq!(reopen(folder.path()).unwrap(), read);
                     assert_eq!(save_and_reopen(folder.path(), &[9]).await, Some(record(9)));
                 }
@@ -136,7 +136,7 @@ async fn s2_damage_that_no_crash_leaves_stops_the_agent() {
     }
 }
 
-/// What agents of one pair have left.
+/// Covers the format of agents before 0.1.
 #[tokio::test]
 async fn a_file_of_one_pair_is_taken_over() {
     for (saved, torn) in [(1, None), (2, None), (7, Some(0)), (8, Some(1))] {
@@ -154,7 +154,7 @@ async fn a_file_of_one_pair_is_taken_over() {
             damage(folder.path(), number, 30);
         }
         assert_eq!(reopen(folder.path()).unwrap(), Some(record(saved)));
-        // Whoever looks at one pair alone finds nothing older than that, in a format that it refuses.
+        // An old agent must find no stale record, only a format that it rejects.
         for number in 0..4 {
             let file = File::open(folder.path().join(FILE)).unwrap();
             let found = read_slot(&file, Path::new("record"), number).unwrap();
