@@ -26,7 +26,7 @@ impl Alarm {
     }
 
     /// Waits until `at`. The wait can be cancelled and resumed at no cost.
-    pub(crate) async fn ring_at(&mut self, at: Instant) {
+    pub(crate) async fn wait_until(&mut self, at: Instant) {
         if self.wait(at).await.is_err() {
             tokio::time::sleep_until(at.into()).await;
         }
@@ -55,7 +55,7 @@ impl Alarm {
 }
 
 /// Returns the next multiple of `period` after `first`. Timers with the same `first` share wake-ups where possible.
-pub(crate) fn next_beat(first: Instant, period: Duration, now: Instant) -> Instant {
+pub(crate) fn next_tick(first: Instant, period: Duration, now: Instant) -> Instant {
     let since_last = now.saturating_duration_since(first).as_nanos() % period.as_nanos().max(1);
     now + period - Duration::from_nanos(u64::try_from(since_last).unwrap_or(0))
 }
@@ -69,7 +69,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(20);
 
     #[tokio::test]
-    async fn it_rings_each_time_and_never_early() {
+    async fn fires_every_time_and_never_early() {
         let mut alarm = Alarm::new().unwrap();
         let began = Instant::now();
         for at in [began, began, began + 5 * MS, began + 5 * MS, began + 9 * MS, began] {
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wait_that_was_given_up_neither_ends_nor_delays_the_next() {
+    async fn cancelled_wait_does_not_affect_the_next() {
         let mut alarm = Alarm::new().unwrap();
         for given_up in [MS, 10 * LONG] {
             let _ = futures_util::FutureExt::now_or_never(alarm.wait(Instant::now() + given_up));
@@ -93,10 +93,10 @@ mod tests {
     }
 
     #[test]
-    fn beats_that_were_missed_are_left_out() {
+    fn skips_missed_ticks() {
         let first = Instant::now();
         for (now, next) in [(0, 250), (1, 250), (249, 250), (250, 500), (1_100, 1_250)] {
-            assert_eq!(next_beat(first, 250 * MS, first + now * MS), first + next * MS, "{now}");
+            assert_eq!(next_tick(first, 250 * MS, first + now * MS), first + next * MS, "{now}");
         }
     }
 }

@@ -116,7 +116,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         Some(record) => record,
         None => first_record(&config, &id, &mut store, &events).await?,
     };
-    is_known(&config, &id, &record)?;
+    check_endpoint(&config, &id, &record)?;
     let former_endpoint = crate::storage::endpoint::former(folder, &id, &record);
     let (inputs, inbox) = mpsc::channel(INBOX);
     webhook::start(&config, inputs.clone(), &events);
@@ -166,7 +166,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let mysqld = found.map(|mysqld| process.watch(mysqld, &context));
     let observe =
         if witness { Arc::default() } else { observer::spawn(mysql_client, times, inputs.clone())? };
-    let (left, dead, rebuild) = left_over(folder, &events).await;
+    let (left, dead, rebuild) = load_previous_state(folder, &events).await;
     // Calls to one node are serialized, so the HTTP API gets its own client and cannot delay heartbeats. The client
     // connects on demand.
     let options = ClientOptions { max_idle_per_peer: 1, ..ClientOptions::default() };
@@ -217,7 +217,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
 
 /// Rejects a member's config whose `server.endpoint` key is missing or misspelled. With the default endpoint, the node
 /// would conclude that it was removed from the cluster, and fence its server.
-fn is_known(config: &Config, id: &NodeId, record: &Record) -> anyhow::Result<()> {
+fn check_endpoint(config: &Config, id: &NodeId, record: &Record) -> anyhow::Result<()> {
     let members = record.config.iter().flat_map(|config| config.members.keys());
     if config.server.endpoint != Endpoint::default() || members.clone().next().is_none() {
         return Ok(());
@@ -232,7 +232,7 @@ fn is_known(config: &Config, id: &NodeId, record: &Record) -> anyhow::Result<()>
 }
 
 /// Loads the state files and unfinished work of the previous agent.
-async fn left_over(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadServer, Rebuild) {
+async fn load_previous_state(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadServer, Rebuild) {
     let mut told = Vec::new();
     let rewind = Rewind::load(folder).unwrap_or_else(|error| {
         // Each step of a rewind is safe on its own, so it can be left unfinished.
@@ -263,7 +263,7 @@ async fn left_over(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadSe
         pause_end: notes::read(folder, NoteFile::PauseEnd),
         rewind: rewind.as_ref().map(|rewind| binlog::known(rewind, (0, 0))),
         rebuild: left,
-        backup: backup::left_in(folder),
+        backup: backup::interrupted_backup(folder),
         last_promotion: events.last_promotion(),
         told,
     };
@@ -303,7 +303,7 @@ mod tests {
     use xenon_election::{GroupConfig, Member};
 
     #[test]
-    fn a_node_without_its_name_is_not_taken_for_one_that_was_removed() {
+    fn member_without_configured_endpoint_does_not_start() {
         let mut config = Config::default();
         let id = NodeId::new(config.server.endpoint.to_string());
         let with = |name: &str| Record {
@@ -317,11 +317,13 @@ mod tests {
             }),
             ..Record::default()
         };
-        is_known(&config, &id, &Record::default()).expect("its first start");
-        is_known(&config, &id, &with("127.0.0.1:8080")).expect("that is its name");
-        let error = is_known(&config, &id, &with("10.0.0.1:8801")).expect_err("whoever it is").to_string();
+        check_endpoint(&config, &id, &Record::default()).expect("its first start");
+        check_endpoint(&config, &id, &with("127.0.0.1:8080")).expect("that is its name");
+        let error =
+            check_endpoint(&config, &id, &with("10.0.0.1:8801")).expect_err("whoever it is").to_string();
         assert!(error.contains("server.endpoint") && error.contains("10.0.0.1:8801"), "{error}");
         config.server.endpoint = "10.0.0.2:8801".parse().expect("an endpoint");
-        is_known(&config, &NodeId::new("10.0.0.2:8801"), &with("10.0.0.1:8801")).expect("it was removed");
+        check_endpoint(&config, &NodeId::new("10.0.0.2:8801"), &with("10.0.0.1:8801"))
+            .expect("it was removed");
     }
 }

@@ -4,7 +4,7 @@
 use crate::alarm::Alarm;
 use crate::callers::Callers;
 use crate::clients::ClientPorts;
-use crate::http::Outlet;
+use crate::http::ApiHandle;
 use crate::input::Input;
 use crate::io::{Io, drain, sessions};
 use crate::metrics::Measured;
@@ -36,7 +36,7 @@ pub(crate) struct Driver {
     pub(crate) io: Io,
     pub(crate) supervisor: Supervisor,
     /// Where the HTTP API reads this node's state; `None` when it is off.
-    pub(crate) http: Option<Outlet>,
+    pub(crate) http: Option<ApiHandle>,
     /// The ports for clients; `None` without any.
     pub(crate) clients: Option<ClientPorts>,
     /// The reason why the agent's port is not listening, if it is not.
@@ -56,7 +56,7 @@ impl Driver {
                 self.node.wake_at(),
                 self.io.address.wake_at(),
                 self.supervisor.wake_at(),
-                self.http.as_ref().map(Outlet::wake_at),
+                self.http.as_ref().map(ApiHandle::wake_at),
             ];
             let wake = wake.into_iter().flatten().min();
             let wake = wake.unwrap_or_else(|| Instant::now() + Duration::from_secs(3600));
@@ -66,7 +66,7 @@ impl Driver {
                     Some(input) => self.on_input(input).await,
                     None => break,
                 },
-                () = alarm.ring_at(wake) => self.tell(xenon_node::Input::Wake).await,
+                () = alarm.wait_until(wake) => self.step(xenon_node::Input::Wake).await,
             }
         }
         self.supervisor.stopping();
@@ -82,39 +82,39 @@ impl Driver {
     }
 
     async fn on_input(&mut self, input: Input) {
-        use xenon_node::Input as Told;
+        use xenon_node::Input as NodeInput;
         match input {
-            Input::Node(Told::Left(caller)) => {
+            Input::Node(NodeInput::Left(caller)) => {
                 self.callers.on_left(caller);
-                self.tell(Told::Left(caller)).await;
+                self.step(NodeInput::Left(caller)).await;
             }
-            Input::Node(input) => self.tell(input).await,
+            Input::Node(input) => self.step(input).await,
             Input::Call { call, reply } => {
                 let Some((call, reply)) = self.answer_from_events(call, reply) else { return };
                 let caller = self.callers.on_call(&call, reply, &self.inputs);
-                self.tell(Told::Call(Box::new(call), caller)).await;
+                self.step(NodeInput::Call(Box::new(call), caller)).await;
             }
             Input::Stream { request, reply } => {
                 let caller = self.callers.on_stream(reply);
-                self.tell(Told::Stream(Box::new(request), caller)).await;
+                self.step(NodeInput::Stream(Box::new(request), caller)).await;
             }
             Input::Measure { reply } => {
-                self.tell(Told::Wake).await;
+                self.step(NodeInput::Wake).await;
                 // The caller may have disconnected.
                 let _ = reply.send(Box::new(self.measured()));
             }
             Input::Mysqld(mysqld) => {
                 let known = self.io.process.watch(*mysqld, &self.io.context);
-                self.tell(Told::Started(known)).await;
+                self.step(NodeInput::Started(known)).await;
             }
             Input::Probed { began, probe, detail } => {
                 // This check reads /proc, and matters only for a refused connection.
                 let ending = probe == Probe::Refused && self.io.process.is_ending();
-                self.tell(Told::Probed { began, probe, detail, ending }).await;
+                self.step(NodeInput::Probed { began, probe, detail, ending }).await;
             }
-            Input::Address(news) => {
-                for news in self.io.address.on_news(*news) {
-                    self.tell(Told::Address(Box::new(news))).await;
+            Input::Address(event) => {
+                for event in self.io.address.on_event(*event) {
+                    self.step(NodeInput::Address(Box::new(event))).await;
                 }
             }
         }
@@ -151,10 +151,10 @@ impl Driver {
     }
 
     /// Passes one input to the node, executes the resulting actions, and publishes the new state.
-    async fn tell(&mut self, input: xenon_node::Input) {
+    async fn step(&mut self, input: xenon_node::Input) {
         self.node.note_outside(Outside {
             not_kept: self.events.event_store().not_kept(),
-            http: self.http.as_ref().and_then(Outlet::warning),
+            http: self.http.as_ref().and_then(ApiHandle::warning),
             not_reached: self.not_reached.borrow().clone(),
             former_endpoint: self.former_endpoint.clone(),
         });
@@ -165,13 +165,13 @@ impl Driver {
         }
         self.node.handle(Instant::now(), unix_ms(), input);
         self.carry_out_all().await;
-        for news in self.io.address.tend() {
-            let news = xenon_node::Input::Address(Box::new(news));
-            self.node.handle(Instant::now(), unix_ms(), news);
+        for event in self.io.address.tend() {
+            let event = xenon_node::Input::Address(Box::new(event));
+            self.node.handle(Instant::now(), unix_ms(), event);
             self.carry_out_all().await;
         }
-        if self.supervisor.is_there() {
-            self.supervisor.on_lock(self.node.one_line());
+        if self.supervisor.is_connected() {
+            self.supervisor.update(self.node.one_line());
         }
         if let Some(http) = &mut self.http {
             http.publish(&self.node.checks());
@@ -223,7 +223,7 @@ impl Driver {
 
     async fn write_note(&mut self, note: xenon_node::Note) {
         if note.answer.is_none() && !note.is_awaited {
-            return self.notes.give(note.file, note.text, None);
+            return self.notes.enqueue(note.file, note.text, None);
         }
         let written = self.notes.write(note.file, note.text);
         if let Some((caller, message, if_not)) = note.answer {
@@ -252,7 +252,7 @@ impl Driver {
             started_unix_ms: self.events.started_unix_ms(),
             witness: self.io.context.config.raft.witness,
             clients: self.clients.as_ref().map(ClientPorts::counts),
-            wrong_logins: self.http.as_ref().map_or(0, Outlet::wrong_logins),
+            wrong_logins: self.http.as_ref().map_or(0, ApiHandle::wrong_logins),
         }
     }
 }

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn every_member_makes_the_same_cluster_of_it() {
+    fn all_members_derive_the_same_cluster() {
         let a = r#"{"ViewID":5,"EpochID":2,"Peers":["10.0.0.1:8801","10.0.0.2:8801"],"IdlePeers":["10.0.0.3:8801"]}"#;
         let b = r#"{"Peers":["10.0.0.2:8801","10.0.0.1:8801"],"IdlePeers":["10.0.0.3:8801"]}"#;
         let (first, second) = (read(a, "10.0.0.1:8801").unwrap(), read(b, "10.0.0.2:8801").unwrap());

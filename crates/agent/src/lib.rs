@@ -195,7 +195,7 @@ mod tests {
 
     /// The simulator's scenarios show that an idle node never votes or leads.
     #[test]
-    fn the_go_tools_roles_say_only_who_follows_for_ever() {
+    fn only_the_idle_role_has_an_effect() {
         for (word, follows_for_ever) in
             [("LEADER", false), ("follower", false), ("IDLE", true), ("idle", true)]
         {

@@ -15,9 +15,9 @@ use xenon_config::{LogFormat, LogLevel};
 /// Lines that may wait for the disk; further ones are dropped and counted.
 const QUEUE: usize = 4096;
 /// An idle writer sleeps this long to let a batch accumulate.
-const REST: Duration = Duration::from_millis(10);
+const BATCH_DELAY: Duration = Duration::from_millis(10);
 /// How long the agent waits for pending lines when it exits.
-const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Starts logging. Drop the returned guard last: it waits briefly for pending lines.
 pub(crate) fn start(level: LogLevel, format: LogFormat) -> Flush {
@@ -58,16 +58,16 @@ enum Line {
 
 /// Receives the next item, sleeping first if the queue is empty. Lines come in bursts, and waking the writer for each
 /// would cost the event loop more than producing the line.
-pub(crate) fn in_bursts<T>(queue: &Receiver<T>, longest: Duration) -> Result<T, RecvTimeoutError> {
+pub(crate) fn recv_batched<T>(queue: &Receiver<T>, longest: Duration) -> Result<T, RecvTimeoutError> {
     queue.try_recv().or_else(|_| {
-        std::thread::sleep(REST);
+        std::thread::sleep(BATCH_DELAY);
         queue.recv_timeout(longest)
     })
 }
 
 fn write_lines(queue: &Receiver<Line>, lost: &AtomicU64) {
     let mut stderr = io::stderr();
-    while let Ok(line) = in_bursts(queue, Duration::MAX) {
+    while let Ok(line) = recv_batched(queue, Duration::MAX) {
         match line {
             // A log that cannot be written cannot report that either.
             Line::Text(text) => drop(stderr.write_all(&text)),
@@ -118,7 +118,7 @@ impl Drop for Flush {
     fn drop(&mut self) {
         let (done, written) = sync_channel(1);
         if self.0.try_send(Line::Flush(done)).is_ok() {
-            let _ = written.recv_timeout(LAST_LINES_TIMEOUT);
+            let _ = written.recv_timeout(FLUSH_TIMEOUT);
         }
     }
 }

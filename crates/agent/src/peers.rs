@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_a_call_comes_from_is_said_once() {
+    fn appends_caller_address_once() {
         let from = "10.0.0.9".parse().unwrap();
         for (who, told) in [
             ("root@db1", "root@db1 (10.0.0.9)"),

@@ -61,29 +61,29 @@ impl fmt::Display for Obstacle {
 
 /// How the configured endpoint relates to the stored member list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Known {
+enum Membership {
     /// The endpoint is a member, so it has resolved to this host before.
     Member,
     /// The node belongs to no cluster.
     Fresh,
     /// The endpoint is not a member. If the agent started, it would conclude that its node was removed.
-    Otherwise,
+    NotListed,
 }
 
-impl Known {
-    fn of(id: &NodeId, record: &Record) -> Known {
+impl Membership {
+    fn of(id: &NodeId, record: &Record) -> Membership {
         match &record.config {
-            Some(config) if config.members.contains_key(id) => Known::Member,
-            Some(config) if !config.members.is_empty() => Known::Otherwise,
-            _ => Known::Fresh,
+            Some(config) if config.members.contains_key(id) => Membership::Member,
+            Some(config) if !config.members.is_empty() => Membership::NotListed,
+            _ => Membership::Fresh,
         }
     }
 
     /// Returns whether the obstacle may be temporary and the agent can safely run meanwhile.
     fn may_wait(self, obstacle: &Obstacle) -> bool {
         match obstacle {
-            Obstacle::Name(_) => self != Known::Otherwise,
-            Obstacle::Address(BindError::AddressNotHere { .. }) => self == Known::Member,
+            Obstacle::Name(_) => self != Membership::NotListed,
+            Obstacle::Address(BindError::AddressNotHere { .. }) => self == Membership::Member,
             Obstacle::Address(_) => false,
         }
     }
@@ -114,15 +114,16 @@ impl Port {
                 START_TIMEOUT.as_millis()
             )),
         };
-        let known = Known::of(id, record);
+        let known = Membership::of(id, record);
         if !known.may_wait(&obstacle) {
-            if known == Known::Otherwise {
+            if known == Membership::NotListed {
                 bail!("{obstacle}. No member of this node's cluster is {id}");
             }
             return Err(anyhow!("{obstacle}"));
         }
-        let (told, warning) = watch::channel(None);
-        let server = Listening::Later(tokio::spawn(listener.open_later(obstacle, told, events.clone())));
+        let (warning_tx, warning) = watch::channel(None);
+        let server =
+            Listening::Later(tokio::spawn(listener.open_later(obstacle, warning_tx, events.clone())));
         Ok(Port { server, warning })
     }
 
@@ -180,7 +181,7 @@ impl Listener {
     async fn open_later(
         self,
         mut obstacle: Obstacle,
-        told: watch::Sender<Option<String>>,
+        warning_tx: watch::Sender<Option<String>>,
         events: Events,
     ) -> Server {
         let mut lookups = JoinSet::new();
@@ -193,7 +194,7 @@ impl Listener {
             if logged.replace(kind) != Some(kind) {
                 events.push(EventKind::Warning, format!("{text}. It is tried every second"));
             }
-            told.send_replace(Some(text));
+            warning_tx.send_replace(Some(text));
             let found = loop {
                 tokio::select! {
                     Some(found) = lookups.join_next() => break found,
@@ -210,7 +211,7 @@ impl Listener {
                         EventKind::Agent,
                         format!("listens at {}: others reach it now", server.local_addr()),
                     );
-                    told.send_replace(None);
+                    warning_tx.send_replace(None);
                     return server;
                 }
                 Err(other) => obstacle = other,
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_by_itself_is_waited_for() {
+    fn waits_only_for_temporary_obstacles() {
         let id = NodeId::new("db1:8801");
         let address: SocketAddr = "192.0.2.1:8801".parse().expect("an address");
         let name = Obstacle::Name("it is unknown".to_owned());
@@ -248,7 +249,7 @@ mod tests {
             (member("db1:8801"), [true, true, false]),
             (member("db2:8801"), [false, false, false]),
         ] {
-            let known = Known::of(&id, &record);
+            let known = Membership::of(&id, &record);
             assert_eq!([&name, &away, &taken].map(|obstacle| known.may_wait(obstacle)), waits, "{known:?}");
         }
     }

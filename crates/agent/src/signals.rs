@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nohup_leaves_behind() {
+    fn detects_ignored_sighup() {
         assert!(ignores_hangup("Name:\txenon\nSigIgn:\t0000000000001001\n"));
         assert!(!ignores_hangup("Name:\txenon\nSigIgn:\t0000000000001000\n"));
         assert!(!ignores_hangup(""));

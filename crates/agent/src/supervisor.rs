@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
 
-const LINE: usize = 200;
+const STATUS_CHARS_MAX: usize = 200;
 
 /// The service manager that started this agent, if one did.
 #[derive(Debug, Default)]
@@ -67,18 +67,19 @@ impl Supervisor {
     /// One line for `systemctl status`, sent when it has changed.
     fn status(&mut self, line: String) {
         if self.told != line {
-            let shown: String = line.chars().filter(|letter| !letter.is_control()).take(LINE).collect();
+            let shown: String =
+                line.chars().filter(|letter| !letter.is_control()).take(STATUS_CHARS_MAX).collect();
             self.send(&format!("STATUS={shown}"));
             self.told = line;
         }
     }
 
-    pub(crate) fn is_there(&self) -> bool {
+    pub(crate) fn is_connected(&self) -> bool {
         self.socket.is_some()
     }
 
     /// Pings the watchdog and updates the status. The event loop calls this after every iteration.
-    pub(crate) fn on_lock(&mut self, line: String) {
+    pub(crate) fn update(&mut self, line: String) {
         self.ping(Instant::now());
         self.status(line);
     }
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_of_life_come_at_half_of_the_bound() {
+    fn pings_at_half_the_watchdog_timeout() {
         let (fake, mut supervisor) = Fake::new(Some(Duration::from_secs(10)));
         assert_eq!(supervisor.wake_at(), None, "nothing is due before it is ready");
         let before = Instant::now();
@@ -155,19 +156,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_status_is_told_once_and_is_one_line() {
+    async fn sends_status_once_as_one_line() {
         let (fake, mut supervisor) = Fake::new(None);
         supervisor.status("LEADER\nREADY=1".to_owned());
         supervisor.status("LEADER\nREADY=1".to_owned());
         assert_eq!(fake.heard(), ["STATUS=LEADERREADY=1"]);
         supervisor.status("ä".repeat(5000));
-        assert_eq!(fake.heard()[0].chars().count(), "STATUS=".len() + LINE);
+        assert_eq!(fake.heard()[0].chars().count(), "STATUS=".len() + STATUS_CHARS_MAX);
         supervisor.ready();
         assert_eq!(supervisor.wake_at(), None, "nobody wants signs of life");
     }
 
     #[tokio::test]
-    async fn a_manager_that_does_not_read_stops_nobody() {
+    async fn unread_socket_does_not_block() {
         let (_fake, mut supervisor) = Fake::new(None);
         for number in 0..100_000 {
             supervisor.status(format!("{number}"));

@@ -62,14 +62,14 @@ pub(super) async fn create(context: &Context, turns: &Semaphore, account: NewAcc
             }
         }
     };
-    let Some(password) = checked(&password) else { return bad_password() };
+    let Some(password) = valid_password(&password) else { return bad_password() };
     let change =
         context.mysql_client.create_account(&user, &host, &password, require_tls, &rights, QUERY_TIMEOUT);
-    make(context, turns, Change::Make, (&user, &host), change).await
+    apply_change(context, turns, Change::Make, (&user, &host), change).await
 }
 
 pub(super) async fn remove(context: &Context, turns: &Semaphore, user: String, host: String) -> Reply {
-    make(
+    apply_change(
         context,
         turns,
         Change::Drop,
@@ -86,13 +86,13 @@ pub(super) async fn change_password(
     host: String,
     password: &Password,
 ) -> Reply {
-    let Some(password) = checked(password) else { return bad_password() };
+    let Some(password) = valid_password(password) else { return bad_password() };
     let change = context.mysql_client.change_password(&user, &host, &password, QUERY_TIMEOUT);
-    make(context, turns, Change::Password, (&user, &host), change).await
+    apply_change(context, turns, Change::Password, (&user, &host), change).await
 }
 
 /// Makes the change, unless the account is protected or too many changes are under way.
-async fn make(
+async fn apply_change(
     context: &Context,
     turns: &Semaphore,
     what: Change,
@@ -151,7 +151,7 @@ fn protected(config: &Config, what: Change, user: &str, host: &str) -> Option<Re
     None
 }
 
-fn checked(password: &Password) -> Option<Secret> {
+fn valid_password(password: &Password) -> Option<Secret> {
     let text = password.expose();
     let is_usable = !text.is_empty() && text.len() <= 256 && !text.chars().any(char::is_control);
     is_usable.then(|| Secret::from(text))
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_agents_own_accounts_are_left_alone_however_they_are_written() {
+    fn protects_agent_accounts_in_any_spelling() {
         let mut config = Config::default();
         config.mysql.admin = "root".to_owned();
         config.replication.user = "repl".to_owned();

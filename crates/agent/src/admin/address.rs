@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_standby_that_could_not_take_it_is_an_error_before_it_leads() {
+    fn reports_replica_that_cannot_take_the_address() {
         let service = Service { ip: "fd00::100".parse().unwrap(), prefix: 64 };
         let nowhere = Err(NoLink::Unknown { service });
         let mut found = Findings::default();

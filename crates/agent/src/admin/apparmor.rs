@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 /// The packaged profile on Debian and Ubuntu. `LOCAL` holds the host's additions.
 pub(super) const PROFILE: &str = "/etc/apparmor.d/usr.sbin.mysqld";
 pub(super) const LOCAL: &str = "/etc/apparmor.d/local/usr.sbin.mysqld";
-const LINES: usize = 10_000;
+const PROFILE_LINES_MAX: usize = 10_000;
 /// Limit on the brace expansions of one rule.
-const ALTERNATIVES: usize = 64;
+const EXPANSIONS_MAX: usize = 64;
 
 /// Returns the directories that an enforcing profile denies to mysqld. Empty if mysqld is unconfined.
 pub(super) fn denied(mysqld: Option<u32>, folders: &[PathBuf]) -> Vec<PathBuf> {
@@ -39,7 +39,7 @@ fn enforces(list: &str) -> bool {
 /// Returns whether a rule lets mysqld write in this directory and its subdirectories.
 fn may_write(rules: &str, folder: &Path) -> bool {
     let file = folder.join("a/b").display().to_string();
-    rules.lines().take(LINES).any(|line| {
+    rules.lines().take(PROFILE_LINES_MAX).any(|line| {
         let rule = line.trim();
         // This abstraction allows the shared temporary directories.
         if rule.contains("<abstractions/user-tmp>") {
@@ -61,11 +61,11 @@ fn may_write(rules: &str, folder: &Path) -> bool {
 /// Matches an AppArmor glob: `**` is any text, `*` any text within a path component, `{a,b}` either alternative.
 fn matches(pattern: &str, path: &str) -> bool {
     let mut left = vec![pattern.to_owned()];
-    for _ in 0..ALTERNATIVES {
+    for _ in 0..EXPANSIONS_MAX {
         let Some(pattern) = left.pop() else { return false };
         let braces = pattern.find('}').and_then(|end| Some((pattern.get(..end)?.rfind('{')?, end)));
         let Some((begin, end)) = braces else {
-            if is_like(&pattern, path) {
+            if matches_wildcards(&pattern, path) {
                 return true;
             }
             continue;
@@ -77,7 +77,7 @@ fn matches(pattern: &str, path: &str) -> bool {
 }
 
 /// Matches a glob without braces in one pass, tracking every reachable offset in the path.
-fn is_like(pattern: &str, path: &str) -> bool {
+fn matches_wildcards(pattern: &str, path: &str) -> bool {
     let path = path.as_bytes();
     let mut at = vec![false; path.len() + 1];
     at[0] = true;

@@ -1,9 +1,9 @@
 //! `doctor`: this node checks its server, its host, and its connections to every other node.
 
-use super::judge::{self, Beside, Findings};
-use super::{address, busy, names, next_start, places, preflight, replication_tls};
+use super::judge::{self, CheckContext, Findings};
+use super::{address, busy, host_facts, next_start, preflight, replication_tls, reverse_dns};
 use crate::io::{Context, address as service_address};
-use crate::storage::events::{patiently, unix_ms};
+use crate::storage::events::{blocking_with_timeout, unix_ms};
 use futures_util::StreamExt;
 use rustix::fs::Access;
 use std::collections::BTreeSet;
@@ -33,11 +33,11 @@ const HOST_TIMEOUT: Duration = Duration::from_secs(6);
 /// Round trips to each node.
 const PINGS: u32 = 5;
 /// Limit on the nodes that are checked concurrently.
-const AT_ONCE: usize = 16;
-const PEERS: usize = 600;
+const CONCURRENT_PEERS_MAX: usize = 16;
+const PEERS_MAX: usize = 600;
 
 /// The inputs of one doctor run.
-struct Order {
+struct DoctorRun {
     context: Arc<Context>,
     /// A single permit for all blocking calls that can hang on this host.
     host: Arc<Semaphore>,
@@ -63,9 +63,9 @@ pub(super) async fn check_up(
     let members = known.members.iter().map(|(id, _)| id.clone());
     let wanted = others.into_iter().filter(|id| id.as_str().parse::<Endpoint>().is_ok());
     let peers: BTreeSet<NodeId> = members.chain(wanted).filter(|id| *id != context.me).collect();
-    let order = Order {
+    let order = DoctorRun {
         host,
-        peers: peers.into_iter().take(PEERS).collect(),
+        peers: peers.into_iter().take(PEERS_MAX).collect(),
         addresses: known.members.iter().filter_map(|(_, address)| *address).collect(),
         mysqld: (!context.config.mysql.monitor_disabled && !context.config.raft.witness)
             .then(|| context.mysqld_options(known.data_dir.clone())),
@@ -78,7 +78,7 @@ pub(super) async fn check_up(
     Reply::Ok(Response::CheckUp(Box::new(order.carry_out().await)))
 }
 
-impl Order {
+impl DoctorRun {
     async fn carry_out(self) -> CheckUp {
         let witness = self.context.config.raft.witness;
         let (settings, own_rights, peers) = tokio::join!(
@@ -88,15 +88,15 @@ impl Order {
             async { if witness { None } else { Some(self.own_rights().await) } },
             self.reach_all(),
         );
-        let beside = Beside {
+        let beside = CheckContext {
             leads: self.leads,
             agent_purges: !self.context.config.raft.purge_binlog_disabled,
             agent_starts: self.mysqld.is_some(),
-            is_roomy: xenon_mysql::has_room_for_appliers(),
+            has_applier_memory: xenon_mysql::has_room_for_appliers(),
             now_s: i64::try_from(unix_ms() / 1000).unwrap_or(i64::MAX),
         };
         let mut found = Findings::default();
-        judge::now::check(&self.status, &mut found);
+        judge::node_status::check(&self.status, &mut found);
         for danger in &self.dangers {
             found.add(danger.check, Level::Error, &danger.what, danger.hint);
         }
@@ -128,7 +128,7 @@ impl Order {
                         find_kit(Tool::Mariabackup, &self.context.kit_places()).await.map(|kit| kit.version);
                     judge::mariadb::backup_tool(&tool, &mut found);
                 }
-                if judge::mysql57::is_so(settings) {
+                if judge::mysql57::is_mysql57(settings) {
                     let tool =
                         find_kit(Tool::Xtrabackup, &self.context.kit_places()).await.map(|kit| kit.version);
                     judge::mysql57::backup_tool(&tool, &mut found);
@@ -139,7 +139,7 @@ impl Order {
                     "server",
                     Level::Error,
                     error.to_string(),
-                    judge::now::hint_of_server(&self.status),
+                    judge::node_status::hint_of_server(&self.status),
                 );
                 found.add(
                     "settings",
@@ -176,13 +176,13 @@ impl Order {
         }
         if let Some(settings) = known {
             found.0.extend(Box::pin(replication_tls::check(&self.context, settings)).await.0);
-            names::check(settings, &self.addresses, &mut found).await;
+            reverse_dns::check(settings, &self.addresses, &mut found).await;
         }
-        judge::on_the_way(&self.context.config, &mut found);
+        judge::network_security(&self.context.config, &mut found);
         if let Some(settings) = service_address::settings(&self.context.config) {
             address::check(settings, &mut found).await;
         }
-        judge::now::warnings(&self.status, &mut found);
+        judge::node_status::warnings(&self.status, &mut found);
         if self.context.config.server.endpoint.is_loopback() {
             found.on_one_machine();
         }
@@ -200,7 +200,7 @@ impl Order {
         let data_dir = settings.and_then(|settings| settings.variables.get("datadir")).map(PathBuf::from);
         let (config, pid) = (Arc::clone(&self.context.config), self.status.mysqld.pid);
         let check = move || next_start::check(&config, data_dir.as_deref(), pid);
-        match patiently(&self.host, HOST_TIMEOUT, check).await {
+        match blocking_with_timeout(&self.host, HOST_TIMEOUT, check).await {
             Some(more) => found.0.extend(more.0),
             None => found.add(
                 "option-file",
@@ -222,7 +222,8 @@ impl Order {
         if host.parse::<IpAddr>().is_err() {
             let name = (host.to_owned(), port);
             // The SQL driver reports unknown names below.
-            let looked_up = patiently(&self.host, SERVER_TIMEOUT, move || drop(name.to_socket_addrs())).await;
+            let looked_up =
+                blocking_with_timeout(&self.host, SERVER_TIMEOUT, move || drop(name.to_socket_addrs())).await;
             looked_up.ok_or_else(|| SqlError::Unreachable {
                 what: "connecting".to_owned(),
                 address: format!("{host}:{port}"),
@@ -234,7 +235,7 @@ impl Order {
         rights_at(host, port, &account.user, &password, &self.context.replication_tls, SERVER_TIMEOUT).await
     }
 
-    async fn host(&self, settings: Option<&ServerSettings>) -> Result<places::Host, String> {
+    async fn host(&self, settings: Option<&ServerSettings>) -> Result<host_facts::Host, String> {
         let folder_of = |name: &str| {
             let value = settings?.variables.get(name).filter(|value| !value.is_empty())?;
             Some(PathBuf::from(value))
@@ -260,7 +261,7 @@ impl Order {
             .filter_map(|id| id.as_str().parse::<Endpoint>().ok())
             .map(|endpoint| endpoint.host().to_owned())
             .collect();
-        let at = places::Where {
+        let at = host_facts::HostQuery {
             places: all,
             config: self.context.config_path.clone(),
             mysqld: self.mysqld.clone(),
@@ -281,7 +282,7 @@ impl Order {
             process: self.status.mysqld.pid,
             written: self.written_by_mysqld(data.as_deref()),
         };
-        let host = patiently(&self.host, HOST_TIMEOUT, move || places::read(&at)).await;
+        let host = blocking_with_timeout(&self.host, HOST_TIMEOUT, move || host_facts::read(&at)).await;
         host.ok_or_else(|| {
             format!("the host's disks or its name service did not answer within {} s", HOST_TIMEOUT.as_secs())
         })
@@ -302,7 +303,7 @@ impl Order {
     async fn reach_all(&self) -> Vec<Findings> {
         let peers = self.peers.clone();
         let calls = peers.into_iter().map(|peer| async move { self.reach(&peer).await });
-        futures_util::stream::iter(calls).buffered(AT_ONCE).collect().await
+        futures_util::stream::iter(calls).buffered(CONCURRENT_PEERS_MAX).collect().await
     }
 
     /// Checks the other node's agent over the agents' channel, and its server over TCP, as a replica connects.
@@ -331,7 +332,7 @@ impl Order {
                 return found;
             }
             Err(error) => {
-                judge::ways::no_agent(&self.context.me, peer, &error, &mut found);
+                judge::connectivity::no_agent(&self.context.me, peer, &error, &mut found);
                 return found;
             }
         };
@@ -380,7 +381,10 @@ impl Order {
                 check,
                 Level::Unknown,
                 format!("{peer}: its mysqld does not answer its own agent"),
-                format!("on {peer}: {}; then run xenoncli doctor again", judge::now::hint_of_server(status)),
+                format!(
+                    "on {peer}: {}; then run xenoncli doctor again",
+                    judge::node_status::hint_of_server(status)
+                ),
             );
             return;
         }
@@ -397,7 +401,7 @@ impl Order {
                 format!("{peer}: it belongs to no cluster yet, and {error}"),
                 "the agents create the account when the cluster is formed; run xenoncli doctor again then",
             ),
-            Err(error) => judge::ways::no_server(&self.context.me, peer, &address, &error, found),
+            Err(error) => judge::connectivity::no_server(&self.context.me, peer, &address, &error, found),
         }
     }
 

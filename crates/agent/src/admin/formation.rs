@@ -16,7 +16,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_millis(1300);
 /// Queries the server again, because the last observation may predate a recent write.
 pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
     let (wish, never_led) = (wish(&context.config), known.never_led);
-    let denied = known.access_denied.map(|error| not_let_in(&error));
+    let denied = known.access_denied.map(|error| access_denied_reason(&error));
     let mut facts = FormationFacts { wish, never_led, ..FormationFacts::default() };
     if !facts.wish.witness {
         // If the server times out, only the error of the last observation is reported.
@@ -25,7 +25,7 @@ pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
             Ok(Err(SqlError::Unsupported { why, .. })) => Some(why),
             // The agent could not switch this server between read-only and writable, and would have to kill it (D3).
             Ok(Err(error @ (SqlError::AccessDenied { .. } | SqlError::Server { .. }))) => {
-                Some(not_let_in(&error))
+                Some(access_denied_reason(&error))
             }
             Ok(Ok(())) => facts.never_follows,
             _ => denied,
@@ -34,7 +34,7 @@ pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
     Reply::Ok(Response::Formation(Box::new(facts)))
 }
 
-fn not_let_in(error: &dyn std::fmt::Display) -> String {
+fn access_denied_reason(error: &dyn std::fmt::Display) -> String {
     format!("it denies its own agent access: {error}")
 }
 

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 /// Frames kept of each thread.
-const FRAMES: usize = 64;
+const FRAMES_MAX: usize = 64;
 /// Characters kept of each frame.
-const LETTERS: usize = 240;
+const FRAME_CHARS_MAX: usize = 240;
 
 /// Returns the frames of each OS thread ID, innermost first.
 pub(super) fn by_thread(output: &str) -> BTreeMap<u32, Vec<String>> {
@@ -19,8 +19,8 @@ pub(super) fn by_thread(output: &str) -> BTreeMap<u32, Vec<String>> {
             continue;
         }
         let Some(frames) = current.and_then(|tid| threads.get_mut(&tid)) else { continue };
-        if line.starts_with('#') && frames.len() < FRAMES {
-            frames.push(line.chars().filter(|c| !c.is_control()).take(LETTERS).collect());
+        if line.starts_with('#') && frames.len() < FRAMES_MAX {
+            frames.push(line.chars().filter(|c| !c.is_control()).take(FRAME_CHARS_MAX).collect());
         }
     }
     threads
@@ -57,15 +57,15 @@ mod tests {
     }
 
     #[test]
-    fn a_stack_has_an_end() {
+    fn limits_stack_size() {
         let threads =
             by_thread(&format!("TID 7:\n{}", format!("#0 0x1 {}\n", "é".repeat(1000)).repeat(1000)));
-        assert_eq!(threads[&7].len(), FRAMES);
-        assert!(threads[&7].iter().all(|frame| frame.chars().count() == LETTERS));
+        assert_eq!(threads[&7].len(), FRAMES_MAX);
+        assert!(threads[&7].iter().all(|frame| frame.chars().count() == FRAME_CHARS_MAX));
     }
 
     #[test]
-    fn anything_else_is_no_stack() {
+    fn ignores_unrecognized_output() {
         for text in
             ["", "#0 alone", "TID x:\n#0 a", "Thread 1\n#0 a", "TID 99999999999:\n#0", "\u{0}\u{1}TID 1"]
         {

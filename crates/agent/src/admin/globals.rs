@@ -8,13 +8,13 @@ use xenon_mysql::{GlobalTo, GlobalValue, NOT_KEPT, SqlError};
 
 /// Errors whose message does not quote the value: unknown variable, wrong kind of variable, missing privilege, or
 /// prevented by an option.
-const TELLS_NO_VALUE: [u16; 7] = [1193, 1227, 1229, 1232, 1238, 1290, 3630];
+const ERRORS_WITHOUT_VALUE: [u16; 7] = [1193, 1227, 1229, 1232, 1238, 1290, 3630];
 
 /// Formats an error without the rejected value, which may be a secret. Refusals go to the event log, which users who
 /// may not set variables can also read.
 fn without_values(error: &SqlError, names: &[String]) -> String {
     match error {
-        SqlError::Server { code, .. } if !TELLS_NO_VALUE.contains(code) => {
+        SqlError::Server { code, .. } if !ERRORS_WITHOUT_VALUE.contains(code) => {
             let names = names.join(", ");
             format!(
                 "mysqld refuses to set {names} (error {code}; its message is left out, since it may repeat the value)"
@@ -31,15 +31,16 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
             let message = format!("{} set on {}, and on no other node", names.join(", "), context.me);
             Reply::Ok(Response::Done { message })
         }
-        Err(error) => not_set(&error, &names),
+        Err(error) => refusal_for(&error, &names),
     }
 }
 
 /// Dry run for a cluster-wide change: returns how this server would apply the values, or why they are refused.
 pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Reply {
     let (names, values) = of_assignments(assignments);
-    if let Some(refused) =
-        values.iter().find_map(|value| set_elsewhere(&context.config, value).or_else(|| fails_doctor(value)))
+    if let Some(refused) = values
+        .iter()
+        .find_map(|value| config_conflict(&context.config, value).or_else(|| fails_doctor(value)))
     {
         return refused;
     }
@@ -52,7 +53,7 @@ pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Re
             });
             Reply::Ok(Response::Globals { variables: variables.collect() })
         }
-        Err(error) => not_set(&error, &names),
+        Err(error) => refusal_for(&error, &names),
     }
 }
 
@@ -68,7 +69,7 @@ fn fails_doctor(value: &GlobalValue) -> Option<Reply> {
 }
 
 /// Refuses a value that the next role change would overwrite, or that would lock replicas out.
-fn set_elsewhere(config: &Config, value: &GlobalValue) -> Option<Reply> {
+fn config_conflict(config: &Config, value: &GlobalValue) -> Option<Reply> {
     let by_role =
         [("master-sysvars", &config.mysql.master_sysvars), ("slave-sysvars", &config.mysql.slave_sysvars)];
     let names = |list: &SysVars| list.iter().any(|one| one.name.eq_ignore_ascii_case(&value.name));
@@ -108,7 +109,7 @@ fn of_assignments(assignments: Vec<Assignment>) -> (Vec<String>, Vec<GlobalValue
     (names, values.collect())
 }
 
-fn not_set(error: &SqlError, names: &[String]) -> Reply {
+fn refusal_for(error: &SqlError, names: &[String]) -> Reply {
     if let SqlError::Unsupported { what, why } = error {
         let hint = match why == NOT_KEPT {
             true => "xenoncli mysql sysvar 'SET GLOBAL …' sets it until mysqld is restarted",
@@ -158,12 +159,12 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_last_or_cuts_replicas_off_is_not_set_on_all_nodes() {
+    fn refuses_values_that_conflict_with_the_config() {
         let mut config = Config::default();
         let found = |config: &Config, name: &str, value: &str| {
             let value = GlobalTo::Text(value.to_owned());
             let value = GlobalValue { name: name.to_owned(), value, persist: true, at_start: false };
-            set_elsewhere(config, &value).is_some()
+            config_conflict(config, &value).is_some()
         };
         assert!(config.replication.ssl && !found(&config, "require_secure_transport", "ON"));
         assert!(!found(&config, "sync_binlog", "1"));
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_the_server_refuses_is_told_to_nobody() {
+    fn errors_omit_rejected_values() {
         let error = |code, message: &str| SqlError::Server {
             what: "setting global variables".to_owned(),
             code,

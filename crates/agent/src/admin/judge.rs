@@ -1,22 +1,22 @@
 //! Doctor checks that turn observed facts into findings with hints. This module does no IO.
 
+pub(super) mod connectivity;
 pub(super) mod definers;
 pub(super) mod encryption;
 mod machine;
 pub(super) mod mariadb;
 pub(super) mod mysql57;
-pub(super) mod now;
+pub(super) mod node_status;
 pub(super) mod rights;
 mod series;
 pub(super) mod slow_replicas;
 #[cfg(test)]
 mod tests;
 mod variables;
-pub(super) mod ways;
 
-pub(super) use machine::{host, on_the_way};
+pub(super) use machine::{host, network_security};
 
-use super::places::Host;
+use super::host_facts::Host;
 use std::collections::BTreeMap;
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
@@ -61,14 +61,14 @@ impl Findings {
 }
 
 /// Facts about the node that the checks need in addition to the server settings.
-pub(super) struct Beside {
+pub(super) struct CheckContext {
     pub(super) leads: bool,
     /// The agent purges binary logs.
     pub(super) agent_purges: bool,
     /// The agent starts mysqld.
     pub(super) agent_starts: bool,
     /// The host has enough memory for many applier threads.
-    pub(super) is_roomy: bool,
+    pub(super) has_applier_memory: bool,
     pub(super) now_s: i64,
 }
 
@@ -76,7 +76,12 @@ fn is_on(value: &str) -> bool {
     value.eq_ignore_ascii_case("ON") || value == "1"
 }
 
-pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Beside, found: &mut Findings) {
+pub(super) fn server(
+    settings: &ServerSettings,
+    host: Option<&Host>,
+    beside: &CheckContext,
+    found: &mut Findings,
+) {
     if settings.password_days > 0 {
         found.add(
             "admin-password",
@@ -110,7 +115,7 @@ pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Be
     if let Some(danger) = open_start(settings).filter(|_| !beside.agent_starts) {
         found.add(danger.check, Level::Error, danger.what, danger.hint);
     }
-    if mysql57::is_so(settings) {
+    if mysql57::is_mysql57(settings) {
         mysql57::server(settings, found);
     }
     rights::administrator(settings, found);
@@ -118,7 +123,7 @@ pub(super) fn server(settings: &ServerSettings, host: Option<&Host>, beside: &Be
 
 /// L5: returns why this MySQL server could come up writable unless its agent starts it.
 pub(super) fn open_start(settings: &ServerSettings) -> Option<Danger> {
-    let (why, hint) = if mysql57::is_so(settings) {
+    let (why, hint) = if mysql57::is_mysql57(settings) {
         ("MySQL 5.7 keeps no variables", "let the agent start it (no mysql.monitor-disabled)")
     } else if settings.variables.get("persisted_globals_load").is_some_and(|value| !is_on(value)) {
         ("persisted_globals_load is OFF", "remove that line from its option file, and restart mysqld")

@@ -9,12 +9,12 @@ mod doctor;
 mod formation;
 mod frames;
 mod globals;
+mod host_facts;
 mod judge;
-mod names;
 mod next_start;
-mod places;
 mod preflight;
 mod replication_tls;
+mod reverse_dns;
 mod stacks;
 
 use crate::io::Context;
@@ -79,7 +79,7 @@ impl Admin {
                 Request::SetGlobals { assignments } => globals::set(&context, assignments).await,
                 Request::CheckGlobals { assignments } => globals::check(&context, assignments).await,
                 Request::Stacks { tool, may_stop } => {
-                    stacks::look_at(&context, &stacks, &known, tool, may_stop).await
+                    stacks::dump_stacks(&context, &stacks, &known, tool, may_stop).await
                 }
                 Request::Doctor { peers } => doctor::check_up(context, &check_ups, host, peers, known).await,
                 Request::FormationFacts => formation::facts(&context, known).await,

@@ -23,19 +23,19 @@ use xenon_node::Snapshot;
 /// How long a tool may take at a server that no client waits for.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a tool may stop a whole server that clients wait for: less than the deadline of a probe.
-const TOOL_AT_NEEDED: Duration = Duration::from_millis(800);
+const SERVER_PAUSE_MAX: Duration = Duration::from_millis(800);
 /// Timeout of the query for thread names.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
-const OUTPUT: u64 = 16 << 20;
-const THREADS: usize = 4096;
+const OUTPUT_BYTES_MAX: u64 = 16 << 20;
+const THREADS_MAX: usize = 4096;
 /// Limit on the threads as JSON. The channel between agents allows 4 MiB for the whole reply.
-const TOLD: usize = 3 << 20;
-const KERNEL: u64 = 4096;
+const REPLY_BYTES_MAX: usize = 3 << 20;
+const PROC_FILE_BYTES_MAX: u64 = 4096;
 
 /// The quickest first: gdb reads all symbols before it prints a stack.
 const TOOLS: [StackTool; 4] = [StackTool::EuStack, StackTool::Quickstack, StackTool::Gdb, StackTool::Pstack];
 
-pub(super) async fn look_at(
+pub(super) async fn dump_stacks(
     context: &Context,
     turns: &Semaphore,
     known: &Snapshot,
@@ -78,7 +78,7 @@ struct Choice {
 
 impl Choice {
     fn bound(&self, tool: StackTool) -> Duration {
-        if self.is_needed && tool != StackTool::EuStack { TOOL_AT_NEEDED } else { TOOL_TIMEOUT }
+        if self.is_needed && tool != StackTool::EuStack { SERVER_PAUSE_MAX } else { TOOL_TIMEOUT }
     }
 }
 
@@ -115,8 +115,8 @@ async fn read(mysql_client: &MysqlClient, pid: i32, choice: Choice) -> Result<St
     if threads.is_empty() {
         return Err((format!("process {pid} is gone"), "xenoncli mysql status".to_owned()));
     }
-    let mut cut = threads.len() > THREADS;
-    threads.truncate(THREADS);
+    let mut cut = threads.len() > THREADS_MAX;
+    threads.truncate(THREADS_MAX);
     let named: BTreeMap<u32, ServerThread> = match mysql_client.threads(NAMES_TIMEOUT).await {
         Ok(named) => named.into_iter().map(|thread| (thread.os_id, thread)).collect(),
         Err(error) => {
@@ -135,7 +135,7 @@ async fn read(mysql_client: &MysqlClient, pid: i32, choice: Choice) -> Result<St
         }
     }
     let shortened = tokio::task::spawn_blocking(move || {
-        let cut = shorten(&mut threads, TOLD);
+        let cut = shorten(&mut threads, REPLY_BYTES_MAX);
         (threads, cut)
     });
     let (threads, shorter) = shortened.await.unwrap_or_default();
@@ -235,7 +235,11 @@ async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<
     let stdout = child.stdout.take();
     let ended = tokio::time::timeout(bound, async {
         if let Some(stdout) = stdout {
-            stdout.take(OUTPUT).read_to_end(&mut output).await.map_err(|error| error.to_string())?;
+            stdout
+                .take(OUTPUT_BYTES_MAX)
+                .read_to_end(&mut output)
+                .await
+                .map_err(|error| error.to_string())?;
         }
         child.wait().await.map_err(|error| error.to_string())
     })
@@ -266,7 +270,7 @@ fn threads_of(proc: &Path, pid: i32) -> Vec<ThreadStack> {
         entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     tids.sort_unstable();
     // One extra thread lets the caller detect truncation.
-    tids.into_iter().take(THREADS + 1).map(|tid| thread_of(&folder.join(tid.to_string()), tid)).collect()
+    tids.into_iter().take(THREADS_MAX + 1).map(|tid| thread_of(&folder.join(tid.to_string()), tid)).collect()
 }
 
 fn thread_of(folder: &Path, tid: u32) -> ThreadStack {
@@ -275,7 +279,7 @@ fn thread_of(folder: &Path, tid: u32) -> ThreadStack {
         let mut text = String::new();
         // Threads that have ended, and files of other users, are left out.
         let file = std::fs::File::open(folder.join(name));
-        let _ = file.and_then(|file| file.take(KERNEL).read_to_string(&mut text));
+        let _ = file.and_then(|file| file.take(PROC_FILE_BYTES_MAX).read_to_string(&mut text));
         text
     };
     let status = read("status");
@@ -321,11 +325,11 @@ mod tests {
             ..ThreadStack::default()
         };
         let mut threads: Vec<_> = (0..1000).map(thread).collect();
-        assert!(shorten(&mut threads, TOLD));
-        assert!(serde_json::to_vec(&threads).expect("JSON").len() <= TOLD + 2);
+        assert!(shorten(&mut threads, REPLY_BYTES_MAX));
+        assert!(serde_json::to_vec(&threads).expect("JSON").len() <= REPLY_BYTES_MAX + 2);
         assert_eq!(threads.len(), 1000, "outer frames go first");
         assert!(threads.iter().all(|thread| thread.frames[0].starts_with("#0 ")));
-        assert!(!shorten(&mut threads, TOLD), "nothing more than need be");
+        assert!(!shorten(&mut threads, REPLY_BYTES_MAX), "nothing more than need be");
         assert!(shorten(&mut threads, 2000));
         assert!(!threads.is_empty() && serde_json::to_vec(&threads).expect("JSON").len() <= 2002);
     }

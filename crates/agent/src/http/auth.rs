@@ -20,7 +20,7 @@ pub(crate) struct Login {
 
 /// Why a login was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NoLogin {
+pub(crate) enum LoginError {
     /// The header is missing or has an unknown scheme.
     Absent,
     /// The credentials are invalid. This counts as a failed attempt.
@@ -53,21 +53,21 @@ impl Logins {
 
     /// Checks an `Authorization` header. `from` is `None` if the client's address cannot be trusted, because the
     /// request came through a proxy or used another name for this host.
-    pub(crate) fn check(&self, header: Option<&[u8]>, from: Option<IpAddr>) -> Result<Login, NoLogin> {
-        let header = header.ok_or(NoLogin::Absent)?;
+    pub(crate) fn check(&self, header: Option<&[u8]>, from: Option<IpAddr>) -> Result<Login, LoginError> {
+        let header = header.ok_or(LoginError::Absent)?;
         if header.len() > HEADER_MAX_BYTES {
-            return Err(NoLogin::Wrong);
+            return Err(LoginError::Wrong);
         }
-        let at = header.iter().position(|byte| *byte == b' ').ok_or(NoLogin::Absent)?;
+        let at = header.iter().position(|byte| *byte == b' ').ok_or(LoginError::Absent)?;
         let (scheme, rest) = header.split_at(at);
         let credentials = rest.trim_ascii();
         if scheme.eq_ignore_ascii_case(b"basic") {
-            return self.basic(credentials, from).ok_or(NoLogin::Wrong);
+            return self.basic(credentials, from).ok_or(LoginError::Wrong);
         }
         if scheme.eq_ignore_ascii_case(b"bearer") {
-            return self.token(credentials).ok_or(NoLogin::Wrong);
+            return self.token(credentials).ok_or(LoginError::Wrong);
         }
-        Err(NoLogin::Absent)
+        Err(LoginError::Absent)
     }
 
     fn basic(&self, credentials: &[u8], from: Option<IpAddr>) -> Option<Login> {
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn logins_and_what_is_none() {
+    fn accepts_only_valid_credentials() {
         let logins = logins("pa:ss");
         let basic = |text: &str| format!("Basic {}", STANDARD.encode(text)).into_bytes();
         let check = |header: &[u8]| logins.check(Some(header), Some(THERE));
@@ -137,20 +137,20 @@ mod tests {
             [b"Bearer ".as_slice(), &[b'x'; 4000]].concat(),
             b"Basic \xff\xfe".to_vec(),
         ] {
-            assert_eq!(check(&wrong), Err(NoLogin::Wrong), "{wrong:?}");
+            assert_eq!(check(&wrong), Err(LoginError::Wrong), "{wrong:?}");
         }
         for absent in [b"".as_slice(), b"Digest x=1", b"Basic", b"\xff"] {
-            assert_eq!(check(absent), Err(NoLogin::Absent), "{absent:?}");
+            assert_eq!(check(absent), Err(LoginError::Absent), "{absent:?}");
         }
-        assert_eq!(logins.check(None, Some(HERE)), Err(NoLogin::Absent));
+        assert_eq!(logins.check(None, Some(HERE)), Err(LoginError::Absent));
     }
 
     #[test]
     fn an_empty_password_lets_nobody_in_from_elsewhere() {
         let logins = logins("");
         let header = format!("Basic {}", STANDARD.encode("root:"));
-        assert_eq!(logins.check(Some(header.as_bytes()), Some(THERE)), Err(NoLogin::Wrong));
+        assert_eq!(logins.check(Some(header.as_bytes()), Some(THERE)), Err(LoginError::Wrong));
         assert!(logins.check(Some(header.as_bytes()), Some(HERE)).is_ok());
-        assert_eq!(logins.check(Some(header.as_bytes()), None), Err(NoLogin::Wrong), "through a proxy");
+        assert_eq!(logins.check(Some(header.as_bytes()), None), Err(LoginError::Wrong), "through a proxy");
     }
 }

@@ -27,14 +27,14 @@ const ANONYMOUS: &str = "\"\"";
 const HOST_MAX: usize = 255;
 
 /// The parsed query string.
-pub(crate) struct Asked<T>(pub(crate) T);
+pub(crate) struct QueryParams<T>(pub(crate) T);
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Asked<T> {
+impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         match Query::<T>::try_from_uri(&parts.uri) {
-            Ok(Query(query)) => Ok(Asked(query)),
+            Ok(Query(query)) => Ok(QueryParams(query)),
             Err(error) => Err(Problem::bad_request(
                 format!("the query cannot be understood: {error}"),
                 "GET /api/v1/openapi.json describes it",
@@ -50,20 +50,20 @@ impl<S: Send + Sync> FromRequestParts<S> for Node {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let Word(id) = Word::from_request_parts(parts, state).await?;
+        let PathParam(id) = PathParam::from_request_parts(parts, state).await?;
         Ok(Node(endpoint(&id)?))
     }
 }
 
 /// A single path parameter.
-pub(crate) struct Word(pub(crate) String);
+pub(crate) struct PathParam(pub(crate) String);
 
-impl<S: Send + Sync> FromRequestParts<S> for Word {
+impl<S: Send + Sync> FromRequestParts<S> for PathParam {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         match Path::<String>::from_request_parts(parts, state).await {
-            Ok(Path(word)) if word.len() <= 300 => Ok(Word(word)),
+            Ok(Path(word)) if word.len() <= 300 => Ok(PathParam(word)),
             _ => Err(Problem::bad_request("the path cannot be understood", "write it in UTF-8")),
         }
     }

@@ -1,8 +1,8 @@
 //! Handlers for requests that change the cluster or a node.
 
 use super::App;
+use super::agent_client::{CHANGE_TIMEOUT, unexpected_response};
 use super::answer::{Problem, json};
-use super::ask::{CHANGE_TIMEOUT, strange};
 use super::bodies::{
     BackupBody, ElectionsBody, Json, MembersBody, MonitorBody, Node, Nothing, PauseBody, PriorityBody,
     PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody, endpoint, endpoints, folder,
@@ -12,7 +12,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
 use serde::Serialize;
-use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, Response as Said, RestoreOptions};
+use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, Response as AgentResponse, RestoreOptions};
 use xenon_election::NodeId;
 
 /// Longest wait for switchover blockers to clear. It must fit within the agent's call timeout.
@@ -54,11 +54,11 @@ impl App {
     }
 }
 
-fn done(node: NodeId, said: Said) -> Answer {
+fn done(node: NodeId, said: AgentResponse) -> Answer {
     match said {
-        Said::Done { message } => Ok(json(&Done { ok: true, node, message })),
-        Said::Switchover(plan) => Ok(json(&plan)),
-        _ => Err(strange(&node)),
+        AgentResponse::Done { message } => Ok(json(&Done { ok: true, node, message })),
+        AgentResponse::Switchover(plan) => Ok(json(&plan)),
+        _ => Err(unexpected_response(&node)),
     }
 }
 
@@ -295,7 +295,7 @@ mod tests {
     use super::read_rfc3339;
 
     #[test]
-    fn times_without_an_offset_are_none() {
+    fn rejects_times_without_offset() {
         assert_eq!(read_rfc3339("1970-01-01T01:00:01+01:00"), Some(1000));
         for wrong in ["", "04:00", "2026-11-29T04:00:00", "1969-12-31T00:00:00Z", "tomorrow"] {
             assert_eq!(read_rfc3339(wrong), None, "{wrong}");

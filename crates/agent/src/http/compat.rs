@@ -2,8 +2,8 @@
 //! 500 with the key `Error`.
 
 use super::App;
+use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
 use super::answer::{Problem, json, json_as};
-use super::ask::{STATUS_TIMEOUT, strange};
 use super::bodies::{AddAddressBody, AddressBody, bytes, endpoints, parse};
 use super::change::{Answer, addition};
 use super::guard::Who;
@@ -12,7 +12,7 @@ use axum::extract::{Request as HttpRequest, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use xenon_api::{Request, Response as Said};
+use xenon_api::{Request, Response as AgentResponse};
 use xenon_election::NodeId;
 
 /// `GET /v1/raft/status`.
@@ -133,8 +133,8 @@ pub(super) async fn enable_check_semi_sync(State(app): State<App>) -> Response {
 
 pub(super) async fn ping(State(app): State<App>) -> Response {
     match app.inner.asker.here(Request::Ping, "http", STATUS_TIMEOUT).await {
-        Ok(Said::Pong { .. }) => json(&Pong { status: "OK" }).into_response(),
-        Ok(_) => old(Err(strange(app.inner.asker.me()))),
+        Ok(AgentResponse::Pong { .. }) => json(&Pong { status: "OK" }).into_response(),
+        Ok(_) => old(Err(unexpected_response(app.inner.asker.me()))),
         Err(problem) => old(Err(problem)),
     }
 }

@@ -1,8 +1,8 @@
 //! `xenoncli doctor` over HTTP. Each agent checks its server, host and connections; this module compares the results.
 
 use super::App;
+use super::agent_client::unexpected_response;
 use super::answer::{Problem, json};
-use super::ask::strange;
 use super::bodies::{Json, Node, endpoints};
 use super::guard::Who;
 use crate::storage::events::unix_ms;
@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use xenon_api::{Answered, Diagnosis, Finding, Level, Request, Response as Said, compare_nodes};
+use xenon_api::{Answered, Diagnosis, Finding, Level, Request, Response as AgentResponse, compare_nodes};
 use xenon_election::NodeId;
 
 /// Covers a node's checks of its peers, server and disks.
@@ -35,8 +35,8 @@ pub(super) async fn node(State(app): State<App>, Extension(who): Extension<Who>,
     let _turn = app.check_up()?;
     match app.inner.asker.node(&node, Request::Doctor { peers: Vec::new() }, &who.0, CHECK_UP_TIMEOUT).await?
     {
-        Said::CheckUp(check_up) => Ok(json(&check_up)),
-        _ => Err(strange(&node)),
+        AgentResponse::CheckUp(check_up) => Ok(json(&check_up)),
+        _ => Err(unexpected_response(&node)),
     }
 }
 
@@ -63,8 +63,10 @@ async fn examine(app: &App, who: &Who, named: Vec<NodeId>) -> Answer {
         let request = Request::Doctor { peers: peers.clone() };
         async move {
             match asker.any(node, request, &who.0, CHECK_UP_TIMEOUT).await {
-                Ok(Said::CheckUp(check_up)) => Ok(Answered { check_up: *check_up, here_unix_ms: unix_ms() }),
-                Ok(_) => Err((node, strange(node))),
+                Ok(AgentResponse::CheckUp(check_up)) => {
+                    Ok(Answered { check_up: *check_up, here_unix_ms: unix_ms() })
+                }
+                Ok(_) => Err((node, unexpected_response(node))),
                 Err(problem) => Err((node, problem)),
             }
         }

@@ -2,8 +2,8 @@
 
 use super::App;
 use super::answer::Problem;
-use super::bodies::Asked;
-use super::find::kinds;
+use super::bodies::QueryParams;
+use super::event_search::kinds;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -16,10 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
-use xenon_api::{EventKind, EventPage, Request, Response as Said};
+use xenon_api::{EventKind, EventPage, Request, Response as AgentResponse};
 
 /// An idle stream sends a comment at this interval to detect disconnected clients.
-const QUIET_MS: u64 = 5_000;
+const KEEPALIVE_INTERVAL_MS: u64 = 5_000;
 /// Time allowed for the event loop's reply, in addition to the long-poll wait.
 const LOOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Lifetime of a stream. Clients reconnect automatically with their last event ID.
@@ -51,7 +51,7 @@ struct Stream {
 pub(super) async fn stream(
     State(app): State<App>,
     headers: HeaderMap,
-    Asked(query): Asked<StreamQuery>,
+    QueryParams(query): QueryParams<StreamQuery>,
 ) -> Result<Response, Problem> {
     let kinds = query.kind.as_deref().map(kinds).transpose()?.unwrap_or_default();
     let after = match headers.get("last-event-id") {
@@ -82,8 +82,8 @@ impl Stream {
         let deadline = LOOP_TIMEOUT + Duration::from_millis(wait_ms);
         let request = Request::Events { after, wait_ms };
         match self.app.inner.asker.here(request, "http", deadline).await? {
-            Said::Events(page) => Ok(page),
-            _ => Err(super::ask::strange(self.app.inner.asker.me())),
+            AgentResponse::Events(page) => Ok(page),
+            _ => Err(super::agent_client::unexpected_response(self.app.inner.asker.me())),
         }
     }
 
@@ -97,7 +97,7 @@ impl Stream {
             return None;
         }
         // An agent that stops, or hangs, ends the stream: the client reconnects.
-        let page = self.page(self.after, QUIET_MS).await.ok()?;
+        let page = self.page(self.after, KEEPALIVE_INTERVAL_MS).await.ok()?;
         Some((Ok(self.write(&page)), self))
     }
 
@@ -106,7 +106,7 @@ impl Stream {
         if page.gap {
             text.push_str("event: gap\ndata: {}\n\n");
         }
-        let mut told = self.after;
+        let mut last_sent = self.after;
         for event in &page.events {
             self.after = self.after.max(event.seq);
             if !self.kinds.is_empty() && !self.kinds.contains(&event.kind) {
@@ -115,10 +115,10 @@ impl Stream {
             if let Ok(json) = serde_json::to_string(event) {
                 // Compact JSON has no line breaks, so one `data` line is enough.
                 let _ = write!(text, "id: {}\ndata: {json}\n\n", event.seq);
-                told = event.seq;
+                last_sent = event.seq;
             }
         }
-        if told < self.after {
+        if last_sent < self.after {
             // Send the ID of filtered events too. Otherwise the client would reconnect with an old ID and see a gap.
             let _ = write!(text, "id: {}\n\n", self.after);
         }

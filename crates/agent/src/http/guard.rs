@@ -2,7 +2,7 @@
 
 use super::App;
 use super::answer::Problem;
-use super::auth::NoLogin;
+use super::auth::LoginError;
 use super::compat::{is_old, old};
 use super::routes::is_probe;
 use axum::extract::{Extension, Request, State};
@@ -57,7 +57,7 @@ pub(super) async fn everything(
     let counted = if is_probe(request.uri().path()) { Ok(()) } else { app.inner.limits.request(peer) };
     let mut response = match counted {
         Err(wait) => Problem::too_many("too many requests from this address", seconds(wait)).into_response(),
-        Ok(()) if is_of_another_site(request.method(), request.headers()) => Problem::forbidden(
+        Ok(()) if is_cross_site_change(request.method(), request.headers()) => Problem::forbidden(
             "a page of another site requests a change",
             "request changes from a program, or from the dashboard at this address",
         )
@@ -92,8 +92,8 @@ pub(super) async fn login(
     let from = is_direct.then_some(peer);
     let login = match app.inner.logins.check(header, from) {
         Ok(login) => login,
-        Err(NoLogin::Absent) => return ask_for_login("no login was given", &request),
-        Err(NoLogin::Wrong) => {
+        Err(LoginError::Absent) => return ask_for_login("no login was given", &request),
+        Err(LoginError::Wrong) => {
             app.inner.guesses.count(peer);
             if app.inner.limits.wrong_login(peer) {
                 tracing::warn!(%peer, "too many wrong logins over HTTP: further ones from there are refused for a \
@@ -151,7 +151,7 @@ fn ask_for_login(detail: &str, request: &Request) -> Response {
 }
 
 /// Detects cross-site changes (CSRF). Browsers attach stored credentials for any page, but also report its origin.
-fn is_of_another_site(method: &Method, headers: &HeaderMap) -> bool {
+fn is_cross_site_change(method: &Method, headers: &HeaderMap) -> bool {
     if matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS) {
         return false;
     }
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_leads_here_is_not_this_host() {
+    fn rebound_host_name_is_not_local() {
         let is_ours = |hosts: &[&'static str]| {
             let headers = hosts
                 .iter()
@@ -205,7 +205,7 @@ mod tests {
                 .iter()
                 .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)))
                 .collect();
-            is_of_another_site(&method, &headers)
+            is_cross_site_change(&method, &headers)
         };
         let host = ("host", "db1:6060");
         assert!(!is_other(Method::POST, &[host]));

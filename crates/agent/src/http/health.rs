@@ -2,7 +2,7 @@
 
 use super::App;
 use super::answer::{Problem, json_as};
-use super::bodies::Asked;
+use super::bodies::QueryParams;
 use super::view::View;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -43,7 +43,7 @@ impl App {
         *self.inner.view.borrow()
     }
 
-    fn told(&self, view: View, check: Result<(), &'static str>, now: Instant) -> Response {
+    fn health_response(&self, view: View, check: Result<(), &'static str>, now: Instant) -> Response {
         let lag = view.replica.ok().and_then(|()| view.lag(now));
         let health = Health {
             ok: check.is_ok(),
@@ -61,10 +61,10 @@ pub(super) async fn primary(State(app): State<App>) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.is_primary(now, app.inner.view_max_age);
-    app.told(view, check, now)
+    app.health_response(view, check, now)
 }
 
-pub(super) async fn replica(State(app): State<App>, Asked(query): Asked<LagQuery>) -> Response {
+pub(super) async fn replica(State(app): State<App>, QueryParams(query): QueryParams<LagQuery>) -> Response {
     let now = Instant::now();
     let most = match query.most() {
         Ok(most) => most,
@@ -72,10 +72,10 @@ pub(super) async fn replica(State(app): State<App>, Asked(query): Asked<LagQuery
     };
     let view = app.view();
     let check = view.is_replica(now, app.inner.view_max_age, most);
-    app.told(view, check, now)
+    app.health_response(view, check, now)
 }
 
-pub(super) async fn read_only(State(app): State<App>, Asked(query): Asked<LagQuery>) -> Response {
+pub(super) async fn read_only(State(app): State<App>, QueryParams(query): QueryParams<LagQuery>) -> Response {
     let now = Instant::now();
     let most = match query.most() {
         Ok(most) => most,
@@ -85,28 +85,28 @@ pub(super) async fn read_only(State(app): State<App>, Asked(query): Asked<LagQue
     let check = view
         .is_primary(now, app.inner.view_max_age)
         .or_else(|_| view.is_replica(now, app.inner.view_max_age, most));
-    app.told(view, check, now)
+    app.health_response(view, check, now)
 }
 
 pub(super) async fn health(State(app): State<App>) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.is_healthy(now, app.inner.view_max_age);
-    app.told(view, check, now)
+    app.health_response(view, check, now)
 }
 
 pub(super) async fn ready(State(app): State<App>) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.is_ready(now, app.inner.view_max_age);
-    app.told(view, check, now)
+    app.health_response(view, check, now)
 }
 
 pub(super) async fn headroom(State(app): State<App>) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.has_headroom(now, app.inner.view_max_age);
-    app.told(view, check, now)
+    app.health_response(view, check, now)
 }
 
 impl LagQuery {
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_as_people_write_them() {
+    fn parses_lag_durations() {
         let ms = |text: &str| duration(text).ok().map(|time| time.as_millis());
         for (text, wanted) in
             [("10s", 10_000), ("500ms", 500), ("10", 10_000), ("0", 0), ("1.5s", 1500), ("2m", 120_000)]

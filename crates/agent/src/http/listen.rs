@@ -2,8 +2,8 @@
 
 use super::guard::Peer;
 use super::limits::network;
-use super::stall::Stalling;
 use super::tls::{self, Files};
+use super::write_timeout::WriteTimeout;
 use axum::Router;
 use axum::body::Body;
 use hyper::server::conn::http1;
@@ -30,32 +30,32 @@ const BIND_RETRY_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Limit on all connections. The next limit applies per IPv4 address or IPv6 /64.
 const CONNECTIONS_MAX: usize = 256;
-const CONNECTIONS_OF_ONE: usize = 64;
+const CONNECTIONS_PER_HOST_MAX: usize = 64;
 /// Time from connecting, or from the last response, until the request headers must be complete.
 const HEAD_TIMEOUT: Duration = if cfg!(test) { Duration::from_millis(700) } else { Duration::from_secs(10) };
 const HEAD_MAX_BYTES: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
 /// How long a client may leave a response unread.
-const TAKEN_TIMEOUT: Duration = Duration::from_secs(20);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Serves until the future is dropped. Publishes the reason on `told` while it cannot listen.
+/// Serves until the future is dropped. Publishes the reason on `warning_tx` while it cannot listen.
 pub(super) async fn run(
     address: ListenAddress,
     files: Option<Files>,
     router: Router,
-    told: watch::Sender<Option<String>>,
+    warning_tx: watch::Sender<Option<String>>,
 ) {
     let mut again = BIND_RETRY_INTERVAL;
     let (listener, tls) = loop {
         match begin(&address, files.as_ref()).await {
             Ok(begun) => break begun,
             // The agent must keep managing its server even without the API.
-            Err(warning) => told.send_replace(Some(warning)),
+            Err(warning) => warning_tx.send_replace(Some(warning)),
         };
         sleep(again).await;
         again = (again * 2).min(BIND_RETRY_INTERVAL_MAX);
     };
-    told.send_replace(None);
+    warning_tx.send_replace(None);
     let here = listener.local_addr().ok();
     tracing::info!(address = here.map(tracing::field::display), "the HTTP API listens");
     if tls.is_none() && here.is_none_or(|here| !here.ip().to_canonical().is_loopback()) {
@@ -117,7 +117,7 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, rout
                     if let Some(slot) = slots.take(peer) {
                         let place = (slot.of, slot.number);
                         let task = connections.spawn(connection(stream, tls.clone(), peer, router.clone(), slot));
-                        slots.seated(place, task);
+                        slots.attach_task(place, task);
                     }
                 }
                 Err(error) => {
@@ -132,7 +132,7 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, rout
 async fn connection(stream: TcpStream, tls: Option<TlsAcceptor>, peer: IpAddr, router: Router, _slot: Slot) {
     // Responses are small and latency-sensitive.
     let _ = stream.set_nodelay(true);
-    let stream = Stalling::new(stream, TAKEN_TIMEOUT);
+    let stream = WriteTimeout::new(stream, WRITE_TIMEOUT);
     let Some(tls) = tls else { return serve(stream, peer, router).await };
     // The handshake future is large, so it is boxed.
     match timeout(HEAD_TIMEOUT, Box::pin(tls.accept(stream))).await {
@@ -190,7 +190,7 @@ impl Slots {
         let of = network(peer);
         let mut taken = self.lock();
         let own = taken.get(&of).map_or(0, Vec::len);
-        if own >= CONNECTIONS_OF_ONE {
+        if own >= CONNECTIONS_PER_HOST_MAX {
             return None;
         }
         if taken.values().map(Vec::len).sum::<usize>() >= CONNECTIONS_MAX {
@@ -207,7 +207,7 @@ impl Slots {
         Some(Slot { slots: self.clone(), of, number })
     }
 
-    fn seated(&self, (of, number): (IpAddr, u64), task: AbortHandle) {
+    fn attach_task(&self, (of, number): (IpAddr, u64), task: AbortHandle) {
         let mut taken = self.lock();
         let own = taken.get_mut(&of).and_then(|slots| slots.iter_mut().find(|slot| slot.number == number));
         if let Some(slot) = own {
@@ -237,13 +237,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_few_hosts_cannot_take_all_seats() {
+    async fn few_hosts_cannot_take_all_connections() {
         let slots = Slots::default();
         let mut held = Vec::new();
         let mut tasks = JoinSet::new();
         for number in 1..=4 {
             while let Some(slot) = slots.take(host(number)) {
-                slots.seated((slot.of, slot.number), tasks.spawn(std::future::pending::<()>()));
+                slots.attach_task((slot.of, slot.number), tasks.spawn(std::future::pending::<()>()));
                 held.push(slot);
             }
         }
@@ -260,6 +260,6 @@ mod tests {
         let slots = Slots::default();
         let of = |last: u16| IpAddr::from([0xfe80, 0, 0, 0, 0, 0, 0, last]);
         let held: Vec<_> = (0..1000).map_while(|last| slots.take(of(last))).collect();
-        assert_eq!(held.len(), CONNECTIONS_OF_ONE);
+        assert_eq!(held.len(), CONNECTIONS_PER_HOST_MAX);
     }
 }

@@ -3,43 +3,43 @@
 //! Handlers call the node through [`Input::Call`], as `xenoncli` does. Health checks read the [`View`] that the event
 //! loop publishes, so a hung server does not delay them.
 
-mod absence;
+mod agent_client;
 mod answer;
-mod ask;
 mod auth;
 mod bodies;
 mod change;
+mod cluster_access;
 mod compat;
 mod diagnosis;
 mod doctor;
+mod event_search;
 mod events;
-mod find;
+mod failed_logins;
 mod guard;
-mod guesses;
 mod health;
 mod limits;
 mod listen;
+mod maintenance;
 mod metrics;
 #[cfg(test)]
 mod openapi;
-mod people;
 mod read;
 mod rolling;
 mod routes;
-mod stall;
+mod server_admin;
 #[cfg(test)]
 mod tests;
 mod tls;
 mod ui;
 mod view;
-mod way;
+mod write_timeout;
 
 use crate::input::Input;
 use crate::storage::events::Events;
+use agent_client::AgentClient;
 use answer::Problem;
-use ask::Asker;
 use auth::Logins;
-use guesses::Guesses;
+use failed_logins::FailedLogins;
 use limits::Limits;
 pub(crate) use listen::bind;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ use std::{io, thread};
 use tokio::runtime;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::timeout;
-use view::{Known, View};
+use view::{LastLag, View};
 use xenon_api::EventKind;
 use xenon_channel::Client;
 use xenon_config::Config;
@@ -69,10 +69,10 @@ pub(crate) struct App {
 }
 
 struct Inner {
-    asker: Asker,
+    asker: AgentClient,
     logins: Logins,
     limits: Limits,
-    guesses: Guesses,
+    guesses: FailedLogins,
     view: watch::Receiver<View>,
     /// An older view is stale and fails all health checks.
     view_max_age: Duration,
@@ -80,25 +80,25 @@ struct Inner {
     searches: Semaphore,
     check_ups: Semaphore,
     health: diagnosis::HealthCache,
-    rolling: rolling::Keeper,
+    rolling: rolling::RollingTracker,
     /// Writes an operator action to the event log.
     log: Box<dyn Fn(String) + Send + Sync>,
 }
 
 /// The event loop's handle to the API. Dropping it stops the HTTP thread.
-pub(crate) struct Outlet {
+pub(crate) struct ApiHandle {
     view: watch::Sender<View>,
     warning: watch::Receiver<Option<String>>,
     /// Longest interval between published views.
     every: Duration,
     published: Instant,
-    known: Known,
+    known: LastLag,
     witness: bool,
-    guesses: Guesses,
+    guesses: FailedLogins,
     _thread: oneshot::Sender<()>,
 }
 
-impl Outlet {
+impl ApiHandle {
     /// Returns when the next view is due, even if no input arrives.
     pub(crate) fn wake_at(&self) -> Instant {
         self.published + self.every
@@ -127,22 +127,22 @@ impl App {
         inputs: mpsc::Sender<Input>,
         client: Client,
         view: watch::Receiver<View>,
-        guesses: Guesses,
+        guesses: FailedLogins,
         log: impl Fn(String) + Send + Sync + 'static,
     ) -> App {
         let lease = Duration::from_millis(config.timers().lease_ms);
         let inner = Inner {
-            asker: Asker::new(NodeId::new(config.server.endpoint.to_string()), inputs, client),
+            asker: AgentClient::new(NodeId::new(config.server.endpoint.to_string()), inputs, client),
             logins: Logins::new(config),
             limits: Limits::default(),
             guesses,
             view,
-            view_max_age: lease.max(view::MAX_AGE_LEAST),
+            view_max_age: lease.max(view::STALE_AFTER_MIN),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             searches: Semaphore::new(SEARCHES_MAX),
             check_ups: Semaphore::new(CHECK_UPS_MAX),
             health: diagnosis::HealthCache::default(),
-            rolling: rolling::Keeper::default(),
+            rolling: rolling::RollingTracker::default(),
             log: Box::new(log),
         };
         App { inner: Arc::new(inner) }
@@ -150,8 +150,10 @@ impl App {
 
     /// Acquires a permit for an event search. Waits briefly, because most searches take milliseconds.
     async fn search(&self) -> Result<SemaphorePermit<'_>, Problem> {
-        let turn =
-            timeout(ask::STATUS_TIMEOUT, self.inner.searches.acquire()).await.ok().and_then(Result::ok);
+        let turn = timeout(agent_client::STATUS_TIMEOUT, self.inner.searches.acquire())
+            .await
+            .ok()
+            .and_then(Result::ok);
         turn.ok_or_else(|| Problem::unavailable("too many searches among this agent's events are under way"))
     }
 
@@ -175,7 +177,7 @@ pub(crate) fn start(
     inputs: mpsc::Sender<Input>,
     client: Client,
     events: Events,
-) -> Option<Outlet> {
+) -> Option<ApiHandle> {
     if !config.server.enable_apis {
         return None;
     }
@@ -183,7 +185,7 @@ pub(crate) fn start(
     let (view, views) = watch::channel(View::unknown(Instant::now()));
     let (told, warning) = watch::channel(None);
     let warnings = events.clone();
-    let guesses = Guesses::new(move |text| warnings.push(EventKind::Warning, text));
+    let guesses = FailedLogins::new(move |text| warnings.push(EventKind::Warning, text));
     let operators = events.clone();
     let log = move |text| operators.push(EventKind::Operator, text);
     let app = App::new(config, inputs, client, views, guesses.clone(), log);
@@ -198,12 +200,12 @@ pub(crate) fn start(
     };
     // With default timers this causes no extra wake-ups, because heartbeats publish more often.
     let every = (lease / 3).clamp(Duration::from_millis(20), Duration::from_millis(250));
-    Some(Outlet {
+    Some(ApiHandle {
         view,
         warning,
         every,
         published: Instant::now(),
-        known: Known::default(),
+        known: LastLag::default(),
         witness: config.raft.witness,
         guesses,
         _thread: thread,

@@ -5,7 +5,6 @@
 
 mod parameters;
 
-use super::absence::{MaintenanceBody, Majority, MajorityBody};
 use super::answer::Problem;
 use super::bodies::{
     AddAddressBody, AddressBody, BackupBody, ElectionsBody, MembersBody, MonitorBody, Nothing, PauseBody,
@@ -14,14 +13,15 @@ use super::bodies::{
 use super::change::Done;
 use super::compat::{OldProblem, Pong, RaftStatus};
 use super::doctor::DoctorBody;
+use super::event_search::{Events, EventsQuery};
 use super::events::StreamQuery;
-use super::find::{Events, EventsQuery};
 use super::guard::Access;
 use super::health::{Health, LagQuery};
-use super::people::{AccountBody, Accounts, PasswordBody, StacksBody, VariablesBody};
+use super::maintenance::{MaintenanceBody, Majority, MajorityBody};
 use super::read::{Cluster, Histories, Members, Reports, ReportsQuery, Session};
 use super::rolling::{RestartBody, Rolling, RollingPlan, SetBody};
 use super::routes::{ROUTES, Route};
+use super::server_admin::{AccountBody, Accounts, PasswordBody, StacksBody, VariablesBody};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::{JsonSchema, Schema};
 use serde_json::{Map, Value, json};
@@ -66,7 +66,7 @@ enum DoneOrMajority {
     Plan(Majority),
 }
 
-struct Words {
+struct RouteDoc {
     summary: &'static str,
     query: Option<Schema>,
     body: Option<Schema>,
@@ -78,16 +78,16 @@ struct Words {
 const JSON: &str = "application/json";
 const PROBLEM: &str = "application/problem+json";
 
-fn words(route: &Route, make: &mut SchemaGenerator) -> Words {
+fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
     let key = format!("{} {}", route.method, route.path);
-    let of = |summary, query: Option<Schema>, body: Option<Schema>, answer: Schema| Words {
+    let of = |summary, query: Option<Schema>, body: Option<Schema>, answer: Schema| RouteDoc {
         summary,
         query,
         body,
         answer: Some(answer),
         kind: JSON,
     };
-    let other = |summary, query, kind| Words { summary, query, body: None, answer: None, kind };
+    let other = |summary, query, kind| RouteDoc { summary, query, body: None, answer: None, kind };
     macro_rules! schema {
         ($type:ty) => {
             make.subschema_for::<$type>()
@@ -364,7 +364,7 @@ fn words(route: &Route, make: &mut SchemaGenerator) -> Words {
     }
 }
 
-fn is_closed(route: &Route) -> bool {
+fn needs_login(route: &Route) -> bool {
     matches!(route.access, Access::Read | Access::Operate)
 }
 
@@ -374,13 +374,13 @@ fn asks_others(route: &Route) -> bool {
 }
 
 /// Lists a route's error responses by status code.
-fn problems(route: &Route, words: &Words) -> Vec<(&'static str, &'static str)> {
+fn problems(route: &Route, route_doc: &RouteDoc) -> Vec<(&'static str, &'static str)> {
     let mut list = Vec::new();
     if route.access != Access::Probe {
         list.push(("429", "Too many requests, or too many wrong logins, from this address"));
     }
     let is_change = route.method != "GET" && route.method != "OPTIONS";
-    if is_closed(route) {
+    if needs_login(route) {
         list.push(("401", "No login, or one that is not known"));
         list.push(("503", "The agent is stopping, or too busy"));
         list.push(("504", "The agent did not answer in time"));
@@ -391,14 +391,14 @@ fn problems(route: &Route, words: &Words) -> Vec<(&'static str, &'static str)> {
         list.push((code, "Refused: what, why, and what to try"));
         list.push(("502", "The node that it is for does not answer"));
     }
-    if words.query.is_some() || words.body.is_some() || route.path.contains('{') {
+    if route_doc.query.is_some() || route_doc.body.is_some() || route.path.contains('{') {
         list.push(("400", "The request cannot be understood"));
     }
-    if words.body.is_some() {
+    if route_doc.body.is_some() {
         list.push(("408", "The body did not arrive in time"));
         list.push(("413", "The body is too large"));
     }
-    if words.body.is_some() && !route.path.starts_with("/v1/") {
+    if route_doc.body.is_some() && !route.path.starts_with("/v1/") {
         list.push(("415", "The body is not declared as JSON"));
     }
     if route.path.contains("/nodes/{id}/")
@@ -419,12 +419,12 @@ fn problems(route: &Route, words: &Words) -> Vec<(&'static str, &'static str)> {
 }
 
 fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
-    let words = words(route, make);
+    let route_doc = route_doc(route, make);
     let is_old = route.path.starts_with("/v1/");
-    let content = match &words.answer {
-        Some(schema) => json!({words.kind: {"schema": schema}}),
-        None if words.kind == JSON => json!({JSON: {"schema": {"type": "object"}}}),
-        None => json!({words.kind: {"schema": {"type": "string"}}}),
+    let content = match &route_doc.answer {
+        Some(schema) => json!({route_doc.kind: {"schema": schema}}),
+        None if route_doc.kind == JSON => json!({JSON: {"schema": {"type": "object"}}}),
+        None => json!({route_doc.kind: {"schema": {"type": "string"}}}),
     };
     let mut responses = Map::new();
     responses
@@ -434,7 +434,7 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
     } else {
         make.subschema_for::<Problem>()
     };
-    for (status, description) in problems(route, &words) {
+    for (status, description) in problems(route, &route_doc) {
         let mut problem = json!({"description": description, "content": {PROBLEM: {"schema": problem}}});
         if is_old {
             // The shared middleware runs before the legacy handlers and uses another error format.
@@ -455,20 +455,20 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
             json!({"description": "Not so; `why` says why", "content": {JSON: {"schema": health}}}),
         );
     }
-    let parameters = parameters::of(route, words.query.as_ref());
+    let parameters = parameters::of(route, route_doc.query.as_ref());
     let mut operation = json!({
         "operationId": operation_id(route),
         "tags": [tag(route)],
-        "summary": words.summary,
+        "summary": route_doc.summary,
         "responses": responses,
     });
     if !parameters.is_empty() {
         operation["parameters"] = json!(parameters);
     }
-    if let Some(body) = &words.body {
+    if let Some(body) = &route_doc.body {
         operation["requestBody"] = json!({"required": true, "content": {JSON: {"schema": body}}});
     }
-    if is_closed(route) {
+    if needs_login(route) {
         operation["security"] = json!([{"basic": []}, {"token": []}]);
         operation["x-role"] = json!(if route.access == Access::Read { "read" } else { "operate" });
     }

@@ -1,17 +1,17 @@
 //! Handlers for read-only requests: status, members, history and failover reports.
 
 use super::App;
+use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
 use super::answer::{Problem, json};
-use super::ask::{STATUS_TIMEOUT, strange};
 use super::auth::Login;
-use super::bodies::{Asked, Node, Word};
+use super::bodies::{Node, PathParam, QueryParams};
 use super::rolling::RollingWork;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use xenon_api::{History, MemberStatus, NodeStatus, Outage, ReportHead, Request, Response as Said};
+use xenon_api::{History, MemberStatus, NodeStatus, Outage, ReportHead, Request, Response as AgentResponse};
 use xenon_config::ApiRole;
 use xenon_diagnosis::Health;
 use xenon_election::NodeId;
@@ -126,8 +126,8 @@ pub(super) async fn status(State(app): State<App>) -> Answer {
 
 pub(super) async fn node_status(State(app): State<App>, Node(id): Node) -> Answer {
     match app.inner.asker.node(&id, Request::Status, WHO, STATUS_TIMEOUT).await? {
-        Said::Status(status) => Ok(json(&status)),
-        _ => Err(strange(&id)),
+        AgentResponse::Status(status) => Ok(json(&status)),
+        _ => Err(unexpected_response(&id)),
     }
 }
 
@@ -150,7 +150,7 @@ pub(super) async fn history(State(app): State<App>) -> Answer {
     let mut histories = Histories { nodes: Vec::new(), unanswered: Vec::new() };
     for (id, answer) in answers {
         match answer {
-            Ok(Said::History(history)) => histories.nodes.push(NodeHistory { id, history }),
+            Ok(AgentResponse::History(history)) => histories.nodes.push(NodeHistory { id, history }),
             _ => histories.unanswered.push(id),
         }
     }
@@ -164,22 +164,23 @@ pub(super) async fn members(State(app): State<App>) -> Answer {
 
 pub(super) async fn explain(State(app): State<App>) -> Answer {
     match app.inner.asker.here(Request::Explain, WHO, STATUS_TIMEOUT).await? {
-        Said::Explanation(explanation) => Ok(json(&explanation)),
-        _ => Err(strange(app.inner.asker.me())),
+        AgentResponse::Explanation(explanation) => Ok(json(&explanation)),
+        _ => Err(unexpected_response(app.inner.asker.me())),
     }
 }
 
-pub(super) async fn reports(State(app): State<App>, Asked(query): Asked<ReportsQuery>) -> Answer {
+pub(super) async fn reports(State(app): State<App>, QueryParams(query): QueryParams<ReportsQuery>) -> Answer {
     let asker = &app.inner.asker;
-    let Said::Reports { mut reports } = asker.here(Request::Reports, WHO, STATUS_TIMEOUT).await? else {
-        return Err(strange(asker.me()));
+    let AgentResponse::Reports { mut reports } = asker.here(Request::Reports, WHO, STATUS_TIMEOUT).await?
+    else {
+        return Err(unexpected_response(asker.me()));
     };
     let mut unanswered = Vec::new();
     if query.all {
         let own = asker.status().await?;
         for (id, answer) in asker.others(&own, &Request::Reports, WHO).await {
             match answer {
-                Ok(Said::Reports { reports: more }) => reports.extend(more),
+                Ok(AgentResponse::Reports { reports: more }) => reports.extend(more),
                 _ => unanswered.push(id),
             }
         }
@@ -189,7 +190,7 @@ pub(super) async fn reports(State(app): State<App>, Asked(query): Asked<ReportsQ
     Ok(json(&Reports { reports, unanswered }))
 }
 
-pub(super) async fn report(State(app): State<App>, Word(id): Word) -> Answer {
+pub(super) async fn report(State(app): State<App>, PathParam(id): PathParam) -> Answer {
     let plain = |letter: u8| letter.is_ascii_alphanumeric() || letter == b'-';
     if id.is_empty() || id.len() > 100 || !id.bytes().all(plain) {
         return Err(Problem::bad_request(
@@ -199,12 +200,12 @@ pub(super) async fn report(State(app): State<App>, Word(id): Word) -> Answer {
     }
     let asker = &app.inner.asker;
     let request = Request::Report { id };
-    if let Ok(Said::Report(report)) = asker.here(request.clone(), WHO, STATUS_TIMEOUT).await {
+    if let Ok(AgentResponse::Report(report)) = asker.here(request.clone(), WHO, STATUS_TIMEOUT).await {
         return Ok(json(&report));
     }
     let own = asker.status().await?;
     for answer in asker.others(&own, &request, WHO).await.into_values() {
-        if let Ok(Said::Report(report)) = answer {
+        if let Ok(AgentResponse::Report(report)) = answer {
             return Ok(json(&report));
         }
     }

@@ -5,8 +5,8 @@ use super::App;
 use super::answer::{Problem, json};
 use super::bodies::{Json, endpoint};
 use super::change::{Answer, Done};
+use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
-use super::way::{Way, problem};
 use crate::storage::events::unix_ms;
 use axum::Extension;
 use axum::extract::State;
@@ -21,7 +21,7 @@ const WAIT_S: u64 = 600;
 const WAIT_MAX_S: u64 = 3600;
 /// Nodes or variables in one request.
 const ITEMS_MAX: usize = 64;
-const SAID_MAX: usize = 200;
+const PROGRESS_LINES_MAX: usize = 200;
 
 /// `POST /api/v1/rolling/restart`.
 #[derive(Debug, Deserialize)]
@@ -120,18 +120,18 @@ pub(crate) struct RollingEnd {
 }
 
 /// Tracks this agent's rolling operation. Only one can run at a time.
-pub(super) struct Keeper {
+pub(super) struct RollingTracker {
     state: watch::Sender<Option<RollingWork>>,
     stop: Notify,
 }
 
-impl Default for Keeper {
+impl Default for RollingTracker {
     fn default() -> Self {
         Self { state: watch::Sender::new(None), stop: Notify::new() }
     }
 }
 
-impl Keeper {
+impl RollingTracker {
     pub(super) fn work(&self) -> Option<RollingWork> {
         self.state.borrow().clone()
     }
@@ -218,7 +218,7 @@ async fn begin(
     work: Work,
     (wait, dry_run, may_restart): (Duration, bool, bool),
 ) -> Answer {
-    let way = Way { app: &app, who: &who, hear: &|_| {} };
+    let way = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
     let plan = Plan::of(&way, work).await.map_err(problem)?;
     let consequence = plan.consequence();
     if dry_run {
@@ -251,14 +251,14 @@ async fn begin(
 
 async fn carry_out(app: &App, who: &Who, plan: &Plan, wait: Duration) {
     let keeper = &app.inner.rolling;
-    let hear = |text: &str| {
+    let on_progress = |text: &str| {
         keeper.change(|work| {
             work.said.push(text.to_owned());
-            let more = work.said.len().saturating_sub(SAID_MAX);
+            let more = work.said.len().saturating_sub(PROGRESS_LINES_MAX);
             work.said.drain(..more);
         });
     };
-    let way = Way { app, who, hear: &hear };
+    let way = ClusterAccess { app, who, on_progress: &on_progress };
     let Ended { ok, message, hint, done, left } = plan.carry_out(&way, wait, keeper.stop.notified()).await;
     let what = keeper.work().map(|work| work.what).unwrap_or_default();
     (app.inner.log)(format!("{what}, asked by {}: {message}", who.0));

@@ -2,7 +2,10 @@
 
 use super::answer::Problem;
 use super::guard::{self, Access};
-use super::{App, absence, change, compat, doctor, events, find, health, metrics, people, read, rolling, ui};
+use super::{
+    App, change, compat, doctor, event_search, events, health, maintenance, metrics, read, rolling,
+    server_admin, ui,
+};
 use axum::Router;
 use axum::handler::Handler;
 use axum::http::{HeaderValue, header};
@@ -66,7 +69,7 @@ routes! {
     GET "/api/v1/nodes/{id}/status" Read read::node_status;
     GET "/api/v1/doctor" Read doctor::cluster;
     GET "/api/v1/nodes/{id}/doctor" Read doctor::node;
-    GET "/api/v1/events" Read find::events;
+    GET "/api/v1/events" Read event_search::events;
     GET "/api/v1/events/stream" Read events::stream;
     GET "/api/v1/reports" Read read::reports;
     GET "/api/v1/reports/{id}" Read read::report;
@@ -82,9 +85,9 @@ routes! {
     POST "/api/v1/rolling/restart" Operate rolling::restart;
     POST "/api/v1/rolling/set" Operate rolling::set;
     DELETE "/api/v1/rolling" Operate rolling::stop;
-    POST "/api/v1/force-majority" Operate absence::force_majority;
-    POST "/api/v1/nodes/{id}/maintenance" Operate absence::begin_maintenance;
-    DELETE "/api/v1/nodes/{id}/maintenance" Operate absence::end_maintenance;
+    POST "/api/v1/force-majority" Operate maintenance::force_majority;
+    POST "/api/v1/nodes/{id}/maintenance" Operate maintenance::begin_maintenance;
+    DELETE "/api/v1/nodes/{id}/maintenance" Operate maintenance::end_maintenance;
     POST "/api/v1/nodes/{id}/priority" Operate change::priority;
     POST "/api/v1/nodes/{id}/rebuild" Operate change::rebuild;
     DELETE "/api/v1/nodes/{id}/rebuild" Operate change::cancel_rebuild;
@@ -98,14 +101,14 @@ routes! {
     POST "/api/v1/nodes/{id}/mysqld/stop" Operate change::mysqld_stop;
     POST "/api/v1/nodes/{id}/mysqld/kill" Operate change::mysqld_kill;
     POST "/api/v1/nodes/{id}/monitor" Operate change::monitor;
-    POST "/api/v1/nodes/{id}/variables" Operate people::variables;
-    POST "/api/v1/nodes/{id}/stacks" Operate people::stacks;
+    POST "/api/v1/nodes/{id}/variables" Operate server_admin::variables;
+    POST "/api/v1/nodes/{id}/stacks" Operate server_admin::stacks;
     POST "/api/v1/doctor" Operate doctor::with_others;
-    GET "/api/v1/accounts" Operate people::accounts;
-    GET "/api/v1/nodes/{id}/accounts" Operate people::accounts_of;
-    POST "/api/v1/accounts" Operate people::create_account;
-    DELETE "/api/v1/accounts/{user}/{host}" Operate people::drop_account;
-    POST "/api/v1/accounts/{user}/{host}/password" Operate people::change_password;
+    GET "/api/v1/accounts" Operate server_admin::accounts;
+    GET "/api/v1/nodes/{id}/accounts" Operate server_admin::accounts_of;
+    POST "/api/v1/accounts" Operate server_admin::create_account;
+    DELETE "/api/v1/accounts/{user}/{host}" Operate server_admin::drop_account;
+    POST "/api/v1/accounts/{user}/{host}/password" Operate server_admin::change_password;
 
     POST "/v1/cluster/add" Operate compat::add;
     POST "/v1/cluster/remove" Operate compat::remove;

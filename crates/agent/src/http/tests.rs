@@ -7,12 +7,12 @@
     reason = "a helper that fails fails the test"
 )]
 
+mod cluster_operations;
 mod listening;
-mod people;
 mod reference;
-mod together;
+mod server_admin;
 
-use super::guesses::Guesses;
+use super::failed_logins::FailedLogins;
 use super::view::View;
 use super::{App, listen, routes};
 use crate::input::Input;
@@ -40,7 +40,7 @@ struct Api {
     view: watch::Sender<View>,
     /// The calls that the event loop received.
     calls: Arc<Mutex<Vec<Call>>>,
-    guesses: Guesses,
+    guesses: FailedLogins,
 }
 
 struct Got {
@@ -60,7 +60,7 @@ async fn api(answer: impl Fn(&Request) -> Option<Reply> + Send + 'static) -> Api
     let client = Client::new(identity, ClientOptions::default());
     let (inputs, mut inbox) = mpsc::channel(16);
     let (view, views) = watch::channel(View::unknown(Instant::now()));
-    let guesses = Guesses::new(drop);
+    let guesses = FailedLogins::new(drop);
     let router = routes::router(App::new(&config, inputs, client, views, guesses.clone(), drop));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -168,7 +168,7 @@ fn is_problem(got: &Got, status: u16) {
 }
 
 #[tokio::test]
-async fn health_is_answered_at_once_though_the_loop_says_nothing() {
+async fn health_checks_do_not_wait_for_the_event_loop() {
     let api = api(|_| None).await;
     assert_eq!(api.get("/primary").await.status, 503, "nothing is known yet");
     let fresh = || View {
@@ -204,7 +204,7 @@ async fn health_is_answered_at_once_though_the_loop_says_nothing() {
 }
 
 #[tokio::test]
-async fn health_is_answered_however_much_else_comes_from_that_address() {
+async fn health_checks_bypass_the_rate_limit() {
     let api = api(done).await;
     let ask = |path: &str, end: &str| format!("GET {path} HTTP/1.1\r\nHost: x\r\n{end}\r\n");
     // Pipeline the requests, so that they arrive faster than the rate limit refills.
@@ -251,7 +251,7 @@ async fn logins_roles_and_wrong_ones() {
 }
 
 #[tokio::test]
-async fn pages_of_other_sites_and_what_is_no_json() {
+async fn rejects_cross_site_and_non_json_requests() {
     let api = api(done).await;
     let operator = bearer(OPERATOR);
     let pause = "/api/v1/pause";
@@ -278,7 +278,7 @@ async fn pages_of_other_sites_and_what_is_no_json() {
 }
 
 #[tokio::test]
-async fn every_change_becomes_the_call_that_is_meant() {
+async fn maps_change_requests_to_calls() {
     let api = api(|request| match request {
         Request::Status => Some(status()),
         request => done(request),
@@ -356,7 +356,7 @@ async fn refusals_and_silence_of_the_loop() {
 }
 
 #[tokio::test]
-async fn wrong_words_are_refused_by_name() {
+async fn rejects_invalid_parameters_by_name() {
     let api = api(done).await;
     for (path, body) in [
         ("/api/v1/switchover", r#"{"target":"nowhere"}"#),
@@ -401,7 +401,7 @@ async fn wrong_words_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn hostile_connections_move_nobody() {
+async fn malformed_requests_have_no_effect() {
     let api = api(done).await;
     let head = format!(
         "POST /api/v1/pause HTTP/1.1\r\nHost: x\r\n{}\r\n{JSON}\r\nConnection: close\r\n",
@@ -442,7 +442,7 @@ async fn hostile_connections_move_nobody() {
 }
 
 #[tokio::test]
-async fn the_last_hours_of_all_nodes_that_answer() {
+async fn history_includes_all_responding_nodes() {
     let api = api(|request| match request {
         Request::Status => Some(status()),
         Request::History => {

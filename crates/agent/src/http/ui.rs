@@ -1,7 +1,7 @@
 //! Serves the dashboard's assets, which are embedded in the binary. No file from the host is ever served.
 
 use super::answer::Problem;
-use super::bodies::Word;
+use super::bodies::PathParam;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 
@@ -56,10 +56,10 @@ assets! {
 }
 
 pub(super) async fn index() -> Response {
-    file(Word("index.html".to_owned())).await
+    file(PathParam("index.html".to_owned())).await
 }
 
-pub(super) async fn file(Word(path): Word) -> Response {
+pub(super) async fn file(PathParam(path): PathParam) -> Response {
     match ASSETS.iter().find(|(name, ..)| *name == path) {
         Some((_, kind, bytes)) => asset(kind, bytes),
         None => Problem::not_found("the dashboard has no such file", "open / in a browser").into_response(),
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_names_is_there_too() {
+    fn referenced_assets_exist() {
         for (name, kind, _) in ASSETS.iter().filter(|(_, kind, _)| [HTML, JS].contains(kind)) {
             let (before, after) = if *kind == HTML { ("=\"/ui/", '"') } else { (" from './", '\'') };
             for part in text(name).split(before).skip(1) {
@@ -108,7 +108,7 @@ mod tests {
 
     /// Content-Security-Policy would block such code, and it would allow injection through text from servers.
     #[test]
-    fn nothing_comes_from_outside_or_is_run_from_text() {
+    fn assets_use_no_external_or_evaluated_code() {
         for (name, kind, _) in ASSETS {
             let of_svg = "http://www.w3.org/2000/svg";
             let text = text(name).replace(of_svg, "");

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use xenon_node::{Check, Checks};
 
 /// Lower bound for the staleness limit, because a busy machine delays the event loop.
-pub(super) const MAX_AGE_LEAST: Duration = Duration::from_millis(500);
+pub(super) const STALE_AFTER_MIN: Duration = Duration::from_millis(500);
 /// How long a lag measurement counts as current. The server is observed once a second.
 const OBSERVATION_GRACE: Duration = Duration::from_secs(2);
 
@@ -36,11 +36,11 @@ pub(crate) struct View {
 
 /// The last lag measurement, carried over between views.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct LastLag {
     lag: Option<(Instant, Duration)>,
 }
 
-impl Known {
+impl LastLag {
     /// Returns the latest known lag. Forgets it when the server stops replicating.
     fn lag(&mut self, checks: &Checks) -> Option<(Instant, Duration)> {
         self.lag = if checks.replicates { checks.lag.or(self.lag) } else { None };
@@ -49,7 +49,7 @@ impl Known {
 }
 
 impl View {
-    pub(super) fn of(checks: &Checks, witness: bool, known: &mut Known, at: Instant) -> View {
+    pub(super) fn of(checks: &Checks, witness: bool, known: &mut LastLag, at: Instant) -> View {
         View {
             at,
             state: checks.state,
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_ends_by_the_clock_whoever_publishes() {
+    fn lease_expires_without_a_new_view() {
         let at = Instant::now();
         let ms = |ms| at + Duration::from_millis(ms);
         let view = view(at);

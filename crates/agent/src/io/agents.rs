@@ -15,7 +15,7 @@ use xenon_node::{
 };
 
 /// How long an agent may take to accept a notification.
-const TELL_TIMEOUT: Duration = Duration::from_secs(3);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for notifying the leader, which may have to write its report to disk.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for an agent's status, and for queries about client activity.
@@ -29,7 +29,7 @@ const AGENTS_AT_ONCE: usize = 16;
 
 /// Sends a notification and ignores the reply: notifications are either repeated or purely informational.
 pub(super) async fn tell(context: Arc<Context>, node: NodeId, request: Request) {
-    if let Err(error) = context.ask(&node, request, TELL_TIMEOUT).await {
+    if let Err(error) = context.ask(&node, request, NOTIFY_TIMEOUT).await {
         tracing::debug!(%error, %node, "a notification did not reach an agent");
     }
 }

@@ -2,7 +2,7 @@
 //! can remove the partial backup after its restart.
 
 use super::Context;
-use super::copy::{self, BackupAt, BackupEnd};
+use super::copy::{self, BackupEnd, BackupProgressReport};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -11,7 +11,7 @@ use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 
 /// The state file in `raft.meta-datadir`.
 const NOTE: &str = "backup.running";
-const NOTE_BYTES: u64 = 8192;
+const NOTE_BYTES_MAX: u64 = 8192;
 /// Capacity of the progress queue.
 const QUEUE: usize = 4;
 
@@ -25,7 +25,7 @@ impl Backup {
     pub(super) fn begin(&mut self, context: Arc<Context>, order: BackupRequest) {
         let (cancel, cancelled) = watch::channel(false);
         self.cancel = Some(cancel);
-        tokio::spawn(make(context, order, cancelled));
+        tokio::spawn(run_backup(context, order, cancelled));
     }
 
     pub(super) fn cancel(&self) {
@@ -35,7 +35,7 @@ impl Backup {
     }
 }
 
-async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Receiver<bool>) {
+async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watch::Receiver<bool>) {
     let BackupRequest { number, to, throttle_mib_per_s, data_dir, cluster, possible_loss } = order;
     let report = |what| context.report(Input::Backup(Box::new(BackupEvent { number, what })));
     let order = xenon_mysql::BackupRequest {
@@ -72,7 +72,7 @@ async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Rec
     let end = loop {
         tokio::select! {
             end = &mut taking => break end,
-            Some(BackupAt { phase, done, total }) = told.recv() => report(BackupOutcome::At { phase, done, total }).await,
+            Some(BackupProgressReport { phase, done, total }) = told.recv() => report(BackupOutcome::At { phase, done, total }).await,
         }
     };
     remove_note(&note).await;
@@ -109,10 +109,10 @@ async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
 }
 
 /// Returns the directory of an interrupted backup. Blocks, so call it only at startup.
-pub(crate) fn left_in(folder: &Path) -> Option<PathBuf> {
+pub(crate) fn interrupted_backup(folder: &Path) -> Option<PathBuf> {
     let note = folder.join(NOTE);
     let meta = std::fs::metadata(&note).ok()?;
-    let text = (meta.len() <= NOTE_BYTES).then(|| std::fs::read_to_string(note).ok())??;
+    let text = (meta.len() <= NOTE_BYTES_MAX).then(|| std::fs::read_to_string(note).ok())??;
     let to = PathBuf::from(text);
     to.is_absolute().then_some(to)
 }

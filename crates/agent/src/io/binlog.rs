@@ -24,8 +24,8 @@ const SOON_LIMITS: DiskLimits = DiskLimits { bytes_max: 256 << 20, deadline: Dur
 /// Limits for searching the whole log.
 const THOROUGH_LIMITS: DiskLimits = DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(30) };
 /// An exiting mysqld holds its data directory until the kernel has freed its memory, which takes 80 ms per GB.
-const END_TIMEOUT: Duration = Duration::from_secs(5);
-const END_INTERVAL: Duration = Duration::from_millis(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// State kept between the steps of a dead server's rewind.
 #[derive(Default)]
@@ -43,11 +43,11 @@ impl DeadServer {
     pub(super) fn find_tail(&self, context: Arc<Context>, places: Box<LogPaths>, set: GtidSet) {
         let kept = Arc::clone(&self.tail);
         tokio::spawn(async move {
-            let found = dead(|| binlog_tail_outside(&places, &set, TAIL_LIMITS)).await;
+            let found = read_after_exit(|| binlog_tail_outside(&places, &set, TAIL_LIMITS)).await;
             let options = context.mysqld_options(None);
             let had_begun = tokio::task::spawn_blocking(move || shutdown_had_begun(&options));
             let shut_down = had_begun.await.unwrap_or(true);
-            let tail = found.as_ref().map(|tail| tail.as_ref().map(seen)).map_err(Clone::clone);
+            let tail = found.as_ref().map(|tail| tail.as_ref().map(tail_summary)).map_err(Clone::clone);
             *kept.lock().unwrap_or_else(PoisonError::into_inner) = found.ok().flatten();
             context.report(Input::Tail(TailFound { tail, shut_down })).await;
         });
@@ -135,20 +135,22 @@ pub(crate) fn known(rewind: &Rewind, kept: (u64, usize)) -> xenon_node::Rewind {
 }
 
 /// Runs `read`, retrying while mysqld is still exiting.
-async fn dead<T, F: Future<Output = Result<T, DiskError>>>(read: impl Fn() -> F) -> Result<T, String> {
-    let until = Instant::now() + END_TIMEOUT;
+async fn read_after_exit<T, F: Future<Output = Result<T, DiskError>>>(
+    read: impl Fn() -> F,
+) -> Result<T, String> {
+    let until = Instant::now() + EXIT_TIMEOUT;
     loop {
         match read().await {
             Ok(found) => return Ok(found),
             Err(DiskError::Running { .. }) if Instant::now() < until => {
-                tokio::time::sleep(END_INTERVAL).await;
+                tokio::time::sleep(EXIT_POLL_INTERVAL).await;
             }
             Err(error) => return Err(error.to_string()),
         }
     }
 }
 
-fn seen(tail: &BinlogTail) -> Tail {
+fn tail_summary(tail: &BinlogTail) -> Tail {
     let named = |first: &TailTransaction| Named { gtid: first.gtid, what: kind_in_words(first).to_owned() };
     Tail {
         gtids: tail.gtids.clone(),
@@ -164,7 +166,7 @@ fn seen(tail: &BinlogTail) -> Tail {
 
 /// V4, V5: returns the GTIDs that a dead server received, including its unacknowledged tail.
 pub(super) async fn position(places: &LogPaths, context: &Context) -> Result<GtidSet, String> {
-    let position = dead(|| position_on_disk(places, POSITION_LIMITS)).await?;
+    let position = read_after_exit(|| position_on_disk(places, POSITION_LIMITS)).await?;
     Ok(context.mysql_client.with_terms(position.received()))
 }
 

@@ -21,7 +21,7 @@ use xenon_plan::Folder;
 use xenon_plan::disk::{DiskReport, Written};
 
 /// Once a probe has taken this long, the device's IO counters are polled.
-const LONG: Duration = Duration::from_secs(1);
+const SLOW_PROBE_THRESHOLD: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Written in one attempt: one block of most file systems.
 const BLOCK: [u8; 4096] = [0x78; 4096];
@@ -29,7 +29,7 @@ const BLOCK: [u8; 4096] = [0x78; 4096];
 const NAME: &str = "xenon-disk-probe.tmp";
 
 /// The start time of the running probe.
-type Under = Arc<Mutex<Option<Instant>>>;
+type ProbeStart = Arc<Mutex<Option<Instant>>>;
 
 /// The monitored disks, by probed directory.
 #[derive(Default)]
@@ -57,15 +57,15 @@ impl Disks {
         }
         let folder = target.folder.clone();
         let (orders, inbox) = channel();
-        let under = Under::default();
-        let (context, of_thread) = (Arc::clone(context), Arc::clone(&under));
+        let probe_start = ProbeStart::default();
+        let (context, of_thread) = (Arc::clone(context), Arc::clone(&probe_start));
         let inputs = context.inputs.clone();
-        let work = move || attempts(target, &inbox, &inputs, &of_thread);
+        let work = move || probe_loop(target, &inbox, &inputs, &of_thread);
         if let Err(error) = std::thread::Builder::new().name("xenon-disk".to_owned()).spawn(work) {
             return tracing::warn!(%error, folder = %folder.display(), "this disk cannot be monitored");
         }
-        let checks =
-            tokio::spawn(watch_device(folder.clone(), counters_of(&folder), under, context)).abort_handle();
+        let checks = tokio::spawn(watch_device(folder.clone(), counters_of(&folder), probe_start, context))
+            .abort_handle();
         self.0.insert(folder, Watched { orders, checks });
     }
 
@@ -75,18 +75,24 @@ impl Disks {
 }
 
 /// During a slow probe, reports whether the device is completing any writes.
-async fn watch_device(folder: PathBuf, counters: Option<PathBuf>, under: Under, context: Arc<Context>) {
-    let mut pause = LONG;
+async fn watch_device(
+    folder: PathBuf,
+    counters: Option<PathBuf>,
+    probe_start: ProbeStart,
+    context: Arc<Context>,
+) {
+    let mut pause = SLOW_PROBE_THRESHOLD;
     let mut before = None;
     loop {
         tokio::time::sleep(pause).await;
-        let began = *under.lock().unwrap_or_else(PoisonError::into_inner);
+        let began = *probe_start.lock().unwrap_or_else(PoisonError::into_inner);
         // Sleep until a probe could first count as slow, to save wake-ups in an idle agent.
-        pause =
-            LONG.saturating_sub(began.map_or(Duration::ZERO, |began| began.elapsed())).max(CHECK_INTERVAL);
+        pause = SLOW_PROBE_THRESHOLD
+            .saturating_sub(began.map_or(Duration::ZERO, |began| began.elapsed()))
+            .max(CHECK_INTERVAL);
         match began {
             None => before = None,
-            Some(began) if began.elapsed() >= LONG => {
+            Some(began) if began.elapsed() >= SLOW_PROBE_THRESHOLD => {
                 let finished = counters.as_deref().and_then(finished_writes);
                 // The first reading has nothing to compare with, so it shows no progress.
                 let stands_still = finished.is_some() && (before.is_none() || finished == before);
@@ -110,13 +116,13 @@ fn finished_writes(counters: &Path) -> Option<u64> {
     std::fs::read_to_string(counters).ok()?.split_ascii_whitespace().nth(4)?.parse().ok()
 }
 
-fn attempts(
+fn probe_loop(
     mut target: Target,
     orders: &Receiver<Target>,
     inputs: &tokio::sync::mpsc::Sender<crate::input::Input>,
-    under: &Under,
+    probe_start: &ProbeStart,
 ) {
-    let note = |began| *under.lock().unwrap_or_else(PoisonError::into_inner) = began;
+    let note = |began| *probe_start.lock().unwrap_or_else(PoisonError::into_inner) = began;
     let mut was_bad = false;
     loop {
         note(Some(Instant::now()));
@@ -146,7 +152,7 @@ fn attempts(
 fn attempt(target: &Target) -> DiskReport {
     let written = match write_block(&target.folder) {
         Ok(()) => Written::Done,
-        Err(error) => of_error(&error),
+        Err(error) => classify_error(&error),
     };
     let Ok(space) = rustix::fs::statvfs(&target.folder) else {
         return DiskReport { written, free_bytes: None, total_bytes: 0, read_only: false };
@@ -162,7 +168,7 @@ fn attempt(target: &Target) -> DiskReport {
 }
 
 /// Classifies a write error. Most errors concern only the agent (permissions, descriptors, mounts), not the disk.
-fn of_error(error: &std::io::Error) -> Written {
+fn classify_error(error: &std::io::Error) -> Written {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::NOSPC | Errno::DQUOT) => Written::NoSpace,
         Some(Errno::ROFS) => Written::ReadOnly,
@@ -212,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_of_the_disk_is_no_fault_of_it() {
+    fn permission_errors_are_not_disk_faults() {
         let folder = tempfile::tempdir().expect("folder");
         let report = attempt(&target(&folder.path().join("nowhere")));
         assert_eq!(report.written, Written::NotAllowed);
@@ -221,10 +227,10 @@ mod tests {
         watch.on_report(report);
         assert_eq!(watch.verdict(), Disk::Well);
         for errno in [Errno::ACCESS, Errno::MFILE, Errno::NOENT] {
-            assert_eq!(of_error(&errno.into()), Written::NotAllowed);
+            assert_eq!(classify_error(&errno.into()), Written::NotAllowed);
         }
-        assert_eq!(of_error(&Errno::NOSPC.into()), Written::NoSpace);
-        assert_eq!(of_error(&Errno::ROFS.into()), Written::ReadOnly);
-        assert!(matches!(of_error(&Errno::IO.into()), Written::Failed(_)));
+        assert_eq!(classify_error(&Errno::NOSPC.into()), Written::NoSpace);
+        assert_eq!(classify_error(&Errno::ROFS.into()), Written::ReadOnly);
+        assert!(matches!(classify_error(&Errno::IO.into()), Written::Failed(_)));
     }
 }

@@ -12,11 +12,11 @@ use xenon_plan::duties::{Duties, take_over};
 /// How long an agent may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one statement at the server may take; enabling an event waits for an acknowledgement, too.
-const STATEMENT: Duration = Duration::from_secs(10);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fetches the list from `leader`, or from the local server if this node is the primary (`None`).
 pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known: Option<Known>) {
-    let news = match leader {
+    let outcome = match leader {
         Some(leader) => {
             let duties = ask(&context, &leader).await;
             DutiesOutcome {
@@ -24,9 +24,9 @@ pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known
                 ..DutiesOutcome::default()
             }
         }
-        None => lead(&context, known).await,
+        None => observe_as_primary(&context, known).await,
     };
-    context.report(Input::Duties(Box::new(news))).await;
+    context.report(Input::Duties(Box::new(outcome))).await;
 }
 
 /// Returns `None` if the agent does not reply or is too old to know the request.
@@ -38,20 +38,20 @@ async fn ask(context: &Context, node: &NodeId) -> Option<Duties> {
 }
 
 /// Takes over the former primary's events once, then reads those of the local server.
-async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
+async fn observe_as_primary(context: &Context, known: Option<Known>) -> DutiesOutcome {
     let (mysql_client, me) = (&context.mysql_client, context.me.clone());
-    let mut news = DutiesOutcome::default();
+    let mut outcome = DutiesOutcome::default();
     let former = known.filter(|known| known.of != me);
-    let mut here = match mysql_client.doings(STATEMENT).await {
+    let mut here = match mysql_client.doings(STATEMENT_TIMEOUT).await {
         Ok(here) => here,
         Err(error) => {
             // `known` stays unset, so the next observation retries.
-            news.taken_up = former;
-            news.failed.push(format!(
+            outcome.taken_up = former;
+            outcome.failed.push(format!(
                 "scheduled events and channels of the former primary are not taken over yet: those of this server \
                  cannot be read: {error}"
             ));
-            return news;
+            return outcome;
         }
     };
     if let Some(former) = former {
@@ -59,17 +59,17 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
         let duties = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
             Ok(Reply::Ok(Response::Duties(duties))) => *duties,
             // Asked again at the next observation.
-            Ok(Reply::Refused(refusal)) if refusal.is_for_the_moment() => return news,
+            Ok(Reply::Refused(refusal)) if refusal.is_for_the_moment() => return outcome,
             _ => former.duties,
         };
         let succession = take_over(&duties, &here);
-        news.by_hand = succession.by_hand;
-        news.taken_up = Some(Known { of: former.of, duties });
+        outcome.by_hand = succession.by_hand;
+        outcome.taken_up = Some(Known { of: former.of, duties });
         if let Some(on) = succession.scheduler {
             let word = if on { "ON" } else { "OFF" };
-            match mysql_client.set_event_scheduler(on, STATEMENT).await {
-                Ok(()) => news.done.push(format!("event_scheduler={word}, as on the former primary")),
-                Err(error) => news.failed.push(format!(
+            match mysql_client.set_event_scheduler(on, STATEMENT_TIMEOUT).await {
+                Ok(()) => outcome.done.push(format!("event_scheduler={word}, as on the former primary")),
+                Err(error) => outcome.failed.push(format!(
                     "event_scheduler could not be set to {word}, as on the former primary: {error}"
                 )),
             }
@@ -77,30 +77,31 @@ async fn lead(context: &Context, known: Option<Known>) -> DutiesOutcome {
         let mut enabled = 0;
         for event in &succession.enable {
             let name = format!("{}.{}", event.schema, event.name);
-            match mysql_client.enable_event(event, STATEMENT).await {
+            match mysql_client.enable_event(event, STATEMENT_TIMEOUT).await {
                 Ok(()) => enabled += 1,
                 // The server did not respond, so the remaining events would time out too.
                 Err(error) if error.code().is_none() => {
-                    news.failed
+                    outcome
+                        .failed
                         .push(format!("scheduled events of the former primary are not enabled yet: {error}"));
-                    return news;
+                    return outcome;
                 }
                 Err(error) => {
-                    news.failed.push(format!(
+                    outcome.failed.push(format!(
                         "the scheduled event {name} ran on the former primary and could not be enabled here: {error}"
                     ));
                 }
             }
         }
         if enabled > 0 {
-            news.done.push(format!("{enabled} scheduled event(s) enabled that ran on the former primary"));
-            if let Ok(now) = mysql_client.doings(STATEMENT).await {
+            outcome.done.push(format!("{enabled} scheduled event(s) enabled that ran on the former primary"));
+            if let Ok(now) = mysql_client.doings(STATEMENT_TIMEOUT).await {
                 here = now;
             }
         }
     }
-    news.known = Some(Known { of: me, duties: here.duties() });
-    news.prepared_xa = mysql_client.prepared_xa(STATEMENT).await.unwrap_or_default();
-    news.here = Some(here);
-    news
+    outcome.known = Some(Known { of: me, duties: here.duties() });
+    outcome.prepared_xa = mysql_client.prepared_xa(STATEMENT_TIMEOUT).await.unwrap_or_default();
+    outcome.here = Some(here);
+    outcome
 }

@@ -1,7 +1,7 @@
 //! L3: writes a new term's marker transaction, and chooses a replica's source address. Both tolerate a DNS outage.
 
 use super::Context;
-use crate::storage::events::patiently;
+use crate::storage::events::blocking_with_timeout;
 use std::net::ToSocketAddrs;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ pub(super) async fn reachable(source: &SourceAddress, known: &[String], context:
     let Some(address) = known.first() else { return source.clone() };
     let name = (source.host.clone(), source.port);
     let look_up = move || name.to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
-    match patiently(&context.names, LOOKUP_TIMEOUT, look_up).await {
+    match blocking_with_timeout(&context.names, LOOKUP_TIMEOUT, look_up).await {
         Some(true) => source.clone(),
         _ => SourceAddress { host: address.clone(), port: source.port },
     }

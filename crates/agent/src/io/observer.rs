@@ -1,6 +1,6 @@
 //! Watches the server: observations, probes, and a session that notices a shutdown at once.
 
-use crate::alarm::{Alarm, next_beat};
+use crate::alarm::{Alarm, next_tick};
 use crate::input::Input;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -45,7 +45,7 @@ async fn observe(
         tokio::select! {
             biased;
             () = poke.notified() => {}
-            () = alarm.ring_at(next_beat(first, OBSERVE_INTERVAL, Instant::now())) => {}
+            () = alarm.wait_until(next_tick(first, OBSERVE_INTERVAL, Instant::now())) => {}
         }
     }
 }
@@ -65,7 +65,7 @@ async fn probes(
         let (mysql_client, inputs) = (mysql_client.clone(), inputs.clone());
         tokio::spawn(async move { probe(&mysql_client, deadline, &inputs).await });
         // Keep a gap after a late probe, so that one short stall cannot cause two misses.
-        alarm.ring_at(next_beat(first, interval, Instant::now() + interval / 2)).await;
+        alarm.wait_until(next_tick(first, interval, Instant::now() + interval / 2)).await;
     }
 }
 
@@ -73,14 +73,14 @@ async fn probe(mysql_client: &MysqlClient, deadline: Duration, inputs: &mpsc::Se
     let began = Instant::now();
     let result = mysql_client.probe(deadline).await;
     let detail = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
-    match told_by(&result, deadline) {
+    match classify_probe(&result, deadline) {
         Some(probe) => drop(inputs.send(Input::Probed { began, probe, detail }).await),
         None => tracing::warn!(detail, "mysqld could not be probed"),
     }
 }
 
 /// Classifies a probe result. Returns `None` if the failure lies with the agent or its host.
-fn told_by(result: &Result<(), SqlError>, deadline: Duration) -> Option<Probe> {
+fn classify_probe(result: &Result<(), SqlError>, deadline: Duration) -> Option<Probe> {
     let late = |after_ms: u64| u128::from(after_ms) * 2 < deadline.as_millis();
     Some(match result {
         Ok(()) => Probe::Answered,
@@ -122,13 +122,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_probe_that_had_no_time_is_no_miss_of_the_server() {
+    fn delayed_probe_is_not_a_miss() {
         let deadline = Duration::from_millis(250);
         let after = |after_ms: u64| Err(SqlError::Timeout { what: "probing mysqld".to_owned(), after_ms });
         for (after_ms, told) in
             [(0, None), (20, None), (249, Some(Probe::TimedOut)), (250, Some(Probe::TimedOut))]
         {
-            assert_eq!(told_by(&after(after_ms), deadline), told, "{after_ms} ms");
+            assert_eq!(classify_probe(&after(after_ms), deadline), told, "{after_ms} ms");
         }
     }
 }

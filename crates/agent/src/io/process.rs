@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use xenon_config::Config;
 use xenon_mysql::{ExitRecord, Mysqld, MysqldOptions, StartError};
-use xenon_node::Input as Told;
+use xenon_node::Input as NodeInput;
 
 const FIND_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a process that is ending may take before that is logged.
@@ -71,7 +71,7 @@ impl Process {
         if let Err(error) = ended {
             let context = Arc::clone(context);
             tokio::spawn(async move {
-                context.report(Told::NotKilled { pid, why: error.to_string() }).await;
+                context.report(NodeInput::NotKilled { pid, why: error.to_string() }).await;
             });
         }
     }
@@ -92,13 +92,13 @@ pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agen
         Err(error @ StartError::Running { .. }) => {
             match Mysqld::find(&options, &context.mysql_client, FIND_TIMEOUT).await {
                 Some(mysqld) => Input::Mysqld(Box::new(mysqld)),
-                None => Told::StartFailed(error.to_string()).into(),
+                None => NodeInput::StartFailed(error.to_string()).into(),
             }
         }
         Err(StartError::NoData { data_dir } | StartError::NotMounted { data_dir, .. }) => {
-            Told::NoData(data_dir).into()
+            NodeInput::NoData(data_dir).into()
         }
-        Err(error) => Told::StartFailed(error.to_string()).into(),
+        Err(error) => NodeInput::StartFailed(error.to_string()).into(),
     };
     let _ = context.inputs.send(input).await;
 }
@@ -107,7 +107,7 @@ pub(super) async fn find(context: Arc<Context>, data_dir: Option<PathBuf>) {
     let options = context.mysqld_options(data_dir);
     let input = match Mysqld::find(&options, &context.mysql_client, FIND_TIMEOUT).await {
         Some(mysqld) => Input::Mysqld(Box::new(mysqld)),
-        None => Told::NotFound.into(),
+        None => NodeInput::NotFound.into(),
     };
     let _ = context.inputs.send(input).await;
 }
@@ -121,12 +121,12 @@ async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
-    context.report(Told::Exiting { pid }).await;
+    context.report(NodeInput::Exiting { pid }).await;
     while let Err(error) = mysqld.gone(GONE_TIMEOUT).await {
         tracing::warn!(%error, "a dead mysqld is still there; it cannot be started again before it is gone");
     }
-    let words = last_words(&mysqld.exit_record().await);
-    context.report(Told::Gone { pid, words }).await;
+    let words = describe_exit(&mysqld.exit_record().await);
+    context.report(NodeInput::Gone { pid, words }).await;
 }
 
 /// Log entries that never explain an exit: ended agent or replica sessions, and replication errors, which occur at
@@ -134,9 +134,9 @@ async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
 const NOISE: [&str; 4] = ["MY-013129", "MY-013935", "MY-011161", "[Repl]"];
 
 /// How mysqld ended, and the errors among the last lines of its log.
-fn last_words(record: &ExitRecord) -> String {
+fn describe_exit(record: &ExitRecord) -> String {
     let brief = ExitRecord {
-        last_lines: record.last_lines.iter().filter(|line| is_telling(line)).cloned().collect(),
+        last_lines: record.last_lines.iter().filter(|line| explains_exit(line)).cloned().collect(),
         log_file: None,
         ..record.clone()
     };
@@ -145,7 +145,7 @@ fn last_words(record: &ExitRecord) -> String {
     format!("{brief}{log}")
 }
 
-fn is_telling(line: &str) -> bool {
+fn explains_exit(line: &str) -> bool {
     let noise = NOISE.iter().any(|code| line.contains(code));
     !noise && ["[ERROR]", "got signal", "Assertion"].iter().any(|word| line.contains(word))
 }

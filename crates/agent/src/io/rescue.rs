@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_root_has_fetched_belongs_to_the_server() {
+    async fn fetched_files_get_the_directory_owner() {
         let folder = tempfile::tempdir().expect("folder");
         let file = folder.path().join("relay-xenon_rescue.000001");
         std::fs::write(&file, "x").expect("write");

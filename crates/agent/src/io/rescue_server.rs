@@ -11,7 +11,7 @@ use xenon_gtid::GtidSet;
 use xenon_mysql::{FileRange, binlog_tail_outside, relay_ranges, replica_tail};
 use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailOrder, TailSource};
 
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Sends the tail, or the reason why there is none. Whole transactions only.
 pub(super) async fn serve(context: Arc<Context>, order: Box<TailOrder>, mut writer: Outflow) {
@@ -99,7 +99,7 @@ async fn send_range(writer: &mut Outflow, range: &FileRange) -> Result<(), Strin
     file.seek(SeekFrom::Start(range.from)).await.map_err(io)?;
     let mut left = range.bytes();
     while left > 0 {
-        let wanted = usize::try_from(left).unwrap_or(PIECE).min(PIECE);
+        let wanted = usize::try_from(left).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
         let mut piece = vec![0; wanted];
         file.read_exact(&mut piece).await.map_err(io)?;
         send(writer, piece).await?;

@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write};
 
 /// Longer label values are truncated.
-const LABEL: usize = 200;
+const LABEL_CHARS_MAX: usize = 200;
 
 /// The metric type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl Page {
 }
 
 fn escape(value: &str, into: &mut String) {
-    for letter in value.chars().take(LABEL) {
+    for letter in value.chars().take(LABEL_CHARS_MAX) {
         match letter {
             '\\' => into.push_str("\\\\"),
             '"' => into.push_str("\\\""),
@@ -156,14 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn a_label_has_an_end() {
+    fn truncates_long_labels() {
         let mut page = Page::new(Format::Prometheus);
         page.put(&DONE, &[&"ä".repeat(10_000), ""], 1);
         assert!(page.finish().len() < 600);
     }
 
     #[test]
-    fn what_scrapers_ask_for() {
+    fn negotiates_format_from_accept_header() {
         let prometheus =
             "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.4,*/*;q=0.1";
         assert_eq!(Format::of(prometheus), Format::OpenMetrics);

@@ -218,7 +218,7 @@ fn names_follow_the_conventions() {
 }
 
 #[test]
-fn values_as_they_are() {
+fn renders_measured_values() {
     let page = render(&full(), Format::OpenMetrics);
     for line in [
         "xenon_node_info{node=\"10.0.0.1:8801\",cluster=\"3e11fa47-71ca-11e1-9e33-c80aa9429562\"} 1",
@@ -260,7 +260,7 @@ fn values_as_they_are() {
 }
 
 #[test]
-fn what_is_not_known_is_absent_and_not_zero() {
+fn omits_unknown_values() {
     let mut measured = full();
     measured.node.server = None;
     (measured.node.status.name, measured.node.status.cluster_name) = (None, None);
@@ -290,7 +290,7 @@ fn what_is_not_known_is_absent_and_not_zero() {
 }
 
 #[test]
-fn a_witness_has_no_server_to_be_missed() {
+fn witness_omits_mysqld_metrics() {
     let mut witness = Measured { witness: true, ..full() };
     witness.node.server = None;
     let page = render(&witness, Format::Prometheus);
@@ -307,7 +307,7 @@ fn lag_falls_back_to_whole_seconds() {
 }
 
 #[test]
-fn causes_are_of_few_sorts() {
+fn maps_causes_to_fixed_labels() {
     for (sentence, sort) in [
         ("no leader is known", "start"),
         ("leader 10.0.0.2:8801 of term 4 is not heard any more", "leader-lost"),
@@ -414,7 +414,7 @@ fn the_samples_name_metrics_and_labels_that_exist() {
 }
 
 #[test]
-fn the_dashboard_is_one() {
+fn sample_dashboard_is_valid() {
     let board: serde_json::Value = serde_json::from_str(&read("docs/samples/grafana.json")).expect("JSON");
     let panels = board["panels"].as_array().expect("panels");
     let ids: BTreeSet<i64> = panels.iter().filter_map(|panel| panel["id"].as_i64()).collect();

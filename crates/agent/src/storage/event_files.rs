@@ -2,7 +2,7 @@
 //! disk does not delay the agent. Entries are then dropped, with a warning.
 
 use super::unsynced::Unsynced;
-use crate::log::in_bursts;
+use crate::log::recv_batched;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -16,19 +16,19 @@ use xenon_api::{Event, EventQuery, Report, ReportHead};
 const QUEUE: usize = 4096;
 /// Event files are rotated at this size.
 const FILE_BYTES: u64 = 4 << 20;
-const FILES: usize = 4;
+const EVENT_FILES_MAX: usize = 4;
 /// How much of the newest file is read at the start, bytes.
 const TAIL_BYTES: u64 = 256 << 10;
 /// Read limit per file. The agent never writes a larger one.
 const READ_BYTES: u64 = 2 * FILE_BYTES;
-pub(crate) const REPORTS: usize = 200;
+pub(crate) const REPORTS_MAX: usize = 200;
 /// Read limit per report. The agent never writes a larger one.
 const REPORT_BYTES: u64 = 4 << 20;
 /// How long the agent waits for pending writes when it exits.
-const LAST_LINES_TIMEOUT: Duration = Duration::from_millis(500);
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 const EVENTS: &str = "events";
-const REPORTS_FOLDER: &str = "reports";
+const REPORTS_DIR: &str = "reports";
 
 enum Job {
     Event { seq: u64, line: Vec<u8> },
@@ -73,16 +73,16 @@ impl EventStore {
     pub(crate) fn event(&self, event: &Event) {
         let Ok(mut line) = serde_json::to_vec(event) else { return };
         line.push(b'\n');
-        self.give(Job::Event { seq: event.seq, line });
+        self.enqueue(Job::Event { seq: event.seq, line });
     }
 
     /// Queues a report without blocking.
     pub(crate) fn report(&self, report: &Report) {
         let Ok(bytes) = serde_json::to_vec_pretty(report) else { return };
-        self.give(Job::Report { id: report.head.id.clone(), bytes });
+        self.enqueue(Job::Report { id: report.head.id.clone(), bytes });
     }
 
-    fn give(&self, job: Job) {
+    fn enqueue(&self, job: Job) {
         if self.jobs.try_send(job).is_err() {
             let what = format!(
                 "events and reports are not kept on disk: {} takes them too slowly; the agent's log has them",
@@ -99,7 +99,7 @@ impl EventStore {
 
     /// Blocks briefly until pending writes are done. Called when the agent exits.
     pub(crate) fn flush(&self) {
-        self.flush_within(LAST_LINES_TIMEOUT);
+        self.flush_within(FLUSH_TIMEOUT);
     }
 
     /// Like `flush` with a custom timeout, so that tests tolerate a slow disk.
@@ -111,8 +111,8 @@ impl EventStore {
     }
 
     /// A reader, for a thread that may wait for the disk.
-    pub(crate) fn shelf(&self) -> Shelf {
-        Shelf { meta: self.meta.clone() }
+    pub(crate) fn reader(&self) -> StoreReader {
+        StoreReader { meta: self.meta.clone() }
     }
 }
 
@@ -123,7 +123,7 @@ fn set(warning: &Mutex<Option<String>>, what: Option<String>) {
 fn work(queue: &Receiver<Job>, files: &mut Files, warning: &Mutex<Option<String>>) {
     let mut failing = false;
     loop {
-        let job = in_bursts(queue, files.unsynced.time_left());
+        let job = recv_batched(queue, files.unsynced.time_left());
         for (path, error) in files.unsynced.sync_if_due() {
             tracing::warn!(%error, "the report {} may be lost if this host goes down", path.display());
         }
@@ -180,7 +180,7 @@ impl Files {
             self.current = Some(opened);
             // Delete the oldest files beyond the limit.
             let all = event_files(&folder);
-            for (_, path) in all.iter().rev().skip(FILES) {
+            for (_, path) in all.iter().rev().skip(EVENT_FILES_MAX) {
                 let _ = std::fs::remove_file(path);
             }
         }
@@ -215,7 +215,7 @@ impl Files {
     }
 
     fn report(&mut self, id: &str, bytes: &[u8]) -> Written {
-        let folder = self.meta.join(REPORTS_FOLDER);
+        let folder = self.meta.join(REPORTS_DIR);
         let path = folder.join(format!("{id}.json"));
         let write = || {
             make_folder(&folder)?;
@@ -224,7 +224,7 @@ impl Files {
                 OpenOptions::new().write(true).create(true).truncate(true).mode(0o640).open(&new)?;
             file.write_all(bytes)?;
             std::fs::rename(&new, &path)?;
-            for old in report_files(&folder)?.into_iter().rev().skip(REPORTS) {
+            for old in report_files(&folder)?.into_iter().rev().skip(REPORTS_MAX) {
                 let _ = std::fs::remove_file(old);
             }
             Ok(())
@@ -299,18 +299,18 @@ fn read_events(path: &Path, bytes_max: u64) -> io::Result<Vec<Event>> {
 }
 
 /// Reads stored events and reports. All methods block.
-pub(crate) struct Shelf {
+pub(crate) struct StoreReader {
     meta: PathBuf,
 }
 
 /// The readable reports, and an error for each damaged file.
-pub(crate) struct Found {
+pub(crate) struct ReportListing {
     /// Newest first.
     pub(crate) heads: Vec<ReportHead>,
     pub(crate) damaged: Vec<String>,
 }
 
-impl Shelf {
+impl StoreReader {
     /// Events before sequence number `before`, which are not in memory any more.
     pub(crate) fn events(&self, query: &EventQuery, before: u64) -> Vec<Event> {
         let files = event_files(&self.meta.join(EVENTS));
@@ -345,10 +345,10 @@ impl Shelf {
     }
 
     /// Lists the summaries of the stored reports.
-    pub(crate) fn reports(&self) -> Found {
-        let mut found = Found { heads: Vec::new(), damaged: Vec::new() };
-        let files = report_files(&self.meta.join(REPORTS_FOLDER)).unwrap_or_default();
-        for path in files.iter().rev().take(REPORTS) {
+    pub(crate) fn reports(&self) -> ReportListing {
+        let mut found = ReportListing { heads: Vec::new(), damaged: Vec::new() };
+        let files = report_files(&self.meta.join(REPORTS_DIR)).unwrap_or_default();
+        for path in files.iter().rev().take(REPORTS_MAX) {
             match read_report(path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
                 Ok(head) => found.heads.push(head),
                 Err(error) => found.damaged.push(format!("{}: {error}", path.display())),
@@ -359,7 +359,7 @@ impl Shelf {
 
     /// Returns the newest matching report of the last `among`.
     pub(crate) fn newest(&self, among: usize, meant: impl Fn(&ReportHead) -> bool) -> Option<Report> {
-        let files = report_files(&self.meta.join(REPORTS_FOLDER)).unwrap_or_default();
+        let files = report_files(&self.meta.join(REPORTS_DIR)).unwrap_or_default();
         files.iter().rev().take(among).find_map(|path| {
             let bytes = read_report(path).ok()?;
             // Parse only the summary first, because most reports do not match.
@@ -374,7 +374,7 @@ impl Shelf {
         if id.is_empty() || id.len() > 200 || !id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-') {
             return Ok(None);
         }
-        match read_report(&self.meta.join(REPORTS_FOLDER).join(format!("{id}.json"))) {
+        match read_report(&self.meta.join(REPORTS_DIR).join(format!("{id}.json"))) {
             Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),

@@ -12,14 +12,14 @@ use xenon_election::NodeId;
 
 /// Prefix of the event that announces a promotion.
 pub(crate) const IS_PRIMARY: &str = "this node is the primary";
-const KEPT: usize = 2000;
-const PAGE: usize = 500;
+const EVENTS_IN_MEMORY_MAX: usize = 2000;
+const PAGE_EVENTS_MAX: usize = 500;
 /// Event texts are truncated, because they can quote unbounded input from servers and operators.
-const TEXT: usize = 4000;
+const TEXT_BYTES_MAX: usize = 4000;
 /// Timeout for disk reads. After it, the reply contains only what is in memory.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// Limit on the failovers and handovers whose start is remembered for their reports.
-const STORIES: usize = 4;
+const TRACES_MAX: usize = 4;
 
 /// A handle to the event log, shared between clones.
 #[derive(Clone)]
@@ -31,7 +31,7 @@ struct Inner {
     node: NodeId,
     started_unix_ms: u64,
     list: Mutex<List>,
-    news: Notify,
+    new_event: Notify,
     event_store: EventStore,
     /// Allows one disk read at a time, so that a hung disk cannot exhaust the blocking threads.
     reading: Arc<Semaphore>,
@@ -44,7 +44,7 @@ pub(super) struct List {
     counts: BTreeMap<&'static str, u64>,
     pub(crate) events: VecDeque<Event>,
     /// When each failover or handover began, milliseconds since 1970, and the last event before it.
-    stories: VecDeque<(u64, u64)>,
+    traces: VecDeque<(u64, u64)>,
     pub(crate) recent: Recent,
 }
 
@@ -53,12 +53,12 @@ impl Events {
     pub(crate) fn new(node: NodeId, event_store: EventStore, earlier: Vec<Event>) -> Events {
         // Without stored events, start from the current time, which exceeds any sequence number used before.
         let last_seq = earlier.iter().map(|event| event.seq).max().unwrap_or_else(unix_ms);
-        let events = earlier.into_iter().rev().take(KEPT).rev().collect();
+        let events = earlier.into_iter().rev().take(EVENTS_IN_MEMORY_MAX).rev().collect();
         let inner = Inner {
             node,
             started_unix_ms: unix_ms(),
             list: Mutex::new(List { last_seq, events, ..List::default() }),
-            news: Notify::new(),
+            new_event: Notify::new(),
             event_store,
             reading: Arc::new(Semaphore::new(1)),
         };
@@ -97,7 +97,7 @@ impl Events {
                 text,
                 since_start_ms,
             };
-            if list.events.len() == KEPT {
+            if list.events.len() == EVENTS_IN_MEMORY_MAX {
                 list.events.pop_front();
             }
             list.events.push_back(event.clone());
@@ -112,23 +112,23 @@ impl Events {
             (_, Some(ms)) => tracing::info!(kind, ms, "[+{ms:.1} ms] {text}"),
             (_, None) => tracing::info!(kind, "{text}"),
         }
-        self.inner.news.notify_waiters();
+        self.inner.new_event.notify_waiters();
     }
 
     /// Marks the start of a failover or handover.
     pub(crate) fn trace_begins(&self, began_unix_ms: u64) {
         let mut list = self.list();
         let last_seq = list.last_seq;
-        list.stories.push_back((began_unix_ms, last_seq));
-        if list.stories.len() > STORIES {
-            list.stories.pop_front();
+        list.traces.push_back((began_unix_ms, last_seq));
+        if list.traces.len() > TRACES_MAX {
+            list.traces.pop_front();
         }
     }
 
     /// Returns the events of the failover or handover that began at the given time.
     pub(super) fn of_trace(&self, began_unix_ms: u64, most: usize) -> Vec<Event> {
         let list = self.list();
-        let begin = list.stories.iter().rev().find(|(began, _)| *began == began_unix_ms);
+        let begin = list.traces.iter().rev().find(|(began, _)| *began == began_unix_ms);
         let after = begin.map_or(list.last_seq, |(_, seq)| *seq);
         list.events.iter().filter(|event| event.seq > after).take(most).cloned().collect()
     }
@@ -150,12 +150,12 @@ impl Events {
     pub(crate) async fn page(&self, after: u64, wait: Duration) -> EventPage {
         let until = Instant::now() + wait;
         loop {
-            let news = self.inner.news.notified();
-            tokio::pin!(news);
+            let new_event = self.inner.new_event.notified();
+            tokio::pin!(new_event);
             // Registered before reading, so that nothing is missed in between.
-            news.as_mut().enable();
+            new_event.as_mut().enable();
             let page = self.page_now(after);
-            if !page.events.is_empty() || tokio::time::timeout_at(until, news).await.is_err() {
+            if !page.events.is_empty() || tokio::time::timeout_at(until, new_event).await.is_err() {
                 return page;
             }
         }
@@ -164,7 +164,7 @@ impl Events {
     fn page_now(&self, after: u64) -> EventPage {
         let list = self.list();
         let events: Vec<_> =
-            list.events.iter().filter(|event| event.seq > after).take(PAGE).cloned().collect();
+            list.events.iter().filter(|event| event.seq > after).take(PAGE_EVENTS_MAX).cloned().collect();
         let gap = events.first().is_some_and(|event| event.seq > after + 1 && after > 0);
         self.page_of(events, gap)
     }
@@ -187,9 +187,9 @@ impl Events {
         if reaches || query.newest && in_memory.len() >= limit {
             return self.page_of(in_memory, false);
         }
-        let shelf = self.inner.event_store.shelf();
+        let reader = self.inner.event_store.reader();
         let asked = query.clone();
-        let read = self.read(move || shelf.events(&asked, before)).await;
+        let read = self.read(move || reader.events(&asked, before)).await;
         let gap = read.is_none();
         let all = read.unwrap_or_default().into_iter().chain(in_memory);
         self.page_of(query.pick(all), gap)
@@ -200,13 +200,13 @@ impl Events {
         &self,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        patiently(&self.inner.reading, READ_TIMEOUT, read).await
+        blocking_with_timeout(&self.inner.reading, READ_TIMEOUT, read).await
     }
 }
 
 /// Runs work that may hang (disk, DNS) on a blocking thread, and returns `None` after `bound`. The permit is held until
 /// the work ends, even after a timeout: blocking threads are few, cannot be cancelled, and are needed to start mysqld.
-pub(crate) async fn patiently<T: Send + 'static>(
+pub(crate) async fn blocking_with_timeout<T: Send + 'static>(
     turns: &Arc<Semaphore>,
     bound: Duration,
     work: impl FnOnce() -> T + Send + 'static,
@@ -225,8 +225,8 @@ pub(crate) async fn patiently<T: Send + 'static>(
 
 /// Truncates a long text at a character boundary.
 fn shortened(mut text: String) -> String {
-    if text.len() > TEXT {
-        let end = text.floor_char_boundary(TEXT);
+    if text.len() > TEXT_BYTES_MAX {
+        let end = text.floor_char_boundary(TEXT_BYTES_MAX);
         text.truncate(end);
         text.push('…');
     }
@@ -243,13 +243,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_thread_that_hangs_keeps_its_turn_though_nobody_waits_for_it() {
+    async fn hung_thread_keeps_its_permit_after_timeout() {
         let turns = Arc::new(Semaphore::new(1));
         let (let_go, held) = std::sync::mpsc::channel::<()>();
         let hangs = move || held.recv().is_err();
-        assert_eq!(patiently(&turns, Duration::from_millis(50), hangs).await, None);
-        assert_eq!(patiently(&turns, Duration::from_millis(50), || ()).await, None, "no second thread");
+        assert_eq!(blocking_with_timeout(&turns, Duration::from_millis(50), hangs).await, None);
+        assert_eq!(
+            blocking_with_timeout(&turns, Duration::from_millis(50), || ()).await,
+            None,
+            "no second thread"
+        );
         drop(let_go);
-        assert_eq!(patiently(&turns, Duration::from_secs(20), || 7).await, Some(7));
+        assert_eq!(blocking_with_timeout(&turns, Duration::from_secs(20), || 7).await, Some(7));
     }
 }

@@ -46,13 +46,13 @@ impl Notes {
     /// Queues a write. The returned channel completes once the file is written, and closes if the write fails.
     pub(crate) fn write(&self, file: NoteFile, text: Option<Vec<u8>>) -> oneshot::Receiver<()> {
         let (done, written) = oneshot::channel();
-        self.give(file, text, Some(done));
+        self.enqueue(file, text, Some(done));
         written
     }
 
     /// Queues a write, replacing any pending content of that file. `None` deletes the file. If no caller waits, the
     /// sync is deferred.
-    pub(crate) fn give(&self, file: NoteFile, text: Option<Vec<u8>>, done: Option<oneshot::Sender<()>>) {
+    pub(crate) fn enqueue(&self, file: NoteFile, text: Option<Vec<u8>>, done: Option<oneshot::Sender<()>>) {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = queue.entry(file).or_insert(Waiting { text: None, done: Vec::new() });
         waiting.text = text;
@@ -91,7 +91,7 @@ fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>) {
                 }
                 Err(error) => {
                     if failed.insert(file) {
-                        tracing::warn!(%error, "{}", loss(file));
+                        tracing::warn!(%error, "{}", failure_message(file));
                     }
                     // Requeue the content unless a newer one has arrived. Dropping `done` reports the failure.
                     let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
@@ -150,7 +150,7 @@ fn is_in_place(file: NoteFile) -> bool {
 }
 
 /// Returns the warning for a failed write.
-fn loss(file: NoteFile) -> &'static str {
+fn failure_message(file: NoteFile) -> &'static str {
     match file {
         NoteFile::RunHistory => {
             "mysqld's history could not be saved: without it, a crashed primary is not rewound"
@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_is_written_in_place_and_a_torn_one_is_none() {
+    fn writes_in_place_and_rejects_torn_notes() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("note");
         assert_eq!(read_in_place(&path), None);
@@ -240,11 +240,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_newest_text_stays_and_a_disk_that_says_no_is_heard_of() {
+    async fn keeps_newest_content_and_reports_write_errors() {
         let folder = tempfile::tempdir().expect("a folder");
         let notes = Notes::start(folder.path()).expect("a thread");
         for number in 0..100 {
-            notes.give(NoteFile::Duties, Some(format!("{number}").into_bytes()), None);
+            notes.enqueue(NoteFile::Duties, Some(format!("{number}").into_bytes()), None);
         }
         notes.write(NoteFile::Duties, Some(b"last".to_vec())).await.expect("written");
         assert_eq!(read(folder.path(), NoteFile::Duties).as_deref(), Some(&b"last"[..]));

@@ -59,7 +59,7 @@ pub(crate) enum StoreError {
 
 /// How long to wait for the lock of a killed agent, one of whose threads may still be blocked on the disk.
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(5);
-const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(50);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Tries to lock the file until the timeout. Blocking is harmless, because nothing else runs yet.
 fn locked(file: &File) -> bool {
@@ -71,7 +71,7 @@ fn locked(file: &File) -> bool {
         if std::time::Instant::now() >= until {
             return false;
         }
-        std::thread::sleep(OBSERVE_AGAIN_INTERVAL);
+        std::thread::sleep(LOCK_RETRY_INTERVAL);
     }
 }
 
@@ -118,7 +118,7 @@ impl Store {
                 .map_err(io_error("make durable the folder of"))?;
             (None, 0)
         } else if length < SLOTS * SLOT_BYTES as u64 {
-            take_over(&file, &path)?
+            migrate(&file, &path)?
         } else {
             read_newest(&file, &path)?
         };
@@ -190,13 +190,13 @@ fn prepare(file: &File, from: u64) -> io::Result<()> {
 }
 
 /// Migrates a two-slot file. Both pairs are rewritten, so that a downgraded agent cannot accept a stale record.
-fn take_over(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError> {
+fn migrate(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError> {
     let write_error = |source| StoreError::Io { doing: "write", path: path.to_owned(), source };
     let slots = [read_slot(file, path, 0)?, read_slot(file, path, 1)?];
     if slots.iter().any(|slot| matches!(slot, Slot::Whole { format: FORMAT, .. })) {
         return Err(StoreError::Damaged { path: path.to_owned(), detail: "it was cut short".to_owned() });
     }
-    let old = decide(slots, path)?;
+    let old = newest_legacy_record(slots, path)?;
     prepare(file, 2).map_err(write_error)?;
     let Some((seq, record)) = old else { return Ok((None, 0)) };
     // Write the new pair first, while the old one is intact.
@@ -219,7 +219,7 @@ enum Torn {
     /// A mix of old and new bytes, as an interrupted save leaves.
     Mixed,
     /// Content that no agent would write.
-    Strange(&'static str),
+    Corrupt(&'static str),
 }
 
 impl Slot {
@@ -231,7 +231,7 @@ impl Slot {
         match self {
             Slot::Empty => "empty",
             Slot::Torn(Torn::Mixed) => "checksum does not match",
-            Slot::Torn(Torn::Strange(detail)) => detail,
+            Slot::Torn(Torn::Corrupt(detail)) => detail,
             Slot::Whole { .. } => "whole",
         }
     }
@@ -256,23 +256,19 @@ fn read_newest(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreE
     let bad: Vec<u64> =
         (0..).zip(&slots).filter(|(_, slot)| !slot.is_whole()).map(|(number, _)| number).collect();
     let [one, two, three, four] = slots;
-    let newest = match [Found::of(one, two), Found::of(three, four)] {
-        // The first save was never begun, or cut short: nothing was ever saved.
-        [Found::Nothing | Found::CutShort, Found::Nothing] => return Ok((None, 0)),
-        // Only the first save can have an empty pair beside it.
-        [Found::Save { seq: 1, record }, Found::Nothing] => (1, record),
-        [Found::Save { seq: a, record: first }, Found::Save { seq: b, record: second }] => {
-            if a > b {
-                (a, first)
-            } else {
-                (b, second)
+    let newest =
+        match [PairState::of(one, two), PairState::of(three, four)] {
+            // The first save was never begun, or cut short: nothing was ever saved.
+            [PairState::Nothing | PairState::CutShort, PairState::Nothing] => return Ok((None, 0)),
+            // Only the first save can have an empty pair beside it.
+            [PairState::Save { seq: 1, record }, PairState::Nothing] => (1, record),
+            [PairState::Save { seq: a, record: first }, PairState::Save { seq: b, record: second }] => {
+                if a > b { (a, first) } else { (b, second) }
             }
-        }
-        [Found::Save { seq, record }, Found::CutShort] | [Found::CutShort, Found::Save { seq, record }] => {
-            (seq, record)
-        }
-        _ => return Err(damaged()),
-    };
+            [PairState::Save { seq, record }, PairState::CutShort]
+            | [PairState::CutShort, PairState::Save { seq, record }] => (seq, record),
+            _ => return Err(damaged()),
+        };
     let (seq, record) = newest;
     let write_error = |source| StoreError::Io { doing: "write", path: path.to_owned(), source };
     // Repair damaged slots of the newest pair: it must have two copies while the next save overwrites the other pair.
@@ -285,7 +281,7 @@ fn read_newest(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreE
 }
 
 /// The state of a pair of slots.
-enum Found {
+enum PairState {
     /// Never written.
     Nothing,
     /// An interrupted save.
@@ -295,27 +291,29 @@ enum Found {
         record: Box<Record>,
     },
     /// Damage that an interrupted save cannot explain.
-    Strange,
+    Corrupt,
 }
 
-impl Found {
-    fn of(one: Slot, two: Slot) -> Found {
+impl PairState {
+    fn of(one: Slot, two: Slot) -> PairState {
         match (one, two) {
             (Slot::Whole { seq: a, record, .. }, Slot::Whole { seq: b, .. }) if a >= b => {
-                Found::Save { seq: a, record }
+                PairState::Save { seq: a, record }
             }
             (_, Slot::Whole { seq, record, .. }) | (Slot::Whole { seq, record, .. }, _) => {
-                Found::Save { seq, record }
+                PairState::Save { seq, record }
             }
-            (Slot::Empty, Slot::Empty) => Found::Nothing,
-            (Slot::Empty | Slot::Torn(Torn::Mixed), Slot::Empty | Slot::Torn(Torn::Mixed)) => Found::CutShort,
-            _ => Found::Strange,
+            (Slot::Empty, Slot::Empty) => PairState::Nothing,
+            (Slot::Empty | Slot::Torn(Torn::Mixed), Slot::Empty | Slot::Torn(Torn::Mixed)) => {
+                PairState::CutShort
+            }
+            _ => PairState::Corrupt,
         }
     }
 }
 
 /// Picks the record of a two-slot file. If a save stopped between the slots, the newer one wins.
-fn decide(slots: [Slot; 2], path: &Path) -> Result<Option<(u64, Box<Record>)>, StoreError> {
+fn newest_legacy_record(slots: [Slot; 2], path: &Path) -> Result<Option<(u64, Box<Record>)>, StoreError> {
     match slots {
         [Slot::Whole { seq: a, record: first, .. }, Slot::Whole { seq: b, record: second, .. }] => {
             Ok(Some(if a >= b { (a, first) } else { (b, second) }))
@@ -352,7 +350,7 @@ fn read_slot(file: &File, path: &Path, slot: u64) -> Result<Slot, StoreError> {
         return Ok(Slot::Torn(Torn::Mixed));
     }
     if &header[..8] != MAGIC {
-        return Ok(Slot::Torn(Torn::Strange("not a record")));
+        return Ok(Slot::Torn(Torn::Corrupt("not a record")));
     }
     let Some(body) = rest.get(..number(12) as usize) else { return Ok(Slot::Torn(Torn::Mixed)) };
     if number(24) != checksum(&header[..24], body) {
@@ -364,7 +362,7 @@ fn read_slot(file: &File, path: &Path, slot: u64) -> Result<Slot, StoreError> {
     let seq = u64::from(number(16)) | u64::from(number(20)) << 32;
     match serde_json::from_slice::<Content>(body) {
         Ok(content) => Ok(Slot::Whole { format: number(8), seq, record: Box::new(content.record) }),
-        Err(_) => Ok(Slot::Torn(Torn::Strange("content not understood"))),
+        Err(_) => Ok(Slot::Torn(Torn::Corrupt("content not understood"))),
     }
 }
 

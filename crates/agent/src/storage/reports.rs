@@ -1,6 +1,6 @@
 //! Reports of failovers and handovers, in memory and on disk.
 
-use super::event_files::REPORTS;
+use super::event_files::REPORTS_MAX;
 use super::events::{Events, IS_PRIMARY, unix_ms};
 use std::collections::VecDeque;
 use xenon_api::{EventKind, Reply, Report, ReportHead, ReportOutcome, Response, TimingStatus};
@@ -8,16 +8,16 @@ use xenon_election::NodeId;
 use xenon_node::{FollowUp, printable, timing_of};
 
 /// Events that a report holds.
-const EVENTS: usize = 300;
+const EVENTS_MAX: usize = 300;
 /// Recent reports stay in memory, so they are available even if the disk fails.
-const RECENT: usize = 8;
+const RECENT_MAX: usize = 8;
 /// Limit on the reports read at startup, because a restarted leader must be back within its lease (T3).
-const AT_START: usize = 20;
+const STARTUP_SCAN_MAX: usize = 20;
 
 impl Events {
     /// Attaches the events to a report and returns it. Stores it in memory now, and on disk asynchronously.
     pub(crate) fn keep_report(&self, mut report: Report) -> Report {
-        report.events = self.of_trace(report.head.began_unix_ms, EVENTS);
+        report.events = self.of_trace(report.head.began_unix_ms, EVENTS_MAX);
         self.event_store().report(&report);
         if report.head.outcome == ReportOutcome::Promoted {
             self.push(EventKind::Election, in_one_line(&report.head));
@@ -46,8 +46,9 @@ impl Events {
         if self.list().recent.reports.iter().any(|report| FollowUp::is_about(&report.head, node)) {
             return true;
         }
-        let (shelf, me, node) = (self.event_store().shelf(), self.node().clone(), node.clone());
-        let found = move || shelf.newest(REPORTS, |head| head.node == me && FollowUp::is_about(head, &node));
+        let (reader, me, node) = (self.event_store().reader(), self.node().clone(), node.clone());
+        let found =
+            move || reader.newest(REPORTS_MAX, |head| head.node == me && FollowUp::is_about(head, &node));
         let Some(Some(report)) = self.read(found).await else { return false };
         self.list().recent.put(report);
         true
@@ -56,13 +57,13 @@ impl Events {
     /// Loads the timings of this node's last promotion. Blocks, so call it only at startup.
     pub(crate) fn last_promotion(&self) -> Option<TimingStatus> {
         let mine = |head: &ReportHead| head.node == *self.node() && head.outcome == ReportOutcome::Promoted;
-        self.event_store().shelf().newest(AT_START, mine).as_ref().map(timing_of)
+        self.event_store().reader().newest(STARTUP_SCAN_MAX, mine).as_ref().map(timing_of)
     }
 
     /// Lists this node's reports, newest first.
     pub(crate) async fn reports(&self) -> Reply {
-        let shelf = self.event_store().shelf();
-        let found = self.read(move || shelf.reports()).await;
+        let reader = self.event_store().reader();
+        let found = self.read(move || reader.reports()).await;
         let mut heads: Vec<ReportHead> =
             self.list().recent.reports.iter().map(|report| report.head.clone()).collect();
         if let Some(found) = found {
@@ -77,7 +78,7 @@ impl Events {
             heads.extend(new);
         }
         heads.sort_by(|a, b| (b.began_unix_ms, &b.id).cmp(&(a.began_unix_ms, &a.id)));
-        heads.truncate(REPORTS);
+        heads.truncate(REPORTS_MAX);
         Reply::Ok(Response::Reports { reports: heads })
     }
 
@@ -87,9 +88,9 @@ impl Events {
         if let Some(report) = in_memory {
             return Reply::Ok(Response::Report(Box::new(report)));
         }
-        let shelf = self.event_store().shelf();
+        let reader = self.event_store().reader();
         let name = printable(&id);
-        match self.read(move || shelf.report(&id)).await {
+        match self.read(move || reader.report(&id)).await {
             Some(Ok(Some(report))) => Reply::Ok(Response::Report(Box::new(report))),
             Some(Ok(None)) => {
                 Reply::refused(format!("there is no report {name} here"), "list them: xenoncli failover list")
@@ -126,7 +127,7 @@ pub(crate) struct Recent {
 impl Recent {
     fn put(&mut self, report: Report) {
         self.reports.retain(|known| known.head.id != report.head.id);
-        if self.reports.len() == RECENT {
+        if self.reports.len() == RECENT_MAX {
             self.reports.pop_front();
         }
         self.reports.push_back(report);

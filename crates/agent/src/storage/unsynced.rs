@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_writes_put_no_sync_off_and_a_failed_one_is_named() {
+    fn keeps_sync_deadline_and_reports_failures() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut unsynced = Unsynced::default();
         assert_eq!(unsynced.time_left(), Duration::MAX);

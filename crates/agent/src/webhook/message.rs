@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_unless_the_config_says_otherwise() {
+    fn selects_default_events() {
         let wanted = xenon_config::Config::default().webhook.events;
         for (kind, text, is_told) in [
             (
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_form_of_its_own_it_is_the_event_as_the_api_has_it() {
+    fn default_body_is_the_api_event() {
         let event = event(EventKind::Warning, "the disk is full");
         let cluster: Uuid = "3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a uuid");
         let mut wanted = serde_json::to_value(&event).expect("JSON");
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_is_filled_in_and_stays_json() {
+    fn rendered_template_is_valid_json() {
         let event = event(EventKind::Warning, "a \"quoted\" {node}\nand a \\");
         let form = serde_json::json!({"a": [{"{text}": "{kind} {seq} {text}"}], "b": 1, "c": "{ {nothing} {cluster}{"});
         let sent: Value =
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_samples_give_what_the_chats_take() {
+    fn sample_templates_match_chat_formats() {
         let event = event(EventKind::Warning, "the disk is \"full\"");
         let text = "10.0.0.2:8801: the disk is \"full\"";
         let sent = |sample| -> Value {

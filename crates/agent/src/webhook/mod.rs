@@ -27,12 +27,12 @@ const WAITING_MAX: usize = if cfg!(test) { 5 } else { 100 };
 /// How often one message is tried.
 const TRIES_MAX: u32 = if cfg!(test) { 6 } else { 10 };
 /// Consecutive failures before the receiver is reported as down. A single failure is not worth a warning.
-const AWAY_AFTER: u32 = 3;
+const FAILURES_BEFORE_WARNING: u32 = 3;
 /// Initial delay of the exponential backoff.
 const PAUSE_MIN: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
 const PAUSE_MAX: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 60_000 });
 /// How long to wait for an event before waiting again.
-const QUIET: Duration = Duration::from_secs(3600);
+const EVENT_WAIT_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Timeout for getting the cluster UUID from the event loop, which may be blocked by the very disk fault to report.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Prefix of the delivery failure event, which is never sent to the webhook itself.
@@ -99,7 +99,7 @@ impl Messenger {
             self.ask_cluster().await;
             let message = message::write(&event, self.cluster, self.body.as_ref(), self.receiver.service);
             match self.receiver.post(message).await {
-                Ok(()) => self.on_taken(),
+                Ok(()) => self.on_delivered(),
                 Err(failure) => self.on_failure(&failure).await,
             }
         }
@@ -107,7 +107,7 @@ impl Messenger {
 
     /// Queues new events. Waits for one if the queue is empty.
     async fn collect(&mut self) {
-        let mut wait = if self.waiting.is_empty() { QUIET } else { Duration::ZERO };
+        let mut wait = if self.waiting.is_empty() { EVENT_WAIT_TIMEOUT } else { Duration::ZERO };
         loop {
             let page = self.events.page(self.seen, wait).await;
             let Some(last) = page.events.last() else { return };
@@ -142,7 +142,7 @@ impl Messenger {
         }
     }
 
-    fn on_taken(&mut self) {
+    fn on_delivered(&mut self) {
         self.waiting.pop_front();
         (self.tries, self.failures) = (0, 0);
         let url = &self.receiver.url;
@@ -161,7 +161,9 @@ impl Messenger {
         self.tries += 1;
         self.failures = self.failures.saturating_add(1);
         let is_last = failure.is_final || self.tries >= TRIES_MAX;
-        if !self.is_away && (is_last || self.failures >= AWAY_AFTER || failure.retry_after > PAUSE_MAX) {
+        if !self.is_away
+            && (is_last || self.failures >= FAILURES_BEFORE_WARNING || failure.retry_after > PAUSE_MAX)
+        {
             self.is_away = true;
             let text = format!(
                 "{NOT_ARRIVING} {}: {}; check that host, webhook.url and webhook.token-file",

@@ -35,7 +35,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The longest reply that is searched for an error code, bytes.
 const REPLY_MAX: usize = 64 << 10;
 /// The CA bundle paths of Debian, Red Hat and SUSE.
-const AUTHORITIES: [&str; 3] =
+const CA_BUNDLES: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
 
 /// The webhook's endpoint and credentials.
@@ -70,7 +70,7 @@ impl Receiver {
     /// Returns `None` if no webhook is configured.
     pub(super) fn new(config: &Config) -> Option<Receiver> {
         let url = config.webhook.url.clone()?;
-        let authorities = AUTHORITIES.map(PathBuf::from).to_vec();
+        let authorities = CA_BUNDLES.map(PathBuf::from).to_vec();
         Some(Receiver {
             url,
             token: config.webhook_token.clone(),

@@ -198,7 +198,7 @@ async fn chosen_events_arrive_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn a_receiver_that_fails_is_tried_again_and_told_of_once() {
+async fn retries_failing_receiver_and_warns_once() {
     let (listener, address) = listen().await;
     let busy = Act::Answer("500 Internal Server Error");
     let mut requests = serve(listener, None, vec![busy, FINE, Act::Break, Act::Hang, busy, busy]);
@@ -245,7 +245,7 @@ async fn while_the_receiver_is_away_the_oldest_are_dropped_and_counted() {
 }
 
 #[tokio::test]
-async fn what_is_refused_is_not_repeated_and_redirects_are_not_followed() {
+async fn does_not_retry_rejections_or_follow_redirects() {
     let (elsewhere, there) = listen().await;
     let mut led_there = serve(elsewhere, None, Vec::new());
     let (listener, address) = listen().await;

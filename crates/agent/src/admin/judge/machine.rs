@@ -1,20 +1,20 @@
 //! Doctor checks of the host: files, disks, resource limits and network security.
 
-use super::{Beside, Findings};
+use super::{CheckContext, Findings};
 use crate::admin::apparmor::{LOCAL, PROFILE};
-use crate::admin::places::{Host, Place};
+use crate::admin::host_facts::{Host, Place};
 use xenon_api::Level;
 use xenon_config::{ClusterSecretSource, Config};
 
 /// A disk with less free space counts as nearly full.
-const ROOM_WARN: u64 = 15;
-const ROOM_ERROR: u64 = 5;
+const FREE_PERCENT_WARN: u64 = 15;
+const FREE_PERCENT_ERROR: u64 = 5;
 /// Open files that the agent may need: connections to every node, and a copy that it serves.
 const FILES: u64 = 4096;
 /// Doctor warns this many days before a certificate expires.
 const CERTIFICATE_DAYS: i64 = 30;
 
-pub(in crate::admin) fn host(host: &Host, beside: &Beside, found: &mut Findings) {
+pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Findings) {
     match host.config_mode {
         Some(mode) if mode & 0o077 == 0 => found.ok("config-file", "only its owner can read xenon.json"),
         Some(mode) => found.add(
@@ -31,7 +31,7 @@ pub(in crate::admin) fn host(host: &Host, beside: &Beside, found: &mut Findings)
         ),
     }
     for place in &host.places {
-        room(place, found);
+        free_space(place, found);
     }
     match host.open_files {
         Some(limit) if limit < FILES => found.add(
@@ -128,7 +128,7 @@ fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Fi
 }
 
 /// Checks the cluster secret and the HTTP API's encryption. The channel between agents always uses TLS.
-pub(in crate::admin) fn on_the_way(config: &Config, found: &mut Findings) {
+pub(in crate::admin) fn network_security(config: &Config, found: &mut Findings) {
     let server = &config.server;
     cluster_secret(config, found);
     if !server.enable_apis {
@@ -182,7 +182,7 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
     found.is("cluster-secret", level == Level::Ok, level, text.to_owned(), hint);
 }
 
-fn room(place: &Place, found: &mut Findings) {
+fn free_space(place: &Place, found: &mut Findings) {
     let (what, path) = (place.what, place.path.display());
     let check = "disk-room";
     match &place.room {
@@ -199,10 +199,10 @@ fn room(place: &Place, found: &mut Findings) {
                 (u128::from(*free) * 100 / u128::from(*total)).try_into().unwrap_or(0u64)
             };
             let text = format!("{what} ({path}): {percent} % free, {} MiB", free >> 20);
-            let level = if percent < ROOM_ERROR { Level::Error } else { Level::Warn };
+            let level = if percent < FREE_PERCENT_ERROR { Level::Error } else { Level::Warn };
             found.is(
                 check,
-                percent >= ROOM_WARN,
+                percent >= FREE_PERCENT_WARN,
                 level,
                 text,
                 "free space, or use a larger disk: a full disk stops the primary",

@@ -1,14 +1,14 @@
 //! Doctor checks specific to MariaDB.
 
-use super::{Beside, Findings, rights};
+use super::{CheckContext, Findings, rights};
 use std::collections::BTreeSet;
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
 
 /// Limit on the accounts that one finding lists.
-const NAMED: usize = 10;
+const LISTED_ACCOUNTS_MAX: usize = 10;
 
-pub(in crate::admin) fn server(settings: &ServerSettings, beside: &Beside, found: &mut Findings) {
+pub(in crate::admin) fn server(settings: &ServerSettings, beside: &CheckContext, found: &mut Findings) {
     let variables = &settings.variables;
     if !settings.plugins.contains_key("metadata_lock_info") {
         found.add(
@@ -52,8 +52,8 @@ fn unbound(accounts: &[String], found: &mut Findings) {
     if accounts.is_empty() {
         return found.ok(check, "no account but the agent's can write on a replica");
     }
-    let named = accounts.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    let more = match accounts.len().saturating_sub(NAMED) {
+    let named = accounts.iter().take(LISTED_ACCOUNTS_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+    let more = match accounts.len().saturating_sub(LISTED_ACCOUNTS_MAX) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
@@ -134,7 +134,13 @@ mod tests {
     }
 
     fn bad_of(settings: &ServerSettings, leads: bool) -> Vec<(String, Level)> {
-        let beside = Beside { leads, agent_purges: true, agent_starts: true, is_roomy: true, now_s: 0 };
+        let beside = CheckContext {
+            leads,
+            agent_purges: true,
+            agent_starts: true,
+            has_applier_memory: true,
+            now_s: 0,
+        };
         let mut found = Findings::default();
         super::super::server(settings, None, &beside, &mut found);
         assert!(found.0.iter().all(|(_, level, _, hint)| (*level == Level::Ok) == hint.is_empty()));
@@ -143,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setting_is_judged_in_its_own_words() {
+    fn checks_mariadb_settings() {
         assert_eq!(bad_of(&good(), true), []);
         let blind = ServerSettings { plugins: Default::default(), ..good() };
         assert_eq!(bad_of(&blind, true), [("lock-holders".to_owned(), Level::Warn)]);
@@ -174,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn who_writes_on_replicas_is_said_by_the_leader() {
+    fn leader_reports_accounts_that_bypass_read_only() {
         let mut settings = good();
         settings.unbound = vec!["'root'@'localhost'".to_owned(), "'dba'@'%'".to_owned()];
         assert_eq!(bad_of(&settings, false), []);
@@ -185,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn rights_are_those_of_its_versions() {
+    fn required_privileges_depend_on_version() {
         let mut settings = good();
         let list = "SELECT, DROP, RELOAD, SHUTDOWN, PROCESS, SUPER, LOCK TABLES, REPLICATION SLAVE, CREATE USER, \
                     READ_ONLY ADMIN, INSERT, EVENT";
@@ -200,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_by_others_and_a_missing_tool_are_told() {
+    fn reports_unsafe_external_start_and_missing_tool() {
         let mut found = Findings::default();
         start(&["read_only = ON"], &mut found);
         backup_tool(&Err("mariadb-backup is not on PATH".to_owned()), &mut found);

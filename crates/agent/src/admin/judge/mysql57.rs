@@ -4,9 +4,9 @@ use super::Findings;
 use xenon_api::Level;
 use xenon_mysql::{ServerSettings, ServerVersion};
 
-const LAST: &str = "5.7.44";
+const FINAL_RELEASE: &str = "5.7.44";
 
-pub(in crate::admin) fn is_so(settings: &ServerSettings) -> bool {
+pub(in crate::admin) fn is_mysql57(settings: &ServerSettings) -> bool {
     settings.variables.get("version").is_some_and(|version| version.starts_with("5.7."))
 }
 
@@ -15,12 +15,12 @@ pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
     // 5.7 has no CLONE.
     found.0.retain(|(check, ..)| check != "clone");
     let version = settings.variables.get("version").map(String::as_str).unwrap_or_default();
-    if ServerVersion::parse(version) < ServerVersion::parse(LAST) {
+    if ServerVersion::parse(version) < ServerVersion::parse(FINAL_RELEASE) {
         found.add(
             "mysql-release",
             Level::Warn,
             format!("MySQL {version} lacks corrections that later releases of 5.7 have"),
-            format!("install {LAST}, the last one, on the replicas first; then plan to leave 5.7"),
+            format!("install {FINAL_RELEASE}, the last one, on the replicas first; then plan to leave 5.7"),
         );
     } else {
         found.ok("mysql-release", format!("MySQL {version} is the last release of 5.7"));
@@ -47,7 +47,7 @@ pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut F
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Beside, variables};
+    use super::super::{CheckContext, variables};
     use super::*;
 
     fn settings(version: &str, repository: &str) -> ServerSettings {
@@ -66,7 +66,13 @@ mod tests {
     fn bad_of(settings: &ServerSettings) -> Vec<(String, Level)> {
         let mut found = Findings::default();
         found.add("clone", Level::Warn, "the CLONE plugin is not installed", "install it");
-        let beside = Beside { leads: true, agent_purges: true, agent_starts: true, is_roomy: true, now_s: 0 };
+        let beside = CheckContext {
+            leads: true,
+            agent_purges: true,
+            agent_starts: true,
+            has_applier_memory: true,
+            now_s: 0,
+        };
         variables::check(settings, &beside, &mut found);
         server(settings, &mut found);
         assert!(found.0.iter().all(|(.., hint)| !hint.contains("PERSIST")));
@@ -76,7 +82,7 @@ mod tests {
 
     #[test]
     fn an_old_release_and_positions_in_files_are_named() {
-        assert!(is_so(&settings("5.7.44-log", "TABLE")) && !is_so(&settings("8.0.36", "TABLE")));
+        assert!(is_mysql57(&settings("5.7.44-log", "TABLE")) && !is_mysql57(&settings("8.0.36", "TABLE")));
         assert_eq!(bad_of(&settings("5.7.44-log", "TABLE")), []);
         assert_eq!(bad_of(&settings("5.7.41", "TABLE")), [("mysql-release".to_owned(), Level::Warn)]);
         let files = bad_of(&settings("5.7.44", "FILE"));
@@ -84,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn only_its_own_series_of_the_tool_will_do() {
+    fn requires_xtrabackup_2_4() {
         let level = |tool: Result<&str, &str>| {
             let mut found = Findings::default();
             backup_tool(&tool.map(str::to_owned).map_err(str::to_owned), &mut found);

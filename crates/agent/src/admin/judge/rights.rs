@@ -85,28 +85,28 @@ pub(super) fn administrator(settings: &ServerSettings, found: &mut Findings) {
     if settings.is_mariadb() {
         let version = settings.variables.get("version").and_then(|text| ServerVersion::parse(text));
         let by_super = if version < ServerVersion::parse("11.0.0") { &SUPER_MARIADB[..] } else { &[] };
-        let is_lacking = !lacked(&settings.grants, &NEEDED_MARIADB, by_super).is_empty();
+        let is_lacking = !missing_privileges(&settings.grants, &NEEDED_MARIADB, by_super).is_empty();
         let level = if is_lacking { Level::Error } else { Level::Warn };
         let all: Vec<&str> = NEEDED_MARIADB.into_iter().chain(WANTED_MARIADB).collect();
-        return told("admin-rights", whose, &settings.grants, (&all, by_super), level, found);
+        return report_privileges("admin-rights", whose, &settings.grants, (&all, by_super), level, found);
     }
-    if mysql57::is_so(settings) {
-        let is_lacking = !lacked(&settings.grants, &NEEDED_57, &SUPER).is_empty();
+    if mysql57::is_mysql57(settings) {
+        let is_lacking = !missing_privileges(&settings.grants, &NEEDED_57, &SUPER).is_empty();
         let level = if is_lacking { Level::Error } else { Level::Warn };
         let all: Vec<&str> = NEEDED_57.into_iter().chain(WANTED_57).collect();
-        return told("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
+        return report_privileges("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
     }
     let version = settings.variables.get("version").and_then(|text| ServerVersion::parse(text));
     let has_system_user = version >= ServerVersion::parse(WITH_SYSTEM_USER);
     let wanted = WANTED.into_iter().filter(|name| has_system_user || *name != "SYSTEM_USER");
-    let lacks = lacked(&settings.grants, &NEEDED, &SUPER);
+    let lacks = missing_privileges(&settings.grants, &NEEDED, &SUPER);
     let level = if lacks.is_empty() { Level::Warn } else { Level::Error };
     let all: Vec<&str> = NEEDED.into_iter().chain(wanted).collect();
-    told("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
+    report_privileges("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
 }
 
 /// Returns the `wanted` privileges that `grants` lack on `*.*`. `by_super` lists those that SUPER implies.
-fn lacked<'a>(grants: &[String], wanted: &[&'a str], by_super: &[&str]) -> Vec<&'a str> {
+fn missing_privileges<'a>(grants: &[String], wanted: &[&'a str], by_super: &[&str]) -> Vec<&'a str> {
     let everywhere =
         || grants.iter().filter_map(|grant| grant.strip_prefix("GRANT ")?.split_once(" ON *.* "));
     let own: Vec<String> = everywhere()
@@ -123,7 +123,7 @@ fn lacked<'a>(grants: &[String], wanted: &[&'a str], by_super: &[&str]) -> Vec<&
     wanted.iter().copied().filter(|name| !has(name)).collect()
 }
 
-fn told(
+fn report_privileges(
     check: &str,
     whose: &str,
     grants: &[String],
@@ -131,7 +131,7 @@ fn told(
     level: Level,
     found: &mut Findings,
 ) {
-    let lacks = lacked(grants, wanted, by_super);
+    let lacks = missing_privileges(grants, wanted, by_super);
     if lacks.is_empty() {
         return found.ok(check, format!("{whose} has the privileges that it needs"));
     }
@@ -159,11 +159,11 @@ pub(in crate::admin) fn replication_account(
         Ok(grants) => {
             let wanted = match settings {
                 it if it.is_mariadb() => &REPLICATION_MARIADB[..],
-                it if mysql57::is_so(it) => &REPLICATION_57[..],
+                it if mysql57::is_mysql57(it) => &REPLICATION_57[..],
                 _ => &REPLICATION[..],
             };
             let whose = format!("the replication account {user}");
-            let lacks = lacked(grants, wanted, &SUPER);
+            let lacks = missing_privileges(grants, wanted, &SUPER);
             if !is_member && !lacks.is_empty() {
                 return found.add(
                     check,
@@ -172,7 +172,7 @@ pub(in crate::admin) fn replication_account(
                     "nothing: the agent grants it when the node is a member",
                 );
             }
-            told(check, &whose, grants, (wanted, &SUPER), Level::Error, found)
+            report_privileges(check, &whose, grants, (wanted, &SUPER), Level::Error, found)
         }
         // A server that is still fenced lets in only the agent.
         Err(why) if why.contains("error 3032") => found.add(
@@ -196,10 +196,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_lacked_is_found_whichever_way_it_may_be_granted() {
+    fn finds_missing_privileges_in_all_grant_forms() {
         let lacked_by = |grants: &[&str]| {
             let grants: Vec<String> = grants.iter().map(|grant| (*grant).to_owned()).collect();
-            lacked(&grants, &["SELECT", "BINLOG_ADMIN", "GRANT OPTION"], &SUPER)
+            missing_privileges(&grants, &["SELECT", "BINLOG_ADMIN", "GRANT OPTION"], &SUPER)
         };
         for (grants, lacks) in [
             (&["GRANT ALL PRIVILEGES ON *.* TO `x`@`%` WITH GRANT OPTION"][..], &[][..]),

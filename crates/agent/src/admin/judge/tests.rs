@@ -1,12 +1,12 @@
 //! Tests each doctor check of server settings and host facts in isolation.
 
 use super::*;
-use crate::admin::places::Place;
+use crate::admin::host_facts::Place;
 use std::path::PathBuf;
 use xenon_config::Config;
 
-fn beside(leads: bool) -> Beside {
-    Beside { leads, agent_purges: true, agent_starts: true, is_roomy: true, now_s: 1_000_000 }
+fn beside(leads: bool) -> CheckContext {
+    CheckContext { leads, agent_purges: true, agent_starts: true, has_applier_memory: true, now_s: 1_000_000 }
 }
 
 fn good() -> ServerSettings {
@@ -191,17 +191,17 @@ fn a_host_is_judged() {
 }
 
 #[test]
-fn what_goes_readable_over_the_network_is_warned_of() {
+fn warns_about_unencrypted_traffic() {
     let bad = |config: &Config| -> Vec<String> {
         let mut found = Findings::default();
-        on_the_way(config, &mut found);
+        network_security(config, &mut found);
         found.0.into_iter().filter(|(_, level, ..)| *level != Level::Ok).map(|(check, ..)| check).collect()
     };
     let mut config = Config::default();
     assert_eq!(bad(&config), ["cluster-secret"], "the API is off");
     let level = |config: &Config| {
         let mut found = Findings::default();
-        on_the_way(config, &mut found);
+        network_security(config, &mut found);
         found.0.into_iter().find(|(check, ..)| check == "cluster-secret").map(|(_, level, ..)| level)
     };
     assert_eq!(level(&config), Some(Level::Error), "repl, repl");
@@ -247,7 +247,7 @@ fn a_node_that_repairs_itself_is_left_to_its_agent() {
     let mut status = crate::metrics::tests::full().node.status;
     let told = |status: &xenon_api::NodeStatus| {
         let mut found = Findings::default();
-        now::check(status, &mut found);
+        node_status::check(status, &mut found);
         let (_, level, text, hint) = found.0.pop().expect("a finding");
         (level, format!("{text} | {hint}"))
     };
@@ -256,5 +256,5 @@ fn a_node_that_repairs_itself_is_left_to_its_agent() {
     status.repair = Some("rebuilding itself: copy, 1 of 9 MiB, about 8 s left".to_owned());
     let (level, text) = told(&status);
     assert!(level == Level::Warn && text.contains("about 8 s left | nothing: "), "{text}");
-    assert!(now::hint_of_server(&status).starts_with("nothing: "));
+    assert!(node_status::hint_of_server(&status).starts_with("nothing: "));
 }

@@ -1,12 +1,12 @@
 //! Checks a server's global variables against the recommended settings.
 
-use super::{Beside, Findings, mysql57};
+use super::{CheckContext, Findings, mysql57};
 use xenon_api::Level;
 use xenon_mysql::{ServerSettings, ServerVersion};
 use xenon_options::{Condition, Flavor, SETTINGS, Setting, Severity};
 
-pub(super) fn check(server: &ServerSettings, beside: &Beside, found: &mut Findings) {
-    let flavor = match (server.is_mariadb(), mysql57::is_so(server)) {
+pub(super) fn check(server: &ServerSettings, beside: &CheckContext, found: &mut Findings) {
+    let flavor = match (server.is_mariadb(), mysql57::is_mysql57(server)) {
         (true, _) => Flavor::MariaDb,
         (false, true) => Flavor::MySql57,
         (false, false) => Flavor::MySql,
@@ -45,7 +45,7 @@ fn check_one(setting: &Setting, server: &ServerSettings, flavor: Flavor, leads: 
     found.add(setting.check, level, text, setting.hint(name, flavor));
 }
 
-fn holds(condition: Condition, server: &ServerSettings, beside: &Beside) -> bool {
+fn holds(condition: Condition, server: &ServerSettings, beside: &CheckContext) -> bool {
     let variable = |name: &str| server.variables.get(name);
     match condition {
         Condition::Always => true,
@@ -56,7 +56,7 @@ fn holds(condition: Condition, server: &ServerSettings, beside: &Beside) -> bool
             .is_some_and(|threads| threads.parse().is_ok_and(|threads: u32| threads > 1)),
         Condition::RoomForAppliers => {
             let version = variable("version").and_then(|text| ServerVersion::parse(text));
-            beside.is_roomy && (server.is_mariadb() || version >= ServerVersion::parse("8.0.27"))
+            beside.has_applier_memory && (server.is_mariadb() || version >= ServerVersion::parse("8.0.27"))
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 #[tokio::test]
-async fn one_address_has_so_many_connections_and_leaves_them_when_silent() {
+async fn limits_connections_per_address_and_closes_idle_ones() {
     let api = api(done).await;
     let mut silent = Vec::new();
     for _ in 0..64 {
@@ -31,7 +31,7 @@ async fn one_address_has_so_many_connections_and_leaves_them_when_silent() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_tried_again_and_told() {
+async fn retries_and_reports_port_in_use() {
     let held = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = held.local_addr().unwrap();
     let (told, mut warning) = watch::channel(None);

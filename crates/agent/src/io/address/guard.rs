@@ -3,7 +3,7 @@
 
 use super::leftover;
 use super::watch;
-use super::{ThreadEvent, mark};
+use super::{ThreadEvent, lock_path};
 use crate::input::Input;
 use rustix::fs::{FlockOperation, flock};
 use std::collections::VecDeque;
@@ -18,11 +18,11 @@ use tokio::sync::{mpsc, oneshot};
 use xenon_address::guard::{Answer, Order};
 
 /// A guard that has not answered for so long counts as hung.
-const HANGS: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay before restarting a guard that exited early.
-const PAUSE: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// A guard that ran for so long is replaced at once.
-const LIVED: Duration = Duration::from_secs(10);
+const STABLE_UPTIME: Duration = Duration::from_secs(10);
 
 /// An event from a guard process. `id` distinguishes successive guards.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ impl Guard {
             }
             Err(error) => {
                 self.why = format!("it cannot be started: {error}");
-                self.start_at = Some(Instant::now() + PAUSE);
+                self.start_at = Some(Instant::now() + RESTART_DELAY);
             }
         }
     }
@@ -116,7 +116,7 @@ impl Guard {
         }
     }
 
-    pub(super) fn on_news(&mut self, news: GuardEvent) -> Option<String> {
+    pub(super) fn on_event(&mut self, news: GuardEvent) -> Option<String> {
         match news {
             GuardEvent::Said { id, answer } => {
                 let running = self.running.as_mut().filter(|running| running.id == id)?;
@@ -142,7 +142,8 @@ impl Guard {
             GuardEvent::Ended { id, how } => {
                 let ended = self.running.take_if(|running| running.id == id)?;
                 self.why = format!("it ended ({how})");
-                let pause = if ended.since.elapsed() > LIVED { Duration::ZERO } else { PAUSE };
+                let pause =
+                    if ended.since.elapsed() > STABLE_UPTIME { Duration::ZERO } else { RESTART_DELAY };
                 self.start_at = Some(Instant::now() + pause);
                 Some(format!("the guard of the service address ended ({how}); another one is started"))
             }
@@ -154,7 +155,7 @@ impl Guard {
             self.launch();
         }
         let running = self.running.as_mut()?;
-        let hangs = running.waiting.front().is_some_and(|(asked, _)| asked.elapsed() > HANGS);
+        let hangs = running.waiting.front().is_some_and(|(asked, _)| asked.elapsed() > REPLY_TIMEOUT);
         let kill = running.kill.take_if(|_| hangs)?;
         let _ = kill.send(());
         Some(
@@ -174,7 +175,7 @@ impl Guard {
             .running
             .as_ref()
             .filter(|running| running.kill.is_some())
-            .and_then(|running| Some(running.waiting.front()?.0 + HANGS));
+            .and_then(|running| Some(running.waiting.front()?.0 + REPLY_TIMEOUT));
         [self.start_at, hangs].into_iter().flatten().min()
     }
 
@@ -242,7 +243,7 @@ pub(crate) fn run(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> Op
 fn guard(folder: &Path) -> std::io::Result<()> {
     // Detach from the agent's terminal and its signals. This can fail harmlessly if the guard already leads a session.
     let _ = rustix::process::setsid();
-    let path = mark(folder, std::process::id());
+    let path = lock_path(folder, std::process::id());
     // If the lock file cannot be created (disk full), the guard still works, but the next agent cannot find it.
     let lock = std::fs::File::create(&path).ok();
     if let Some(file) = &lock {
@@ -252,7 +253,7 @@ fn guard(folder: &Path) -> std::io::Result<()> {
     let ended = xenon_address::guard::serve(agent, |text, agent_gone| {
         eprintln!("xenon {GUARD}: {text}");
         if agent_gone {
-            let _ = std::fs::write(leftover::last_words(folder), text);
+            let _ = std::fs::write(leftover::message_path(folder), text);
         }
     });
     let _ = std::fs::remove_file(&path);
@@ -300,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn i5_the_guard_is_told_that_the_address_must_go_sooner() {
+    fn i5_guard_receives_an_earlier_deadline() {
         let (mut address, mut reader) = guarded();
         let now = Moment::now();
         // Paused: nobody else can lead.
@@ -316,11 +317,11 @@ mod tests {
     }
 
     #[test]
-    fn i5_the_guard_does_what_a_thread_that_hangs_does_not() {
+    fn i5_guard_covers_for_a_hung_worker() {
         let (mut address, mut reader) = guarded();
         address.hold(Moment::now().after(Duration::from_secs(60)));
         told(&mut reader);
-        address.give_up();
+        address.release();
         let until = told(&mut reader).expect("told at all");
         assert!(until < Moment::now().after(Duration::from_secs(1)));
     }

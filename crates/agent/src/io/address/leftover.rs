@@ -1,6 +1,6 @@
 //! Finds and cleans up the leftovers of an earlier agent: the service address, its guard, and the guard's last message.
 
-use super::mark;
+use super::lock_path;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use std::fs::File;
@@ -11,8 +11,8 @@ use std::time::Duration;
 use xenon_address::{Error, Routes, Service};
 
 /// Timeout for resetting the connections to a leftover address.
-const RESET: Duration = Duration::from_millis(20);
-const MARKS: usize = 64;
+const RESET_TIMEOUT: Duration = Duration::from_millis(20);
+const LOCK_FILES_MAX: usize = 64;
 
 /// Returns the service addresses that are configured on this host.
 pub(super) fn here(services: &[Service]) -> Result<Vec<IpAddr>, Error> {
@@ -23,7 +23,7 @@ pub(super) fn here(services: &[Service]) -> Result<Vec<IpAddr>, Error> {
 
 pub(super) fn remove(ips: &[IpAddr]) -> Result<(), Error> {
     // Reset client connections first, if the kernel supports it.
-    let _ = xenon_address::reset(ips, RESET);
+    let _ = xenon_address::reset(ips, RESET_TIMEOUT);
     let mut routes = Routes::open()?;
     for ip in ips {
         routes.remove(*ip)?;
@@ -38,11 +38,11 @@ pub(super) fn guards(folder: &Path) -> Vec<OwnedFd> {
         let name = entry.ok()?.file_name();
         name.to_str()?.strip_prefix("address-guard.")?.parse::<u32>().ok()
     });
-    pids.take(MARKS).filter_map(|pid| living(folder, pid)).collect()
+    pids.take(LOCK_FILES_MAX).filter_map(|pid| running_guard(folder, pid)).collect()
 }
 
-fn living(folder: &Path, pid: u32) -> Option<OwnedFd> {
-    let path = mark(folder, pid);
+fn running_guard(folder: &Path, pid: u32) -> Option<OwnedFd> {
+    let path = lock_path(folder, pid);
     let process = Pid::from_raw(i32::try_from(pid).ok()?)?;
     // Open the pidfd before testing the lock, so that it cannot refer to a later process with the same PID.
     let handle = pidfd_open(process, PidfdFlags::empty()).ok();
@@ -60,13 +60,13 @@ pub(super) fn end(guard: &OwnedFd) {
 }
 
 /// The file for a guard's message when its agent is gone.
-pub(super) fn last_words(folder: &Path) -> PathBuf {
+pub(super) fn message_path(folder: &Path) -> PathBuf {
     folder.join("address-guard.said")
 }
 
 /// Reads and deletes the message that a guard wrote while no agent was running.
-pub(super) fn said(folder: &Path) -> Option<String> {
-    let path = last_words(folder);
+pub(super) fn take_last_message(folder: &Path) -> Option<String> {
+    let path = message_path(folder);
     let text = std::fs::read_to_string(&path).ok()?;
     let _ = std::fs::remove_file(&path);
     let text: String = text.trim().chars().filter(|letter| !letter.is_control()).take(500).collect();

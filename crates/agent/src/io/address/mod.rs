@@ -20,11 +20,11 @@ use xenon_node::{AddressEvent, AddressFound, AddressRequest};
 /// Capacity of the queue from the worker thread to the event loop.
 const QUEUE: usize = 64;
 /// The guard gets a new deadline if it is at least this much later.
-const TOLD_AGAIN: Duration = Duration::from_millis(50);
+const DEADLINE_EXTENSION_MIN: Duration = Duration::from_millis(50);
 /// The guard gets a new deadline if it is at least this much earlier. Smaller differences are clock-reading noise.
-const SOONER: Duration = Duration::from_millis(1);
+const DEADLINE_REDUCTION_MIN: Duration = Duration::from_millis(1);
 /// Time for the worker to release the address (resetting connections takes up to 20 ms) before the guard removes it.
-const GIVEN_UP: Duration = Duration::from_millis(50);
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// An event from the worker thread or the guard process.
 #[derive(Debug)]
@@ -67,7 +67,7 @@ impl ServiceAddress {
         found.services = services.iter().map(ToString::to_string).collect();
         let folder = &config.raft.meta_datadir;
         let old = leftover::guards(folder);
-        found.told.extend(leftover::said(folder));
+        found.told.extend(leftover::take_last_message(folder));
         remove_left_over(&services, resumes && !old.is_empty(), &mut found);
         if let Err(missing) = xenon_address::check() {
             address.broken = Some(format!("the service address cannot be moved: {missing}"));
@@ -102,12 +102,12 @@ impl ServiceAddress {
             AddressRequest::Take { until } => {
                 let until = Moment::of(until);
                 // Arm the guard first, so that the address is never held unguarded.
-                self.tell_guard(until);
+                self.send_deadline(until);
                 (self.wanted, self.until) = (true, Some(until));
                 self.command(Command::Take { until });
             }
             AddressRequest::Hold { until } => self.hold(Moment::of(until)),
-            AddressRequest::Drop => self.give_up(),
+            AddressRequest::Drop => self.release(),
         }
     }
 
@@ -117,7 +117,7 @@ impl ServiceAddress {
         }
     }
 
-    fn tell_guard(&mut self, until: Moment) {
+    fn send_deadline(&mut self, until: Moment) {
         if let Some(guard) = &mut self.guard {
             guard.send(&Order::Until(until));
         }
@@ -128,20 +128,20 @@ impl ServiceAddress {
         // An earlier deadline matters too: after a pause ends, other nodes can lead while the guard's deadline is still
         // a minute away.
         let news = self.until.is_none_or(|told| {
-            until.since(told).is_some_and(|by| by >= TOLD_AGAIN)
-                || told.since(until).is_some_and(|by| by >= SOONER)
+            until.since(told).is_some_and(|by| by >= DEADLINE_EXTENSION_MIN)
+                || told.since(until).is_some_and(|by| by >= DEADLINE_REDUCTION_MIN)
         });
         if self.wanted && news {
             self.until = Some(until);
-            self.tell_guard(until);
+            self.send_deadline(until);
             self.command(Command::Hold { until });
         }
     }
 
-    fn give_up(&mut self) {
+    fn release(&mut self) {
         // Shorten the guard's deadline, which may be a minute away, in case the worker hangs or this process dies.
-        let soon = Moment::now().after(GIVEN_UP);
-        self.tell_guard(self.until.map_or(soon, |until| until.min(soon)));
+        let soon = Moment::now().after(RELEASE_TIMEOUT);
+        self.send_deadline(self.until.map_or(soon, |until| until.min(soon)));
         self.command(Command::Drop);
     }
 
@@ -154,13 +154,13 @@ impl ServiceAddress {
     }
 
     /// Translates an event for the node.
-    pub(crate) fn on_news(&mut self, news: ThreadEvent) -> Vec<AddressEvent> {
+    pub(crate) fn on_event(&mut self, news: ThreadEvent) -> Vec<AddressEvent> {
         match news {
             ThreadEvent::AddressWorker(news) => self.on_worker(news).into_iter().collect(),
             ThreadEvent::Guard(news) => {
                 let Some(guard) = &mut self.guard else { return Vec::new() };
                 let removed = matches!(&news, GuardEvent::Said { answer: Answer::Removed(1..), .. });
-                let text = guard.on_news(news).map(AddressEvent::Warning);
+                let text = guard.on_event(news).map(AddressEvent::Warning);
                 if !removed {
                     return text.into_iter().collect();
                 }
@@ -275,6 +275,6 @@ fn forward(inputs: &mpsc::Sender<Input>) -> impl Fn(xenon_address::WorkerEvent) 
 }
 
 /// Returns the path of a guard's lock file.
-fn mark(folder: &Path, pid: u32) -> std::path::PathBuf {
+fn lock_path(folder: &Path, pid: u32) -> std::path::PathBuf {
     folder.join(format!("address-guard.{pid}"))
 }

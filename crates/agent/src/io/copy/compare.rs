@@ -15,18 +15,18 @@ use xenon_mysql::{Applied, Control, MysqlClient, Snapshot, SqlError, Table, read
 use xenon_node::Comparison;
 
 /// How long the applier may pause: a vote for a candidate waits for it.
-const HOLD: Duration = Duration::from_secs(1);
-const STATEMENT: Duration = Duration::from_secs(2);
+const APPLIER_PAUSE_MAX: Duration = Duration::from_secs(1);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the leader may wait for a moment between two commits.
-const FIND: Duration = Duration::from_millis(500);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(500);
 /// This limit and the next three keep the checksums from slowing the leader down.
 const TABLE_BYTES_MAX: u64 = 128 << 20;
-const TABLE_LEADER: Duration = Duration::from_secs(3);
+const LEADER_TABLE_TIMEOUT: Duration = Duration::from_secs(3);
 const ALL_BYTES_MAX: u64 = 512 << 20;
-const ALL_LEADER: Duration = Duration::from_secs(10);
-const TABLE: Duration = Duration::from_secs(10);
+const LEADER_TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
+const LOCAL_TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the leader's answer for one table may take.
-const IDLE: Duration = Duration::from_secs(15);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 const TABLES_MAX: usize = 32;
 /// Limit on the leader's whole response, in bytes.
 const ANSWER_MAX: u64 = 8 << 20;
@@ -69,19 +69,19 @@ pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<
     let mut pair = begin(context, &order, &tables).await?;
     let compared = pair.compare(&tables, &mut comparison).await;
     if !pair.own.is_usable() {
-        end_given_up(&context.mysql_client).await;
+        kill_timed_out_checksum(&context.mysql_client).await;
     }
     compared.map(|()| comparison)
 }
 
 /// The leader's checksum stream, and a local snapshot at the same position.
-struct Pair {
+struct SnapshotPair {
     answers: Answers,
     exact: bool,
     own: Snapshot,
 }
 
-impl Pair {
+impl SnapshotPair {
     async fn compare(&mut self, tables: &[Table], comparison: &mut Comparison) -> Result<(), String> {
         comparison.vague = !self.exact;
         for table in tables {
@@ -91,7 +91,7 @@ impl Pair {
                 comparison.left_out.push(format!("{name} ({why})"));
                 continue;
             }
-            match self.own.checksum(table, TABLE).await {
+            match self.own.checksum(table, LOCAL_TABLE_TIMEOUT).await {
                 Ok(sum) if sum == theirs.checksum => comparison.same.push(name),
                 Ok(_) => comparison.other.push(name),
                 Err(error) => comparison.left_out.push(format!("{name} ({error})")),
@@ -101,44 +101,45 @@ impl Pair {
     }
 }
 
-async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> Result<Pair, String> {
-    let mut control = context.mysql_client.control(STATEMENT).await.map_err(text)?;
+async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> Result<SnapshotPair, String> {
+    let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(text)?;
     // If the pause fails, the applier either keeps running or stops late. The node then notices and restarts it.
-    control.pause_applier(HOLD).await.map_err(text)?;
-    let begun = timeout(HOLD, both(context, order, tables, &mut control)).await;
+    control.pause_applier(APPLIER_PAUSE_MAX).await.map_err(text)?;
+    let begun = timeout(APPLIER_PAUSE_MAX, take_snapshots(context, order, tables, &mut control)).await;
     if !control.is_usable() {
         drop(control);
-        control = context.mysql_client.control(STATEMENT).await.map_err(text)?;
+        control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(text)?;
     }
-    control.resume_applier(STATEMENT).await.map_err(text)?;
+    control.resume_applier(STATEMENT_TIMEOUT).await.map_err(text)?;
     begun.unwrap_or_else(|_| Err("no position that both servers have was found in time".to_owned()))
 }
 
-async fn both(
+async fn take_snapshots(
     context: &Context,
     order: &CompareRequest,
     tables: &[Table],
     control: &mut Control,
-) -> Result<Pair, String> {
+) -> Result<SnapshotPair, String> {
     let request = StreamRequest {
         version: PROTOCOL_VERSION,
         from: context.me.clone(),
         cluster: order.cluster,
         what: Wanted::Checksums { tables: tables.to_vec() },
     };
-    let bounds = StreamBounds { max_bytes: ANSWER_MAX, idle: IDLE };
+    let bounds = StreamBounds { max_bytes: ANSWER_MAX, idle: IDLE_TIMEOUT };
     let leader = order.leader.as_str();
-    let inflow = context.client.open(leader, PATH_STREAM, &request, HOLD, bounds).await.map_err(text)?;
+    let inflow =
+        context.client.open(leader, PATH_STREAM, &request, APPLIER_PAUSE_MAX, bounds).await.map_err(text)?;
     let mut answers = Answers { inflow, read: Vec::new() };
     let head: ChecksumsHead = answers.next().await?;
-    if control.apply_until(&head.position, HOLD).await.map_err(text)? == Applied::TimedOut {
+    if control.apply_until(&head.position, APPLIER_PAUSE_MAX).await.map_err(text)? == Applied::TimedOut {
         return Err("this server has not caught up".to_owned());
     }
-    let own = context.mysql_client.snapshot(HOLD).await.map_err(text)?;
+    let own = context.mysql_client.snapshot(APPLIER_PAUSE_MAX).await.map_err(text)?;
     if *own.position() != head.position {
         return Err("this server is at another position than the leader's snapshot".to_owned());
     }
-    Ok(Pair { answers, exact: head.exact, own })
+    Ok(SnapshotPair { answers, exact: head.exact, own })
 }
 
 /// Reads the leader's response, one JSON value per line.
@@ -164,8 +165,8 @@ impl Answers {
 }
 
 /// Kills a checksum statement that timed out but still runs in the server.
-async fn end_given_up(mysql_client: &MysqlClient) {
-    if let Err(error) = mysql_client.kill_abandoned(STATEMENT).await {
+async fn kill_timed_out_checksum(mysql_client: &MysqlClient) {
+    if let Err(error) = mysql_client.kill_abandoned(STATEMENT_TIMEOUT).await {
         tracing::warn!(%error, "an abandoned checksum statement could not be killed: it ends by itself, or with the \
                                 next change to the server");
     }
@@ -181,10 +182,10 @@ pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table
 }
 
 async fn write(mysql_client: &MysqlClient, tables: &[Table], writer: &mut Outflow) -> Result<(), String> {
-    let mut snapshot = mysql_client.snapshot(FIND).await.map_err(text)?;
+    let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(text)?;
     let written = write_sums(&mut snapshot, tables, writer).await;
     if !snapshot.is_usable() {
-        end_given_up(mysql_client).await;
+        kill_timed_out_checksum(mysql_client).await;
     }
     written
 }
@@ -192,7 +193,7 @@ async fn write(mysql_client: &MysqlClient, tables: &[Table], writer: &mut Outflo
 async fn write_sums(snapshot: &mut Snapshot, tables: &[Table], writer: &mut Outflow) -> Result<(), String> {
     send(writer, &ChecksumsHead { position: snapshot.position().clone(), exact: snapshot.is_exact() })
         .await?;
-    let until = Instant::now() + ALL_LEADER;
+    let until = Instant::now() + LEADER_TOTAL_TIMEOUT;
     let mut bytes_left = ALL_BYTES_MAX;
     for table in tables.iter().take(TABLES_MAX) {
         // A timeout invalidates the snapshot, so the remaining tables report an error too.
@@ -211,7 +212,7 @@ async fn sum(
     until: Instant,
 ) -> Result<TableChecksum, SqlError> {
     let left_out = |why| Ok(TableChecksum { checksum: None, why: Some(why) });
-    let bytes = snapshot.table_bytes(table, STATEMENT).await?.unwrap_or(0);
+    let bytes = snapshot.table_bytes(table, STATEMENT_TIMEOUT).await?.unwrap_or(0);
     if bytes > TABLE_BYTES_MAX {
         return left_out(format!(
             "{} MiB, and at most {} MiB are read for this",
@@ -219,7 +220,7 @@ async fn sum(
             TABLE_BYTES_MAX >> 20
         ));
     }
-    let time_left = until.saturating_duration_since(Instant::now()).min(TABLE_LEADER);
+    let time_left = until.saturating_duration_since(Instant::now()).min(LEADER_TABLE_TIMEOUT);
     match bytes_left.checked_sub(bytes) {
         Some(rest) if !time_left.is_zero() => *bytes_left = rest,
         _ => return left_out("the limit of this comparison is reached".to_owned()),

@@ -1,7 +1,7 @@
 //! W4: both ends of a logical copy, over the agents' channel.
 
 use super::stream::{Incoming, text};
-use super::{COPY, ServeRequest, StreamCopyRequest, Tell};
+use super::{COPY_DIR, ProgressSender, ServeRequest, StreamCopyRequest};
 use xenon_channel::{Bytes, Outflow};
 use xenon_mysql::{Export, Load, MysqldOptions, ScratchOptions, WorkFolder};
 use xenon_node::Told;
@@ -13,11 +13,11 @@ pub(super) async fn receive(
     mysqld: &MysqldOptions,
     stream: &StreamCopyRequest,
     work: &WorkFolder,
-    tell: &Tell,
+    tell: &ProgressSender,
 ) -> Result<(), String> {
     let options = ScratchOptions { mysqld: mysqld.clone(), work: work.clone(), buffer_pool_mib: LOAD_MIB };
     // The server starts first, because the donor holds locks as soon as the stream is open.
-    let mut load = Load::start(&options, &work.path().join(COPY)).await.map_err(text)?;
+    let mut load = Load::start(&options, &work.path().join(COPY_DIR)).await.map_err(text)?;
     let mut incoming = Incoming::open(stream).await?;
     while let Some(piece) = incoming.next(tell).await? {
         load.write(piece.to_vec()).await.map_err(text)?;

@@ -2,14 +2,14 @@
 
 mod clean;
 mod compare;
+mod disk_space;
 mod logical;
-mod room;
 mod stream;
 mod work;
 
 pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
-pub(crate) use room::{note_disk, outside_bytes, room};
+pub(crate) use disk_space::{note_disk, outside_bytes, room};
 pub(crate) use stream::{
     ServeRequest, StreamCopyRequest, describe_for_streams, forget_given, give, no_clone_here, tools,
 };
@@ -27,20 +27,20 @@ use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, OnDisk};
 
 /// How long a donor's server may take to list its tables.
-const ASK: Duration = Duration::from_secs(10);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The subdirectory of the work directory that holds the copy.
-const COPY: &str = "data";
-const SCRATCH: Duration = Duration::from_secs(180);
+const COPY_DIR: &str = "data";
+const SCRATCH_START_TIMEOUT: Duration = Duration::from_secs(180);
 /// A small buffer pool is enough, because the scratch server only receives the copy.
 const SCRATCH_MIB: u32 = 64;
 /// Timeout for killing a running copy.
-const END: Duration = Duration::from_secs(10);
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the donor's agent may take to measure its data.
-const SIZE: Duration = Duration::from_secs(20);
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long this node's own server may take to report what data it has.
-const FACTS: Duration = Duration::from_secs(5);
-const TELL_EVERY: Duration = Duration::from_millis(200);
+const FACTS_TIMEOUT: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The directories of a rebuild. Stored in its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ pub(crate) struct CopyRequest {
     pub(crate) dropped: Option<Dropped>,
 }
 
-pub(crate) type Tell = mpsc::Sender<Told>;
+pub(crate) type ProgressSender = mpsc::Sender<Told>;
 
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, CopyError> + Send + 'static,
@@ -92,7 +92,7 @@ async fn blocking<T: Send + 'static>(
 
 /// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the
 /// data directory is missing.
-fn model(layout: &Layout) -> (PathBuf, bool) {
+fn ownership_source(layout: &Layout) -> (PathBuf, bool) {
     match layout.data.exists() {
         true => (layout.data.clone(), true),
         false => (layout.data.parent().unwrap_or(Path::new("/")).to_owned(), false),
@@ -112,12 +112,12 @@ pub(crate) async fn on_disk(places: &CopyPaths) -> OnDisk {
 
 /// Copies the donor's data into the work directory. CLONE runs on the local server if it is usable (`own`), and
 /// otherwise on a scratch server.
-pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &Tell) -> Result<(), String> {
+pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &ProgressSender) -> Result<(), String> {
     if let Some(stream) = &order.stream {
         return stream::copy(order, stream, tell).await;
     }
     let (layout, work) = work::open_empty(&order.mysqld).await?;
-    let to = work.path().join(COPY);
+    let to = work.path().join(COPY_DIR);
     if own && !layout.inside {
         return clone(order, &order.mysql_client, to, tell).await;
     }
@@ -125,7 +125,8 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &Tell) -> Result<
     let _ = tell.send(Told::Line(line)).await;
     let options =
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: SCRATCH_MIB };
-    let scratch = Scratch::start_empty(&options, SCRATCH).await.map_err(|error| error.to_string())?;
+    let scratch =
+        Scratch::start_empty(&options, SCRATCH_START_TIMEOUT).await.map_err(|error| error.to_string())?;
     let copied = match scratch.install_plugins_of(&donor_of(order)).await {
         Ok(()) => clone(order, scratch.mysql_client(), to, tell).await,
         Err(error) => Err(error.to_string()),
@@ -150,7 +151,7 @@ async fn clone(
     order: &CopyRequest,
     mysql_client: &MysqlClient,
     to: PathBuf,
-    tell: &Tell,
+    tell: &ProgressSender,
 ) -> Result<(), String> {
     let order = CloneRequest {
         from: CloneFrom::Donor(donor_of(order)),
@@ -182,10 +183,10 @@ async fn clone(
 }
 
 /// Checks that the copy is complete, strips the donor's identity, sets the owner, syncs it, and plans the swap.
-pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths, String> {
+pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result<CopyPaths, String> {
     // L5: mysqld is stopped next, and its supervisor will restart it immediately on the old data.
     if order.started_elsewhere
-        && let Err(error) = order.mysql_client.persist_closed_start(ASK).await
+        && let Err(error) = order.mysql_client.persist_closed_start(QUERY_TIMEOUT).await
     {
         tracing::warn!(%error, "super_read_only could not be persisted for this node's next start");
     }
@@ -198,8 +199,8 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
     let tell = tell.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
-        let (like, had_data) = model(&layout);
-        let copy = work::open(&layout)?.path().join(COPY);
+        let (like, had_data) = ownership_source(&layout);
+        let copy = work::open(&layout)?.path().join(COPY_DIR);
         xenon_mysql::check_complete(&copy)?;
         xenon_mysql::strip_identity(&copy)?;
         xenon_mysql::keep_settings(&layout.data, &copy)?;
@@ -224,7 +225,7 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
     let (scratch, copy) = blocking(move || {
         let layout = Layout::of(&mysqld)?;
         let work = work::open(&layout)?;
-        let copy = work.path().join(COPY);
+        let copy = work.path().join(COPY_DIR);
         if layout.data.exists() {
             xenon_mysql::own_like(&copy, &layout.data)?;
         }
@@ -283,8 +284,8 @@ pub(crate) async fn put_back(order: &CopyRequest) -> Result<(), String> {
 }
 
 /// Kills an aborted copy and removes its files.
-pub(crate) async fn give_up(order: &CopyRequest) -> Result<(), String> {
-    if let Err(error) = order.mysql_client.kill_abandoned(END).await {
+pub(crate) async fn abort_copy(order: &CopyRequest) -> Result<(), String> {
+    if let Err(error) = order.mysql_client.kill_abandoned(KILL_TIMEOUT).await {
         tracing::debug!(%error, "the copy's statement ends with mysqld, or at the next change");
     }
     work::remove(&order.mysqld).await
@@ -297,9 +298,9 @@ pub(crate) async fn data_bytes(data: &Path) -> Result<u64, String> {
         let all = xenon_mysql::folder_facts(&data)?.bytes_on_disk;
         Ok(all.saturating_sub(log_bytes(&data)))
     });
-    tokio::time::timeout(SIZE, sum)
-        .await
-        .unwrap_or_else(|_| Err(format!("its data could not be measured within {} s", SIZE.as_secs())))
+    tokio::time::timeout(MEASURE_TIMEOUT, sum).await.unwrap_or_else(|_| {
+        Err(format!("its data could not be measured within {} s", MEASURE_TIMEOUT.as_secs()))
+    })
 }
 
 /// Sums the binlogs and relay logs (`name.000001`) at the top of the data directory. Copies exclude them.
@@ -317,12 +318,12 @@ fn log_bytes(data: &Path) -> u64 {
 
 /// Prepares a CLONE donor: checks that all tables can be copied, loads the plugin, and returns the data size.
 pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64, String> {
-    if mysql_client.is_mariadb(ASK).await.map_err(|error| error.to_string())? {
+    if mysql_client.is_mariadb(QUERY_TIMEOUT).await.map_err(|error| error.to_string())? {
         return Err("its server is MariaDB, which has no CLONE".to_owned());
     }
-    let obstacle = mysql_client.physical_copy_obstacle(CopyMethod::Clone, ASK).await;
+    let obstacle = mysql_client.physical_copy_obstacle(CopyMethod::Clone, QUERY_TIMEOUT).await;
     obstacle.map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
-    let loaded = async { mysql_client.control(ASK).await?.load_clone_plugin(ASK).await };
+    let loaded = async { mysql_client.control(QUERY_TIMEOUT).await?.load_clone_plugin(QUERY_TIMEOUT).await };
     loaded.await.map_err(|error| format!("its server cannot be a donor: {error}"))?;
     data_bytes(data).await
 }
@@ -377,7 +378,7 @@ pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<B
 
 /// Describes this node's existing data. A freshly initialized server has none.
 async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
-    match mysql_client.facts(FACTS).await {
+    match mysql_client.facts(FACTS_TIMEOUT).await {
         Ok(facts) if facts.executed.is_empty() && facts.tables == 0 => None,
         Ok(facts) => Some(format!(
             "its server has {} table(s) and {} transaction(s)",
@@ -397,10 +398,14 @@ async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
 }
 
 /// Copies a backup into the work directory, verifying its checksums.
-pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell) -> Result<(), String> {
+pub(crate) async fn copy_backup(
+    order: &CopyRequest,
+    backup: &Path,
+    tell: &ProgressSender,
+) -> Result<(), String> {
     let (_, work) = work::open_empty(&order.mysqld).await?;
     let manifest = xenon_mysql::read_backup(backup).await.map_err(|error| error.to_string())?;
-    let (to, total) = (work.path().join(COPY), manifest.bytes);
+    let (to, total) = (work.path().join(COPY_DIR), manifest.bytes);
     // Dropping this future drops the sender, which cancels the copy.
     let (_hold, cancel) = watch::channel(false);
     let (count, mut counted) = watch::channel(0_u64);
@@ -418,7 +423,7 @@ pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell)
             }
             Ok(()) = counted.changed() => {
                 let done = *counted.borrow_and_update();
-                if told.elapsed() >= TELL_EVERY {
+                if told.elapsed() >= PROGRESS_INTERVAL {
                     told = tokio::time::Instant::now();
                     let _ = tell.send(Told::Bytes { done, total }).await;
                 }
@@ -445,7 +450,7 @@ pub(crate) enum BackupEnd {
 
 /// The current phase of a backup, and its progress in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BackupAt {
+pub(crate) struct BackupProgressReport {
     pub(crate) phase: &'static str,
     pub(crate) done: u64,
     pub(crate) total: u64,
@@ -455,7 +460,7 @@ pub(crate) struct BackupAt {
 pub(crate) async fn take_backup(
     order: &BackupRequest,
     cancel: watch::Receiver<bool>,
-    tell: mpsc::Sender<BackupAt>,
+    tell: mpsc::Sender<BackupProgressReport>,
 ) -> BackupEnd {
     let (progress, mut seen) = watch::channel(xenon_mysql::BackupProgress::default());
     let mut taking = std::pin::pin!(xenon_mysql::take_backup(order, &progress, cancel));
@@ -473,8 +478,8 @@ pub(crate) async fn take_backup(
             },
             Ok(()) = seen.changed() => {
                 let now = *seen.borrow_and_update();
-                let at = BackupAt { phase: now.phase.word(), done: now.done_bytes, total: now.total_bytes };
-                if told.1 != at.phase || told.0.elapsed() >= TELL_EVERY {
+                let at = BackupProgressReport { phase: now.phase.word(), done: now.done_bytes, total: now.total_bytes };
+                if told.1 != at.phase || told.0.elapsed() >= PROGRESS_INTERVAL {
                     told = (tokio::time::Instant::now(), at.phase);
                     let _ = tell.send(at).await;
                 }
@@ -490,7 +495,7 @@ pub(crate) async fn clean_up_backup(
     meta: &Path,
 ) -> Result<(), String> {
     // Opening a control connection kills such statements. A server that is down has none.
-    if let Err(error) = mysql_client.control(FACTS).await {
+    if let Err(error) = mysql_client.control(FACTS_TIMEOUT).await {
         tracing::debug!(%error, "statements of an earlier agent were not looked for");
     }
     xenon_mysql::abandon_backup(to, meta).await.map_err(|error| error.to_string())

@@ -1,6 +1,9 @@
 //! W4: sends and receives a backup tool's output over the channel between agents, without SSH.
 
-use super::{ASK, COPY, CopyRequest, SCRATCH_MIB, Tell, blocking, logical, model, work};
+use super::{
+    COPY_DIR, CopyRequest, ProgressSender, QUERY_TIMEOUT, SCRATCH_MIB, blocking, logical, ownership_source,
+    work,
+};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -19,19 +22,19 @@ use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, ToolSeen, server_name};
 
 /// Timeout for the response headers.
-const OPEN: Duration = Duration::from_secs(10);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than the donor's timeout for its tool, so that the donor's error arrives first.
-const IDLE: Duration = Duration::from_secs(90);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long to poll the donor until its status includes the copy's position.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
-const TELL_EVERY: Duration = Duration::from_millis(200);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// A stream holds the data and the log written during the copy. Its generous limit is this multiple of the data size,
-/// plus `STREAM_BESIDE`. A separate limit protects the disk.
-const STREAM_TIMES: u64 = 4;
+/// plus `STREAM_EXTRA_BYTES`. A separate limit protects the disk.
+const STREAM_SIZE_FACTOR: u64 = 4;
 /// SQL text can be much larger than the compressed tables that it comes from.
-const LOGICAL_TIMES: u64 = 100;
-const STREAM_BESIDE: u64 = 64 << 30;
+const LOGICAL_SIZE_FACTOR: u64 = 100;
+const STREAM_EXTRA_BYTES: u64 = 64 << 30;
 
 /// The recipient's parameters for a streamed copy.
 #[derive(Debug, Clone)]
@@ -89,13 +92,15 @@ pub(crate) async fn describe_for_streams(
     places: &KitPlaces,
     facts: DonorFacts,
 ) -> Result<DonorFacts, String> {
-    let no_tool = mysql_client.physical_copy_obstacle(CopyMethod::Xtrabackup, ASK).await.map_err(text)?;
+    let no_tool =
+        mysql_client.physical_copy_obstacle(CopyMethod::Xtrabackup, QUERY_TIMEOUT).await.map_err(text)?;
     let describe = |seen: ToolSeen| match no_tool.clone().map_or(seen.found, Err) {
         Ok(version) => ToolFacts { method: seen.way, version: Some(version), lacks: String::new() },
         Err(lacks) => ToolFacts { method: seen.way, version: None, lacks },
     };
     let tools = tools(places).await.into_iter().map(describe).collect();
-    let no_logical = mysql_client.logical_copy_obstacle(ASK).await.unwrap_or_else(|error| Some(text(error)));
+    let no_logical =
+        mysql_client.logical_copy_obstacle(QUERY_TIMEOUT).await.unwrap_or_else(|error| Some(text(error)));
     let (data_bytes, no_clone) = match super::donor(mysql_client, data).await {
         Ok(bytes) => (bytes, None),
         Err(why) => (super::data_bytes(data).await?, Some(why)),
@@ -104,7 +109,11 @@ pub(crate) async fn describe_for_streams(
 }
 
 /// Receives, unpacks and prepares the copy in the work directory. Removes a partial copy on failure.
-pub(super) async fn copy(order: &CopyRequest, stream: &StreamCopyRequest, tell: &Tell) -> Result<(), String> {
+pub(super) async fn copy(
+    order: &CopyRequest,
+    stream: &StreamCopyRequest,
+    tell: &ProgressSender,
+) -> Result<(), String> {
     let (_, work) = work::open_empty(&order.mysqld).await?;
     let limits = StreamLimits::default();
     let copying = Box::pin(async {
@@ -139,17 +148,19 @@ pub(super) struct Incoming {
 
 impl Incoming {
     pub(super) async fn open(stream: &StreamCopyRequest) -> Result<Self, String> {
-        let times = if stream.method == CopyMethod::Logical { LOGICAL_TIMES } else { STREAM_TIMES };
-        let max_bytes = stream.data_bytes.saturating_mul(times).saturating_add(STREAM_BESIDE);
-        let bounds = StreamBounds { max_bytes, idle: IDLE };
-        let opened = stream.client.open(stream.from.as_str(), PATH_STREAM, &stream.request, OPEN, bounds);
+        let times =
+            if stream.method == CopyMethod::Logical { LOGICAL_SIZE_FACTOR } else { STREAM_SIZE_FACTOR };
+        let max_bytes = stream.data_bytes.saturating_mul(times).saturating_add(STREAM_EXTRA_BYTES);
+        let bounds = StreamBounds { max_bytes, idle: IDLE_TIMEOUT };
+        let opened =
+            stream.client.open(stream.from.as_str(), PATH_STREAM, &stream.request, OPEN_TIMEOUT, bounds);
         Ok(Self { inflow: opened.await.map_err(text)?, reported: Instant::now() })
     }
 
     /// Returns `None` only after the end mark has proved the stream's length and SHA-256.
-    pub(super) async fn next(&mut self, tell: &Tell) -> Result<Option<Bytes>, String> {
+    pub(super) async fn next(&mut self, tell: &ProgressSender) -> Result<Option<Bytes>, String> {
         let piece = self.inflow.next().await.map_err(text)?;
-        if piece.is_none() || self.reported.elapsed() >= TELL_EVERY {
+        if piece.is_none() || self.reported.elapsed() >= PROGRESS_INTERVAL {
             self.reported = Instant::now();
             let _ = tell.send(Told::Bytes { done: self.inflow.bytes(), total: 0 }).await;
         }
@@ -162,10 +173,10 @@ async fn receive(
     kit: &Kit,
     work: &WorkFolder,
     limits: StreamLimits,
-    tell: &Tell,
+    tell: &ProgressSender,
 ) -> Result<(), String> {
     let mut incoming = Incoming::open(stream).await?;
-    let mut take = Take::start(kit, &work.path().join(COPY), work.path(), limits).map_err(text)?;
+    let mut take = Take::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(text)?;
     while let Some(piece) = incoming.next(tell).await? {
         take.write(&piece).await.map_err(text)?;
     }
@@ -178,13 +189,13 @@ async fn prepare(
     kit: &Kit,
     work: &WorkFolder,
     limits: StreamLimits,
-    tell: &Tell,
+    tell: &ProgressSender,
 ) -> Result<(), String> {
     let line =
         format!("S10  the stream is whole and unpacked; {} {} prepares it", kit.tool.word(), kit.version);
     let _ = tell.send(Told::Line(line)).await;
     let memory = xenon_mysql::memory_bytes(&stream.memory).map_err(text)?;
-    let copy = work.path().join(COPY);
+    let copy = work.path().join(COPY_DIR);
     let (mysqld, directory) = (mysqld.clone(), copy.clone());
     blocking(move || xenon_mysql::Keyring::of(&mysqld)?.configure_prepare(&directory)).await?;
     xenon_mysql::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(text)
@@ -195,14 +206,14 @@ async fn prepare(
 pub(super) async fn make_whole(
     order: &CopyRequest,
     stream: &StreamCopyRequest,
-    tell: &Tell,
+    tell: &ProgressSender,
 ) -> Result<GtidSet, String> {
     let (options, method) = (order.mysqld.clone(), stream.method);
     let (work, copy, position) = blocking(move || {
         let layout = Layout::of(&options)?;
-        let (like, had_data) = model(&layout);
+        let (like, had_data) = ownership_source(&layout);
         let work = work::open(&layout)?;
-        let copy = work.path().join(COPY);
+        let copy = work.path().join(COPY_DIR);
         let position = match method {
             CopyMethod::Logical => Ok(CopyPosition::of_logical_copy(&copy)),
             _ => xenon_mysql::read_position(&copy),
@@ -239,7 +250,7 @@ async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Resul
     while !later.contains_set(position) && Instant::now() < until {
         let who = format!("agent of {}", stream.request.from);
         let call = Call { version: PROTOCOL_VERSION, who, request: Request::Status };
-        match stream.client.call(stream.from.as_str(), PATH_CALL, &call, OPEN).await {
+        match stream.client.call(stream.from.as_str(), PATH_CALL, &call, OPEN_TIMEOUT).await {
             Ok(Reply::Ok(Response::Status(status))) => later = status.mysql.executed,
             // The donor may be gone. Its set from before the copy is enough, unless the primary has changed twice
             // since.

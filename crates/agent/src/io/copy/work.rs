@@ -1,6 +1,6 @@
 //! W4: manages a rebuild's work directory, and removes the leftovers of failed copies and interrupted deletions.
 
-use super::{blocking, model};
+use super::{blocking, ownership_source};
 use xenon_mysql::{CopyError, Layout, MysqldOptions, Scratch, WorkFolder, end_marked};
 
 /// Part of the work directory's name.
@@ -10,7 +10,7 @@ const SHARED: &str = ".xenon-rebuild";
 
 /// Creates the work directory or opens the existing one. Blocking.
 pub(super) fn open(layout: &Layout) -> Result<WorkFolder, CopyError> {
-    WorkFolder::open(layout.beside(), &layout.own_name(WORK), &model(layout).0)
+    WorkFolder::open(layout.beside(), &layout.own_name(WORK), &ownership_source(layout).0)
 }
 
 /// Checks that no unrelated file has the work directory's name. Blocking.

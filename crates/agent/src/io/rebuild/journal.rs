@@ -15,7 +15,7 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The content of the journal file: the rebuild's state and its directories.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct JournalFile {
     pub(crate) journal: Journal,
     #[serde(default)]
     pub(crate) places: CopyPaths,
@@ -26,7 +26,7 @@ pub(super) fn file(folder: &Path) -> PathBuf {
 }
 
 /// Returns `None` if the journal is missing or unreadable. The next rebuild then removes any partial copy.
-pub(crate) fn load(folder: &Path) -> Option<Kept> {
+pub(crate) fn load(folder: &Path) -> Option<JournalFile> {
     let file = file(folder);
     let text = std::fs::read(&file).ok()?;
     match serde_json::from_slice(&text) {
@@ -39,7 +39,7 @@ pub(crate) fn load(folder: &Path) -> Option<Kept> {
 }
 
 /// Replaces the journal atomically and durably.
-pub(super) async fn save(file: &Path, kept: Kept) -> Result<(), String> {
+pub(super) async fn save(file: &Path, kept: JournalFile) -> Result<(), String> {
     let text = serde_json::to_vec_pretty(&kept).map_err(|error| error.to_string())?;
     let path = file.to_owned();
     let write = move || -> std::io::Result<()> {

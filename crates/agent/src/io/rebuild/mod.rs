@@ -3,7 +3,7 @@
 mod journal;
 mod restore;
 
-pub(crate) use journal::{Kept, load};
+pub(crate) use journal::{JournalFile, load};
 
 use super::copy::{self, CopyPaths, ServeRequest, StreamCopyRequest};
 use super::host::RealHost;
@@ -31,17 +31,17 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 const QUEUE: usize = 16;
 
 /// A rebuild's start time (Unix milliseconds), which identifies it, and its directories.
-type Known = Arc<Mutex<(u64, CopyPaths)>>;
+type SharedPaths = Arc<Mutex<(u64, CopyPaths)>>;
 
 pub(crate) struct Rebuild {
-    places: Known,
+    places: SharedPaths,
     /// The phase under way.
     task: Option<AbortHandle>,
 }
 
 impl Rebuild {
     /// `kept` is the journal that an earlier agent left.
-    pub(crate) fn new(kept: Option<&Kept>) -> Rebuild {
+    pub(crate) fn new(kept: Option<&JournalFile>) -> Rebuild {
         let places = kept.map(|kept| (kept.journal.started_unix_ms, kept.places.clone()));
         Rebuild { places: Arc::new(Mutex::new(places.unwrap_or_default())), task: None }
     }
@@ -78,13 +78,13 @@ async fn carry_out(
     context: &Context,
     work: Work,
     order: PhaseRequest,
-    known: &Known,
-    tell: copy::Tell,
+    known: &SharedPaths,
+    tell: copy::ProgressSender,
 ) -> PhaseOutcome {
     let began = order.journal.started_unix_ms;
     let places = known.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let places = Some(places).filter(|(of, _)| *of == began).map(|(_, places)| places).unwrap_or_default();
-    let kept = Kept { journal: order.journal.clone(), places: places.clone() };
+    let kept = JournalFile { journal: order.journal.clone(), places: places.clone() };
     let file = journal::file(context.meta_dir());
     let for_copy = copy_order(context, &order, places);
     let host = &RealHost::new(context, order.data_dir.clone());
@@ -117,7 +117,7 @@ async fn carry_out(
             // Save first: removal can be slow, and an agent that is killed meanwhile must not resume the rebuild.
             let noted = journal::save(&file, kept).await;
             // Only an incomplete copy can be left; the next rebuild removes it, too.
-            if let Err(error) = copy::give_up(&for_copy).await {
+            if let Err(error) = copy::abort_copy(&for_copy).await {
                 tracing::warn!(error, "the incomplete copy could not be removed");
             }
             PhaseOutcome::Noted(noted)
@@ -212,13 +212,13 @@ async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> 
 /// Replies with the plan of a rebuild, without changing anything.
 pub(super) async fn dry_run(context: Arc<Context>, order: Box<CheckRequest>, caller: Caller) {
     let answer = match admission::admit(&RealHost::new(&context, order.data_dir.clone()), *order).await {
-        Ok(checked) => Reply::Ok(Response::Done { message: in_words(&checked) }),
+        Ok(checked) => Reply::Ok(Response::Done { message: describe_plan(&checked) }),
         Err(refused) => Reply::refused(refused.detail, refused.hint),
     };
     context.answer(caller, answer).await;
 }
 
-fn in_words(checked: &Checked) -> String {
+fn describe_plan(checked: &Checked) -> String {
     let mut text = format!("this node would be rebuilt from {}:\n", checked.donor.id);
     for line in &checked.lines {
         text.push_str(&format!("  {line}\n"));

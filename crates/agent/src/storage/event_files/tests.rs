@@ -50,7 +50,7 @@ fn files_are_bounded_and_searched() {
     let folder = tempfile::tempdir().unwrap();
     let (event_store, _) = EventStore::open(folder.path());
     let long = "x".repeat(4000);
-    let count = (FILES as u64 + 2) * FILE_BYTES / 4000;
+    let count = (EVENT_FILES_MAX as u64 + 2) * FILE_BYTES / 4000;
     for seq in 1..=count {
         event_store.event(&Event { text: long.clone(), ..event(seq) });
         if seq % 1000 == 0 {
@@ -59,19 +59,19 @@ fn files_are_bounded_and_searched() {
     }
     event_store.flush_within(Duration::from_secs(60));
     let files = event_files(&folder.path().join(EVENTS));
-    assert_eq!(files.len(), FILES);
-    let shelf = event_store.shelf();
+    assert_eq!(files.len(), EVENT_FILES_MAX);
+    let reader = event_store.reader();
     let query = EventQuery { newest: true, limit: 3, ..EventQuery::default() };
-    assert_eq!(seqs(&shelf.events(&query, count)), [count - 3, count - 2, count - 1]);
+    assert_eq!(seqs(&reader.events(&query, count)), [count - 3, count - 2, count - 1]);
     let first = files[1].0;
     let query = EventQuery { after: first - 2, limit: 4, ..EventQuery::default() };
-    assert_eq!(seqs(&shelf.events(&query, u64::MAX)), [first - 1, first, first + 1, first + 2]);
+    assert_eq!(seqs(&reader.events(&query, u64::MAX)), [first - 1, first, first + 1, first + 2]);
     let query = EventQuery { since_unix_ms: first * 10, limit: 1, ..EventQuery::default() };
-    assert_eq!(seqs(&shelf.events(&query, u64::MAX)), [first]);
+    assert_eq!(seqs(&reader.events(&query, u64::MAX)), [first]);
 }
 
 #[test]
-fn a_full_disk_is_told_once_and_the_next_room_is_used() {
+fn reports_full_disk_once_and_recovers() {
     struct Full;
     impl Write for Full {
         fn write(&mut self, _: &[u8]) -> io::Result<usize> {
@@ -103,7 +103,7 @@ fn a_full_disk_is_told_once_and_the_next_room_is_used() {
 }
 
 #[test]
-fn a_disk_that_hangs_holds_nobody_up() {
+fn hung_disk_does_not_block_callers() {
     let (release, hang) = sync_channel::<()>(0);
     let folder = tempfile::tempdir().unwrap();
     let open: Open = Box::new(move |path| {
@@ -120,22 +120,22 @@ fn a_disk_that_hangs_holds_nobody_up() {
 }
 
 #[test]
-fn names_from_outside_lead_nowhere() {
+fn report_ids_cannot_traverse_paths() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("secret.json"), "{}").unwrap();
     let (event_store, _) = EventStore::open(folder.path());
     for id in ["", "../secret", "a/b", "a.b", &"a".repeat(300)] {
-        assert!(event_store.shelf().report(id).unwrap().is_none(), "{id}");
+        assert!(event_store.reader().report(id).unwrap().is_none(), "{id}");
     }
 }
 
 #[test]
 fn a_damaged_report_is_passed_over_and_named() {
     let folder = tempfile::tempdir().unwrap();
-    let reports = folder.path().join(REPORTS_FOLDER);
+    let reports = folder.path().join(REPORTS_DIR);
     std::fs::create_dir(&reports).unwrap();
     std::fs::write(reports.join("20260101T000000-1-a.json"), "{ torn").unwrap();
-    let found = EventStore::open(folder.path()).0.shelf().reports();
+    let found = EventStore::open(folder.path()).0.reader().reports();
     assert!(found.heads.is_empty());
     assert!(found.damaged[0].contains("20260101T000000-1-a.json"), "{:?}", found.damaged);
 }
@@ -146,12 +146,12 @@ fn the_oldest_reports_go_when_there_are_too_many() {
     let (event_store, _) = EventStore::open(folder.path());
     let mut report = report("one", ReportOutcome::Promoted);
     let id = |number: usize| format!("20260101T{number:06}-1-a");
-    let reports = folder.path().join(REPORTS_FOLDER);
+    let reports = folder.path().join(REPORTS_DIR);
     make_folder(&reports).unwrap();
     std::fs::write(reports.join("notes.txt"), "of somebody else").unwrap();
-    for number in 0..REPORTS + 7 {
+    for number in 0..REPORTS_MAX + 7 {
         report.head.id = id(number);
-        if number < REPORTS {
+        if number < REPORTS_MAX {
             // Simulate the files of an earlier agent.
             let bytes = serde_json::to_vec(&report).unwrap();
             std::fs::write(reports.join(format!("{}.json", id(number))), bytes).unwrap();
@@ -165,8 +165,8 @@ fn the_oldest_reports_go_when_there_are_too_many() {
         .iter()
         .map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned())
         .collect();
-    assert_eq!(kept, (7..REPORTS + 7).map(id).collect::<Vec<_>>());
+    assert_eq!(kept, (7..REPORTS_MAX + 7).map(id).collect::<Vec<_>>());
     assert!(reports.join("notes.txt").exists());
-    assert_eq!(event_store.shelf().reports().heads.len(), REPORTS);
-    assert!(event_store.shelf().report(&id(6)).unwrap().is_none());
+    assert_eq!(event_store.reader().reports().heads.len(), REPORTS_MAX);
+    assert!(event_store.reader().report(&id(6)).unwrap().is_none());
 }

@@ -1,3 +1,5 @@
+//! Tests that the election record survives interrupted saves, damaged slots and format migration.
+
 use super::*;
 use xenon_election::NodeId;
 
@@ -138,7 +140,7 @@ async fn s2_damage_that_no_crash_leaves_stops_the_agent() {
 
 /// Covers the format of agents before 0.1.
 #[tokio::test]
-async fn a_file_of_one_pair_is_taken_over() {
+async fn migrates_two_slot_file() {
     for (saved, torn) in [(1, None), (2, None), (7, Some(0)), (8, Some(1))] {
         let folder = tempfile::tempdir().unwrap();
         let mut bytes = encode(&record(saved), saved).unwrap();

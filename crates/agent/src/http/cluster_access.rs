@@ -1,22 +1,22 @@
 //! Implements the `Agents` trait, through which rolling operations and switchovers call the cluster's agents.
 
 use super::App;
+use super::agent_client::unexpected_response;
 use super::answer::Problem;
-use super::ask::strange;
 use super::guard::Who;
 use std::time::Duration;
-use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as Said, as_of_one_moment};
+use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as AgentResponse, as_of_one_moment};
 use xenon_election::NodeId;
 use xenon_rolling::{Agents, Answer, Failed, Kind, Outcome};
 
-/// Calls agents on behalf of an HTTP caller, and passes progress messages to `hear`.
-pub(super) struct Way<'a> {
+/// Calls agents on behalf of an HTTP caller, and passes progress messages to `on_progress`.
+pub(super) struct ClusterAccess<'a> {
     pub(super) app: &'a App,
     pub(super) who: &'a Who,
-    pub(super) hear: &'a (dyn Fn(&str) + Sync),
+    pub(super) on_progress: &'a (dyn Fn(&str) + Sync),
 }
 
-impl Agents for Way<'_> {
+impl Agents for ClusterAccess<'_> {
     async fn call(&self, node: &str, request: Request, deadline: Duration) -> Outcome<Reply> {
         let asker = &self.app.inner.asker;
         asker.reply(&NodeId::new(node), request, &self.who.0, deadline).await.map_err(failed)
@@ -34,7 +34,7 @@ impl Agents for Way<'_> {
     }
 
     fn note(&self, text: &str) {
-        (self.hear)(text);
+        (self.on_progress)(text);
     }
 }
 
@@ -50,9 +50,9 @@ impl App {
         let mut nodes: Vec<(NodeId, Result<NodeStatus, Problem>)> = Vec::new();
         for id in own.members.iter().map(|member| &member.id).filter(|id| **id != own.id) {
             let answer = match answers.remove(id) {
-                Some(Ok(Said::Status(status))) => Ok(*status),
+                Some(Ok(AgentResponse::Status(status))) => Ok(*status),
                 Some(Err(problem)) => Err(problem),
-                Some(Ok(_)) | None => Err(strange(id)),
+                Some(Ok(_)) | None => Err(unexpected_response(id)),
             };
             nodes.push((id.clone(), answer));
         }

@@ -1,8 +1,8 @@
 //! Handlers for accounts, global variables and stack dumps. Passwords are accepted only in bodies and never echoed.
 
 use super::App;
+use super::agent_client::{CHANGE_TIMEOUT, unexpected_response};
 use super::answer::{Problem, json};
-use super::ask::{CHANGE_TIMEOUT, strange};
 use super::bodies::{AccountName, Json, Node, account};
 use super::change::Answer;
 use super::guard::Who;
@@ -10,7 +10,8 @@ use axum::Extension;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use xenon_api::{
-    Account, NewAccount, Password, Request, Response as Said, Rights, StackTool, check_privileges, parse_set,
+    Account, NewAccount, Password, Request, Response as AgentResponse, Rights, StackTool, check_privileges,
+    parse_set,
 };
 use xenon_election::NodeId;
 
@@ -136,8 +137,8 @@ pub(super) async fn accounts_of(
 
 async fn list(app: &App, who: &Who, node: NodeId) -> Answer {
     match app.inner.asker.node(&node, Request::Accounts, &who.0, CHANGE_TIMEOUT).await? {
-        Said::Accounts { accounts } => Ok(json(&Accounts { node, accounts })),
-        _ => Err(strange(&node)),
+        AgentResponse::Accounts { accounts } => Ok(json(&Accounts { node, accounts })),
+        _ => Err(unexpected_response(&node)),
     }
 }
 
@@ -193,7 +194,7 @@ pub(super) async fn stacks(
 ) -> Answer {
     let request = Request::Stacks { tool: body.tool, may_stop: body.stop };
     match app.inner.asker.node(&node, request, &who.0, CHANGE_TIMEOUT).await? {
-        Said::Stacks(stacks) => Ok(json(&stacks)),
-        _ => Err(strange(&node)),
+        AgentResponse::Stacks(stacks) => Ok(json(&stacks)),
+        _ => Err(unexpected_response(&node)),
     }
 }

@@ -3,7 +3,7 @@
 use super::Findings;
 use xenon_api::{Level, NodeStatus};
 
-const WARNINGS: usize = 20;
+const WARNINGS_MAX: usize = 20;
 
 /// Findings from the node's own status: cluster, replication, a repair under way.
 pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
@@ -65,7 +65,7 @@ pub(in crate::admin) fn hint_of_server(status: &NodeStatus) -> &'static str {
 
 /// The node's own warnings that no other check has found.
 pub(in crate::admin) fn warnings(status: &NodeStatus, found: &mut Findings) {
-    for warning in status.warnings.iter().take(WARNINGS) {
+    for warning in status.warnings.iter().take(WARNINGS_MAX) {
         if !found.0.iter().any(|(_, _, text, _)| text.contains(warning) || warning.contains(text)) {
             let hint = "see xenoncli explain, and look the text up in docs/troubleshooting.md";
             found.add("trouble", Level::Warn, warning, hint);

@@ -38,7 +38,7 @@ fn answer(request: &Request) -> Option<Reply> {
 }
 
 #[tokio::test]
-async fn what_operators_do_with_a_node_and_its_accounts() {
+async fn maps_node_and_account_requests_to_calls() {
     let api = api(answer).await;
     let account = |host: &str, rights| {
         let (user, host, password) = ("app".to_owned(), host.to_owned(), Password::from(HUSH));
@@ -123,7 +123,7 @@ async fn what_operators_do_with_a_node_and_its_accounts() {
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_refused_and_no_password_repeated() {
+async fn rejects_invalid_requests_without_echoing_passwords() {
     let api = api(answer).await;
     let of_node = |path: &str| format!("/api/v1/nodes/{ME}/{path}");
     let accounts = "/api/v1/accounts".to_owned();
@@ -177,7 +177,7 @@ async fn what_makes_no_sense_is_refused_and_no_password_repeated() {
 }
 
 #[tokio::test]
-async fn events_are_looked_for_and_nodes_looked_at() {
+async fn searches_events_and_runs_doctor() {
     let api = api(answer).await;
     let none = r#"{"events":[],"agent_started_unix_ms":1,"gap":false,"unanswered":[]}"#;
     let query = "since=1970-01-01T00:00:01Z&until=5000&kind=trouble,job&grep=Disk%20full&newest=true&limit=7";
@@ -203,7 +203,7 @@ async fn events_are_looked_for_and_nodes_looked_at() {
 }
 
 #[tokio::test]
-async fn who_goes_on_by_number_gets_what_only_the_disk_has() {
+async fn paging_falls_back_to_disk() {
     let api = api(|request| {
         let event = |seq| Event {
             seq,
@@ -234,7 +234,7 @@ async fn who_goes_on_by_number_gets_what_only_the_disk_has() {
 }
 
 #[tokio::test]
-async fn few_search_and_look_at_all_nodes_at_once() {
+async fn limits_concurrent_searches_and_doctor_runs() {
     // The event loop receives both requests and never replies.
     let api = api(|request| match request {
         Request::FindEvents(_) | Request::Doctor { .. } => None,

@@ -13,24 +13,24 @@ const LOG_INTERVAL: Duration = Duration::from_secs(3600);
 /// Limit on the addresses that are counted separately per interval.
 const ADDRESSES_MAX: usize = 1000;
 /// Limit on the addresses that one event lists.
-const NAMED: usize = 5;
+const LISTED_ADDRESSES_MAX: usize = 5;
 
-type Tell = Box<dyn Fn(String) + Send + Sync>;
+type LogFn = Box<dyn Fn(String) + Send + Sync>;
 
 /// Counters of failed logins, shared between clones.
 #[derive(Clone)]
-pub(crate) struct Guesses {
+pub(crate) struct FailedLogins {
     inner: Arc<Inner>,
 }
 
 struct Inner {
     total: AtomicU64,
-    untold: Mutex<Untold>,
-    tell: Tell,
+    unlogged: Mutex<Unlogged>,
+    log: LogFn,
 }
 
 #[derive(Default)]
-struct Untold {
+struct Unlogged {
     by_address: HashMap<IpAddr, u64>,
     /// Failures from addresses beyond `ADDRESSES_MAX`.
     others: u64,
@@ -38,11 +38,11 @@ struct Untold {
     is_awaited: bool,
 }
 
-impl Guesses {
-    /// `tell` receives each summary.
-    pub(crate) fn new(tell: impl Fn(String) + Send + Sync + 'static) -> Guesses {
-        let inner = Inner { total: AtomicU64::default(), untold: Mutex::default(), tell: Box::new(tell) };
-        Guesses { inner: Arc::new(inner) }
+impl FailedLogins {
+    /// `log` receives each summary.
+    pub(crate) fn new(log: impl Fn(String) + Send + Sync + 'static) -> FailedLogins {
+        let inner = Inner { total: AtomicU64::default(), unlogged: Mutex::default(), log: Box::new(log) };
+        FailedLogins { inner: Arc::new(inner) }
     }
 
     /// Returns the number of failures since the agent started.
@@ -53,47 +53,47 @@ impl Guesses {
     /// Records a failed login.
     pub(crate) fn count(&self, from: IpAddr) {
         self.inner.total.fetch_add(1, Ordering::Relaxed);
-        let mut untold = self.untold();
+        let mut unlogged = self.unlogged();
         let from = from.to_canonical();
-        if untold.by_address.len() < ADDRESSES_MAX || untold.by_address.contains_key(&from) {
-            *untold.by_address.entry(from).or_default() += 1;
+        if unlogged.by_address.len() < ADDRESSES_MAX || unlogged.by_address.contains_key(&from) {
+            *unlogged.by_address.entry(from).or_default() += 1;
         } else {
-            untold.others += 1;
+            unlogged.others += 1;
         }
-        if !std::mem::replace(&mut untold.is_awaited, true) {
-            tokio::spawn(self.clone().tell());
+        if !std::mem::replace(&mut unlogged.is_awaited, true) {
+            tokio::spawn(self.clone().log());
         }
     }
 
-    async fn tell(self) {
+    async fn log(self) {
         let (mut wait, mut within) = (FIRST_LOG_INTERVAL, "a minute");
         loop {
             tokio::time::sleep(wait).await;
-            let untold = {
-                let mut untold = self.untold();
-                let is_awaited = !untold.by_address.is_empty();
-                std::mem::replace(&mut *untold, Untold { is_awaited, ..Untold::default() })
+            let unlogged = {
+                let mut unlogged = self.unlogged();
+                let is_awaited = !unlogged.by_address.is_empty();
+                std::mem::replace(&mut *unlogged, Unlogged { is_awaited, ..Unlogged::default() })
             };
-            if untold.by_address.is_empty() {
+            if unlogged.by_address.is_empty() {
                 return;
             }
-            (self.inner.tell)(untold.sentence(within));
+            (self.inner.log)(unlogged.sentence(within));
             (wait, within) = (LOG_INTERVAL, "an hour");
         }
     }
 
-    fn untold(&self) -> MutexGuard<'_, Untold> {
-        self.inner.untold.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unlogged(&self) -> MutexGuard<'_, Unlogged> {
+        self.inner.unlogged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Untold {
+impl Unlogged {
     fn sentence(self, within: &str) -> String {
         let mut most: Vec<(u64, IpAddr)> =
             self.by_address.into_iter().map(|(address, count)| (count, address)).collect();
         most.sort_unstable_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(&b.1)));
         let all = self.others + most.iter().map(|(count, _)| count).sum::<u64>();
-        let named = most.iter().take(NAMED);
+        let named = most.iter().take(LISTED_ADDRESSES_MAX);
         let others = all - named.clone().map(|(count, _)| count).sum::<u64>();
         let mut parts: Vec<String> =
             named.map(|(count, address)| format!("{count} from {address}")).collect();
@@ -113,10 +113,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn they_are_told_of_with_their_addresses_and_seldom() {
+    async fn logs_rate_limited_summaries_with_addresses() {
         let told = Arc::new(Mutex::new(Vec::new()));
         let heard = Arc::clone(&told);
-        let guesses = Guesses::new(move |text| heard.lock().unwrap().push(text));
+        let guesses = FailedLogins::new(move |text| heard.lock().unwrap().push(text));
         let take = || std::mem::take(&mut *told.lock().unwrap());
         for from in [1, 2, 2, 2] {
             guesses.count(address(from));
@@ -130,7 +130,7 @@ mod tests {
             guesses.count(address(second % 5000));
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        assert!(guesses.untold().by_address.len() <= ADDRESSES_MAX);
+        assert!(guesses.unlogged().by_address.len() <= ADDRESSES_MAX);
         let long = take();
         assert!((2..=3).contains(&long.len()), "{long:?}");
         assert!(long[0].starts_with("3") && long[0].contains(" from others"), "{long:?}");

@@ -26,15 +26,15 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Sends requests to agents on behalf of HTTP clients.
 #[derive(Clone)]
-pub(crate) struct Asker {
+pub(crate) struct AgentClient {
     me: NodeId,
     inputs: mpsc::Sender<Input>,
     client: Client,
 }
 
-impl Asker {
-    pub(crate) fn new(me: NodeId, inputs: mpsc::Sender<Input>, client: Client) -> Asker {
-        Asker { me, inputs, client }
+impl AgentClient {
+    pub(crate) fn new(me: NodeId, inputs: mpsc::Sender<Input>, client: Client) -> AgentClient {
+        AgentClient { me, inputs, client }
     }
 
     pub(crate) fn me(&self) -> &NodeId {
@@ -163,7 +163,7 @@ impl Asker {
     pub(crate) async fn status(&self) -> Result<NodeStatus, Problem> {
         match self.here(Request::Status, "http", STATUS_TIMEOUT).await? {
             Response::Status(status) => Ok(*status),
-            _ => Err(strange(&self.me)),
+            _ => Err(unexpected_response(&self.me)),
         }
     }
 
@@ -215,6 +215,6 @@ fn response(reply: Reply) -> Result<Response, Problem> {
 }
 
 /// Reports a response whose type does not match the request.
-pub(crate) fn strange(node: &NodeId) -> Problem {
+pub(crate) fn unexpected_response(node: &NodeId) -> Problem {
     Problem::internal(format!("{node} sent an answer of another kind"))
 }

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_an_earlier_version_has_left_is_removed_where_it_is_surely_this_nodes() {
+    async fn removes_legacy_work_directory_only_if_unshared() {
         let folder = tempfile::tempdir().expect("folder");
         let beside = folder.path();
         let one = node(beside, "mysql1");

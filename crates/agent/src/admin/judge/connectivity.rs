@@ -12,7 +12,7 @@ pub(in crate::admin) fn no_agent(me: &NodeId, peer: &NodeId, error: &ChannelErro
     let (why, hint) = match error {
         ChannelError::Unreachable { reason, .. } => (
             reason.clone(),
-            format!("if other nodes reach it, {}; if none does, start xenon there", passage(me, peer)),
+            format!("if other nodes reach it, {}; if none does, start xenon there", firewall_hint(me, peer)),
         ),
         ChannelError::Timeout { after, stage, .. } => (
             format!("it was reached, and gave no answer within {} ms, while {stage}", after.as_millis()),
@@ -49,7 +49,7 @@ pub(in crate::admin) fn no_server(
     };
     let hint = match error {
         SqlError::Timeout { .. } | SqlError::Unreachable { .. } => {
-            format!("{}; check bind_address of that server and replication.host of {peer}", passage(me, at))
+            format!("{}; check bind_address of that server and replication.host of {peer}", firewall_hint(me, at))
         }
         SqlError::AccessDenied { .. } => {
             "compare replication.user and replication.passwd on all nodes, and the hosts from which that server \
@@ -66,7 +66,7 @@ pub(in crate::admin) fn no_server(
     found.add("reach-mysql", Level::Error, text, hint);
 }
 
-fn passage(me: &NodeId, to: impl std::fmt::Display) -> String {
+fn firewall_hint(me: &NodeId, to: impl std::fmt::Display) -> String {
     format!("let the host of {me} through the firewalls to {to}")
 }
 

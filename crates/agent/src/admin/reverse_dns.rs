@@ -13,7 +13,7 @@ use xenon_mysql::ServerSettings;
 /// A lookup that takes longer delays clients and failovers.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(1);
 /// Limit on the addresses that are checked. All lookups run concurrently.
-const AT_ONCE: usize = 16;
+const LOOKUPS_MAX: usize = 16;
 
 pub(super) async fn check(settings: &ServerSettings, hosts: &[IpAddr], found: &mut Findings) {
     let check = "name-lookups";
@@ -22,10 +22,13 @@ pub(super) async fn check(settings: &ServerSettings, hosts: &[IpAddr], found: &m
     if skips {
         return found.ok(check, "mysqld resolves no host names (skip_name_resolve is ON)");
     }
-    let hosts: Vec<IpAddr> = hosts.iter().take(AT_ONCE).copied().collect();
+    let hosts: Vec<IpAddr> = hosts.iter().take(LOOKUPS_MAX).copied().collect();
     let lookups = hosts.into_iter().map(async |host| is_slow(host).await.then_some(host));
-    let slow: Vec<IpAddr> =
-        futures_util::stream::iter(lookups).buffered(AT_ONCE).filter_map(async |slow| slow).collect().await;
+    let slow: Vec<IpAddr> = futures_util::stream::iter(lookups)
+        .buffered(LOOKUPS_MAX)
+        .filter_map(async |slow| slow)
+        .collect()
+        .await;
     let Some(first) = slow.first() else {
         return found.ok(check, "the other nodes' host names are resolved quickly");
     };

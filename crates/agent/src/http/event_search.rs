@@ -1,16 +1,16 @@
 //! `GET /api/v1/events`: searches the events of one node or all by sequence number, time, kind and text.
 
 use super::App;
+use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
 use super::answer::{Problem, json};
-use super::ask::{STATUS_TIMEOUT, strange};
-use super::bodies::{Asked, endpoint};
+use super::bodies::{QueryParams, endpoint};
 use crate::storage::events::unix_ms;
 use axum::extract::State;
 use axum::response::Response;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use xenon_api::{Event, EventKind, EventPage, EventQuery, Request, Response as Said, merged_events};
+use xenon_api::{Event, EventKind, EventPage, EventQuery, Request, Response as AgentResponse, merged_events};
 use xenon_election::NodeId;
 
 /// Events in one page.
@@ -154,7 +154,7 @@ fn time(name: &str, text: &str, now_unix_ms: u64) -> Result<u64, Problem> {
 
 pub(super) async fn events(
     State(app): State<App>,
-    Asked(query): Asked<EventsQuery>,
+    QueryParams(query): QueryParams<EventsQuery>,
 ) -> Result<Response, Problem> {
     let asker = &app.inner.asker;
     let limit = query.limit()?;
@@ -168,8 +168,8 @@ pub(super) async fn events(
     let node = query.node.as_deref().map(endpoint).transpose()?.unwrap_or_else(|| asker.me().clone());
     if query.is_plain() {
         let in_memory = Request::Events { after: query.after, wait_ms: 0 };
-        let Said::Events(page) = asker.node(&node, in_memory, WHO, STATUS_TIMEOUT).await? else {
-            return Err(strange(&node));
+        let AgentResponse::Events(page) = asker.node(&node, in_memory, WHO, STATUS_TIMEOUT).await? else {
+            return Err(unexpected_response(&node));
         };
         // A client that pages on from events found on disk may need events that are no longer in memory.
         if !page.gap {
@@ -178,8 +178,8 @@ pub(super) async fn events(
     }
     let _turn = app.search().await?;
     let request = Request::FindEvents(wanted.clone());
-    let Said::Events(page) = asker.node(&node, request.clone(), WHO, SEARCH_TIMEOUT).await? else {
-        return Err(strange(&node));
+    let AgentResponse::Events(page) = asker.node(&node, request.clone(), WHO, SEARCH_TIMEOUT).await? else {
+        return Err(unexpected_response(&node));
     };
     let EventPage { mut events, agent_started_unix_ms, mut gap } = page;
     if query.is_plain() {
@@ -192,7 +192,7 @@ pub(super) async fn events(
         let mut of_nodes = vec![events];
         for (id, answer) in asker.others_within(&own, &request, WHO, SEARCH_TIMEOUT).await {
             match answer {
-                Ok(Said::Events(page)) => {
+                Ok(AgentResponse::Events(page)) => {
                     gap |= page.gap;
                     // Older agents ignore the text filter.
                     of_nodes.push(wanted.pick(page.events));
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_as_people_and_programs_write_them() {
+    fn parses_absolute_and_relative_times() {
         let now = 1_000_000_000;
         let ms = |text: &str| time("since", text, now).ok();
         for (text, wanted) in [

@@ -47,7 +47,7 @@ pub(super) struct Host {
 }
 
 /// The paths, hosts and options to inspect.
-pub(super) struct Where {
+pub(super) struct HostQuery {
     pub(super) places: Vec<(&'static str, PathBuf)>,
     pub(super) config: PathBuf,
     /// Options of a server that the agent starts.
@@ -64,7 +64,7 @@ pub(super) struct Where {
     pub(super) written: Vec<PathBuf>,
 }
 
-pub(super) fn read(at: &Where) -> Host {
+pub(super) fn read(at: &HostQuery) -> Host {
     let root = std::fs::metadata("/").ok().map(|root| root.dev());
     let places = at
         .places
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn this_host() {
-        let at = Where {
+        let at = HostQuery {
             places: vec![("data", PathBuf::from("/")), ("binary logs", PathBuf::from("/nowhere"))],
             config: PathBuf::from("/nowhere"),
             mysqld: None,

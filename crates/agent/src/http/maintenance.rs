@@ -1,17 +1,17 @@
 //! Handlers for node maintenance and for forcing a new majority after nodes are permanently lost.
 
 use super::App;
+use super::agent_client::{AgentClient, STATUS_TIMEOUT, unexpected_response};
 use super::answer::{Problem, json};
-use super::ask::{Asker, STATUS_TIMEOUT, strange};
 use super::bodies::{Json, Node, endpoint, endpoints};
 use super::change::{Answer, Done, WAIT_MAX_MS, read_time};
+use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
-use super::way::{Way, problem};
 use axum::Extension;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use xenon_api::{LeftOrLost, MajorityPlan, Refusal, Reply, Request, Response as Said};
+use xenon_api::{LeftOrLost, MajorityPlan, Refusal, Reply, Request, Response as AgentResponse};
 use xenon_election::NodeId;
 use xenon_rolling::{plan_switchover, switch_over};
 
@@ -81,12 +81,13 @@ pub(super) async fn begin_maintenance(
         return Err(Problem::bad_request(format!("wait_ms is more than {WAIT_MAX_MS}"), "wait shorter"));
     }
     let until_unix_ms = Some(read_time("until", &until)?);
-    let Said::Status(status) = app.inner.asker.node(&node, Request::Status, &who.0, STATUS_TIMEOUT).await?
+    let AgentResponse::Status(status) =
+        app.inner.asker.node(&node, Request::Status, &who.0, STATUS_TIMEOUT).await?
     else {
-        return Err(strange(&node));
+        return Err(unexpected_response(&node));
     };
     let leads = status.state == "LEADER";
-    let way = Way { app: &app, who: &who, hear: &|_| {} };
+    let way = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
     if dry_run {
         if leads {
             return Ok(json(&plan_switchover(&way, node.as_str(), None).await.map_err(problem)?));
@@ -142,13 +143,13 @@ pub(super) async fn force_majority(
 }
 
 /// Fetches the plan from this agent, following redirects to an agent with a newer member list.
-async fn plan(asker: &Asker, who: &Who) -> Result<MajorityPlan, Problem> {
+async fn plan(asker: &AgentClient, who: &Who) -> Result<MajorityPlan, Problem> {
     let mut node = asker.me().clone();
     for _ in 0..HOPS_MAX {
         let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
         match asker.reply(&node, request, &who.0, MAJORITY_TIMEOUT).await? {
-            Reply::Ok(Said::Majority(plan)) => return Ok(plan),
-            Reply::Ok(_) => return Err(strange(&node)),
+            Reply::Ok(AgentResponse::Majority(plan)) => return Ok(plan),
+            Reply::Ok(_) => return Err(unexpected_response(&node)),
             Reply::Refused(Refusal { ask: Some(other), .. }) if other != node => node = other,
             Reply::Refused(refusal) => return Err(Problem::refused(refusal)),
         }

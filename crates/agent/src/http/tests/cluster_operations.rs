@@ -57,7 +57,7 @@ fn changes(asked: Vec<Request>) -> Vec<Request> {
 }
 
 #[tokio::test]
-async fn rolling_work_goes_on_after_the_answer_and_says_how_far_it_is() {
+async fn rolling_operation_runs_in_background_and_reports_progress() {
     let api = api(answer).await;
     assert_eq!(api.get("/api/v1/rolling").await.body, r#"{"work":null}"#);
     let settings = r#"{"settings":["max-connections=500"]"#;
@@ -147,7 +147,7 @@ async fn a_primary_hands_over_before_its_maintenance() {
 }
 
 #[tokio::test]
-async fn a_majority_that_is_gone_is_given_up_only_by_name() {
+async fn force_majority_requires_a_named_node() {
     let api = api(answer).await;
     let ask = async |body: String| api.post("/api/v1/force-majority", &body).await;
     let plan = ask(r#"{"dry_run":true}"#.to_owned()).await;

@@ -8,18 +8,18 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
-/// A stream whose writes fail after making no progress for `patience`.
-pub(super) struct Stalling<IO> {
+/// A stream whose writes fail after making no progress for `timeout`.
+pub(super) struct WriteTimeout<IO> {
     io: IO,
-    patience: Duration,
+    timeout: Duration,
     /// Runs while a write waits.
     alarm: Pin<Box<Sleep>>,
     waits: bool,
 }
 
-impl<IO> Stalling<IO> {
-    pub(super) fn new(io: IO, patience: Duration) -> Stalling<IO> {
-        Stalling { io, patience, alarm: Box::pin(sleep(patience)), waits: false }
+impl<IO> WriteTimeout<IO> {
+    pub(super) fn new(io: IO, timeout: Duration) -> WriteTimeout<IO> {
+        WriteTimeout { io, timeout, alarm: Box::pin(sleep(timeout)), waits: false }
     }
 
     fn watch<T>(&mut self, cx: &mut Context<'_>, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
@@ -28,7 +28,7 @@ impl<IO> Stalling<IO> {
             return outcome;
         }
         if !std::mem::replace(&mut self.waits, true) {
-            self.alarm.as_mut().reset(Instant::now() + self.patience);
+            self.alarm.as_mut().reset(Instant::now() + self.timeout);
         }
         match self.alarm.as_mut().poll(cx) {
             Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
@@ -37,7 +37,7 @@ impl<IO> Stalling<IO> {
     }
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for Stalling<IO> {
+impl<IO: AsyncRead + Unpin> AsyncRead for WriteTimeout<IO> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -47,7 +47,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for Stalling<IO> {
     }
 }
 
-impl<IO: AsyncWrite + Unpin> AsyncWrite for Stalling<IO> {
+impl<IO: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<IO> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let outcome = Pin::new(&mut self.io).poll_write(cx, bytes);
         self.watch(cx, outcome)
