@@ -9,8 +9,8 @@
 
 mod cluster_operations;
 mod listening;
+mod node_operations;
 mod reference;
-mod server_admin;
 
 use super::failed_logins::FailedLogins;
 use super::view::View;
