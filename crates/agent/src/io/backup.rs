@@ -72,7 +72,9 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
     let end = loop {
         tokio::select! {
             end = &mut taking => break end,
-            Some(BackupProgressReport { phase, done, total }) = told.recv() => report(BackupOutcome::At { phase, done, total }).await,
+            Some(BackupProgressReport { phase, done, total }) = told.recv() => {
+                report(BackupOutcome::At { phase, done, total }).await;
+            }
         }
     };
     remove_note(&note).await;
