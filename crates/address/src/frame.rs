@@ -19,19 +19,19 @@ impl std::fmt::Debug for Mac {
     }
 }
 
-const EVERYBODY: Mac = Mac([0xff; 6]);
-const NOBODY: Mac = Mac([0; 6]);
+const BROADCAST: Mac = Mac([0xff; 6]);
+const ZERO_MAC: Mac = Mac([0; 6]);
 const ARP: u16 = 0x0806;
 const IPV6: u16 = 0x86dd;
 /// The shortest frame without its checksum.
-const SHORTEST: usize = 60;
+const FRAME_BYTES_MIN: usize = 60;
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
 
-/// Asks who has an address, without announcing anything of the sender that others could remember.
+/// Builds a probe for the holder of `ip`. The sender address is unspecified, so other hosts cache nothing.
 pub(crate) fn probe(ip: IpAddr, mac: Mac) -> Vec<u8> {
     match ip {
-        IpAddr::V4(ip) => arp(1, mac, Ipv4Addr::UNSPECIFIED, NOBODY, ip),
+        IpAddr::V4(ip) => arp(1, mac, Ipv4Addr::UNSPECIFIED, ZERO_MAC, ip),
         IpAddr::V6(ip) => {
             let [.., a, b, c] = ip.octets();
             let group =
@@ -43,13 +43,13 @@ pub(crate) fn probe(ip: IpAddr, mac: Mac) -> Vec<u8> {
     }
 }
 
-/// Announces who has the address now. Two forms for IPv4: some hosts listen to one, some to the other.
+/// Builds the announcements of `ip`. IPv4 needs a gratuitous ARP request and a reply, as some hosts accept only one.
 pub(crate) fn announcements(ip: IpAddr, mac: Mac) -> Vec<Vec<u8>> {
     match ip {
-        IpAddr::V4(ip) => vec![arp(1, mac, ip, NOBODY, ip), arp(2, mac, ip, EVERYBODY, ip)],
+        IpAddr::V4(ip) => vec![arp(1, mac, ip, ZERO_MAC, ip), arp(2, mac, ip, BROADCAST, ip)],
         IpAddr::V6(ip) => {
             let all_nodes = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
-            // Flag: it overrides what is known. Option 2: the hardware address.
+            // 0x20 is the Override flag. Option 2 holds the MAC address.
             let mut body = vec![ADVERTISEMENT, 0, 0, 0, 0x20, 0, 0, 0];
             body.extend(ip.octets());
             body.extend([2, 1]);
@@ -68,7 +68,7 @@ fn ethernet(to: Mac, from: Mac, kind: u16) -> Vec<u8> {
 }
 
 fn arp(operation: u16, sender: Mac, sender_ip: Ipv4Addr, target: Mac, target_ip: Ipv4Addr) -> Vec<u8> {
-    let mut frame = ethernet(EVERYBODY, sender, ARP);
+    let mut frame = ethernet(BROADCAST, sender, ARP);
     // Ethernet and IPv4, with addresses of 6 and 4 bytes.
     frame.extend([0, 1, 8, 0, 6, 4]);
     frame.extend(operation.to_be_bytes());
@@ -76,11 +76,11 @@ fn arp(operation: u16, sender: Mac, sender_ip: Ipv4Addr, target: Mac, target_ip:
     frame.extend(sender_ip.octets());
     frame.extend(target.0);
     frame.extend(target_ip.octets());
-    frame.resize(SHORTEST, 0);
+    frame.resize(FRAME_BYTES_MIN, 0);
     frame
 }
 
-/// To a group, whose hardware address follows from its own.
+/// Builds an ICMPv6 frame for the multicast group `to`, which determines the destination MAC address.
 fn icmp(mac: Mac, from: Ipv6Addr, to: Ipv6Addr, mut body: Vec<u8>) -> Vec<u8> {
     let [.., a, b, c, d] = to.octets();
     let length = u16::try_from(body.len()).unwrap_or(u16::MAX);
@@ -94,7 +94,7 @@ fn icmp(mac: Mac, from: Ipv6Addr, to: Ipv6Addr, mut body: Vec<u8>) -> Vec<u8> {
     let mut frame = ethernet(Mac([0x33, 0x33, a, b, c, d]), mac, IPV6);
     frame.extend([0x60, 0, 0, 0]);
     frame.extend(length.to_be_bytes());
-    // ICMPv6; and only the own link may send with this hop limit, which receivers check.
+    // 58 is ICMPv6. Receivers require hop limit 255, which proves that the sender is on their link.
     frame.extend([58, 255]);
     frame.extend(from.octets());
     frame.extend(to.octets());
@@ -113,7 +113,7 @@ fn checksum(bytes: &[u8]) -> u16 {
     !u16::try_from(sum).unwrap_or(0)
 }
 
-/// Who says in this frame that it has the address: any ARP message that names it as its sender.
+/// Returns the sender of an ARP frame. Any ARP message counts as a claim to its sender address.
 pub(crate) fn arp_claim(frame: &[u8]) -> Option<(Ipv4Addr, Mac)> {
     let body = frame.get(14..42).filter(|_| frame.get(12..14) == Some(&ARP.to_be_bytes()[..]))?;
     if body.get(..6)? != [0, 1, 8, 0, 6, 4] {
@@ -124,7 +124,7 @@ pub(crate) fn arp_claim(frame: &[u8]) -> Option<(Ipv4Addr, Mac)> {
     (!ip.is_unspecified()).then_some((ip, mac))
 }
 
-/// The same of an ICMPv6 message: an advertisement. One without a hardware address says only that somebody has it.
+/// Returns the address that a neighbour advertisement claims, and the MAC address if present.
 pub(crate) fn icmp_claim(message: &[u8]) -> Option<(Ipv6Addr, Option<Mac>)> {
     if *message.first()? != ADVERTISEMENT {
         return None;
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_checksum_of_what_is_sent_is_right() {
+    fn sent_checksum_is_valid() {
         for frame in
             [probe("fd00::1".parse().unwrap(), MAC), announcements("fd00::1".parse().unwrap(), MAC).remove(0)]
         {
@@ -173,13 +173,13 @@ mod tests {
             summed.extend(u32::try_from(frame.len() - 54).unwrap().to_be_bytes());
             summed.extend([0, 0, 0, 58]);
             summed.extend(&frame[54..]);
-            // The sum over all of it, its checksum included, is nothing.
+            // A valid message, including its checksum, sums to zero.
             assert_eq!(checksum(&summed), 0);
         }
     }
 
     #[test]
-    fn whatever_comes_is_read_without_a_panic() {
+    fn arbitrary_frames_do_not_panic() {
         let mut frames = announcements("10.0.0.1".parse().unwrap(), MAC);
         frames.extend(announcements("fd00::1".parse().unwrap(), MAC));
         for frame in frames {

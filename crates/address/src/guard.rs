@@ -1,13 +1,13 @@
-//! The guard: a process of its own that removes the address when the agent does not renew it in time.
+//! The guard: a separate process that removes the service address when the agent does not renew it in time.
 //!
-//! It reads the agent's orders on its standard input and answers there. It trusts its clock and nothing else: the
-//! agent may be dead, stopped, or stuck, and a late message names a moment that is over. It outlives the agent for as
-//! long as the address may stay, so that an agent which comes back in time finds it where it was.
+//! The guard reads orders from the socket on its standard input and answers there. It trusts only its clock, because
+//! the agent may be dead, stopped or stuck. Deadlines are absolute, so a late order extends nothing. The guard outlives
+//! the agent until the deadline, so an agent that restarts in time keeps the address.
 
+use crate::manager;
 use crate::moment::Moment;
 use crate::route::Routes;
 use crate::wire::timespec;
-use crate::work;
 use rustix::event::{PollFd, PollFlags, poll};
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -15,34 +15,34 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 /// Pause before a removal that failed is tried again.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest line that is read.
-const LINE: usize = 4096;
+const LINE_BYTES_MAX: usize = 4096;
 
 /// An order of the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
-    /// Of which addresses.
+    /// Sets the addresses to guard.
     Watch(Vec<IpAddr>),
-    /// They may stay until then.
+    /// Sets the deadline for their removal.
     Until(Moment),
-    /// They are not here any more.
+    /// Cancels the deadline: the addresses have been removed.
     Free,
 }
 
-/// What the guard answers.
+/// A message from the guard to the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// The last order is known.
+    /// Acknowledges the last order.
     Heard,
-    /// The time was over, and so many addresses were removed; why there were any.
+    /// The deadline passed, and the guard removed this many addresses.
     Removed(usize),
-    /// They could not be removed.
+    /// The addresses could not be removed.
     Failed(String),
 }
 
 impl Order {
-    /// As a line, without its end.
+    /// Encodes the order as a line, without the newline.
     pub fn line(&self) -> String {
         match self {
             Order::Watch(ips) => {
@@ -54,7 +54,7 @@ impl Order {
         }
     }
 
-    /// `None` for what is no order.
+    /// Parses a line. Returns `None` if it is not an order.
     pub fn parse(line: &str) -> Option<Order> {
         let mut words = line.split_ascii_whitespace();
         let order = match words.next()? {
@@ -68,7 +68,7 @@ impl Order {
 }
 
 impl Answer {
-    /// As a line, without its end.
+    /// Encodes the answer as a line, without the newline.
     pub fn line(&self) -> String {
         match self {
             Answer::Heard => "heard".to_owned(),
@@ -77,7 +77,7 @@ impl Answer {
         }
     }
 
-    /// `None` for what is no answer.
+    /// Parses a line. Returns `None` if it is not an answer.
     pub fn parse(line: &str) -> Option<Answer> {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         match word {
@@ -89,12 +89,11 @@ impl Answer {
     }
 }
 
-/// Guards until the agent is gone and nothing is left to guard. `said` gets a sentence on what was done, and whether
-/// the agent is gone.
+/// Runs until the agent is gone and no deadline is pending. `log` receives each message, and whether the agent is gone.
 ///
 /// # Errors
-/// There is no netlink, or the agent's socket cannot be read.
-pub fn serve(agent: UnixStream, mut said: impl FnMut(&str, bool)) -> io::Result<()> {
+/// Netlink is unavailable, or the agent's socket is unusable.
+pub fn serve(agent: UnixStream, mut log: impl FnMut(&str, bool)) -> io::Result<()> {
     agent.set_nonblocking(true)?;
     let mut guard = Guard {
         routes: Routes::open().map_err(io::Error::other)?,
@@ -116,8 +115,8 @@ pub fn serve(agent: UnixStream, mut said: impl FnMut(&str, bool)) -> io::Result<
                 // Reported once.
                 continue;
             }
-            if let Some(text) = told(&answer, open) {
-                said(&text, !open);
+            if let Some(text) = log_message(&answer, open) {
+                log(&text, !open);
             }
             write(&agent, &answer);
         }
@@ -127,7 +126,7 @@ pub fn serve(agent: UnixStream, mut said: impl FnMut(&str, bool)) -> io::Result<
     }
 }
 
-fn told(answer: &Answer, agent_is_there: bool) -> Option<String> {
+fn log_message(answer: &Answer, agent_is_there: bool) -> Option<String> {
     match answer {
         Answer::Heard | Answer::Removed(0) => None,
         Answer::Removed(_) if agent_is_there => Some(
@@ -144,7 +143,7 @@ fn told(answer: &Answer, agent_is_there: bool) -> Option<String> {
 struct Guard {
     routes: Routes,
     ips: Vec<IpAddr>,
-    /// Until when they may stay; `None` when they are known not to be here.
+    /// The removal deadline; `None` when the addresses are known to be absent.
     until: Option<Moment>,
     /// A removal has failed.
     retry: bool,
@@ -153,7 +152,7 @@ struct Guard {
 impl Guard {
     fn wait(&self, agent: &UnixStream, open: bool) {
         let left = self.until.map(|until| match until.left() {
-            None if self.retry => RETRY,
+            None if self.retry => RETRY_INTERVAL,
             left => left.unwrap_or_default(),
         });
         let mut fds = vec![PollFd::new(agent, PollFlags::IN)];
@@ -164,7 +163,7 @@ impl Guard {
         let _ = poll(&mut fds, left.map(timespec).as_ref());
     }
 
-    /// `false`: the agent is gone.
+    /// Applies pending orders. Returns `false` if the agent is gone or sends an overlong line.
     fn read(&mut self, agent: &UnixStream, lines: &mut Vec<u8>) -> bool {
         let mut bytes = [0; 1024];
         loop {
@@ -180,18 +179,18 @@ impl Guard {
             let line: Vec<u8> = lines.drain(..=end).collect();
             match Order::parse(&String::from_utf8_lossy(&line)) {
                 Some(Order::Watch(ips)) => self.ips = ips,
-                // One that is over already is acted upon like any other: the agent may have acted upon its beginning.
+                // An expired deadline counts too: the agent may have added the address before it expired.
                 Some(Order::Until(until)) => (self.until, self.retry) = (Some(until), false),
                 Some(Order::Free) => (self.until, self.retry) = (None, false),
                 None => continue,
             }
             write(agent, &Answer::Heard);
         }
-        lines.len() < LINE
+        lines.len() < LINE_BYTES_MAX
     }
 
     fn remove(&mut self) -> Answer {
-        match work::remove(&mut self.routes, self.ips.iter().copied()) {
+        match manager::remove(&mut self.routes, self.ips.iter().copied()) {
             Ok((removed, _)) => {
                 self.until = None;
                 Answer::Removed(removed)
@@ -214,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_and_answers_survive_the_way() {
+    fn orders_and_answers_round_trip() {
         let ips = vec!["10.0.0.100".parse().unwrap(), "fd00::100".parse().unwrap()];
         for order in
             [Order::Watch(ips), Order::Watch(Vec::new()), Order::Until(Moment(u64::MAX)), Order::Free]

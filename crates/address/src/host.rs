@@ -4,7 +4,7 @@ use crate::link::{Link, NoLink, choose};
 use crate::route::{Held, Routes};
 use crate::{Error, Service, Settings};
 
-/// Interfaces and addresses of one moment.
+/// A snapshot of the host's interfaces and addresses.
 pub(crate) struct Host {
     pub(crate) links: Vec<Link>,
     pub(crate) held: Vec<Held>,

@@ -1,32 +1,31 @@
-//! The service address: an address of the network that follows the primary.
+//! The service address: a virtual IP address that follows the primary.
 //!
-//! A [`AddressWorker`] (a thread of the agent) takes it, announces it, watches it and gives it up. A guard ([`guard`],
-//! a process of its own) removes it when the agent does not renew it in time. Both talk to the kernel directly:
-//! netlink for addresses, packet sockets for ARP and neighbour discovery. `CAP_NET_ADMIN` and `CAP_NET_RAW` are all it
-//! takes.
+//! An [`AddressWorker`] (a thread of the agent) adds, announces, monitors and releases the address. The [`guard`]
+//! process removes it when the agent does not renew it in time. Both use the kernel directly: netlink for addresses,
+//! packet sockets for ARP and neighbour discovery. They need only `CAP_NET_ADMIN` and `CAP_NET_RAW`.
 //!
-//! Whoever may hold the address may so until a [`Moment`] of the host's monotonic clock, which two processes read
-//! alike: a message that is late changes nothing.
+//! The lease on the address ends at a [`Moment`] of the host's monotonic clock. Both processes share that clock, so a
+//! delayed message cannot extend the lease.
 
+mod capabilities;
 mod frame;
 pub mod guard;
 mod host;
 mod link;
+mod manager;
 mod moment;
 mod netlink;
-mod rights;
 mod route;
 mod schedule;
 mod sessions;
 mod wire;
-mod work;
 mod worker;
 
+pub use capabilities::{Missing, check};
 pub use frame::Mac;
 pub use host::{Placed, places};
 pub use link::{Link, NoLink, choose};
 pub use moment::Moment;
-pub use rights::{Missing, check};
 pub use route::{Held, Routes};
 pub use sessions::reset;
 pub use wire::{Probe, Wire};
@@ -56,7 +55,7 @@ pub enum Error {
     /// A capability is missing.
     #[error("{doing}: not allowed; {missing}")]
     NotAllowed {
-        /// What was to be done.
+        /// The operation that failed.
         doing: String,
         /// Which capabilities are missing.
         missing: Missing,
@@ -67,9 +66,9 @@ pub enum Error {
     /// Anything else.
     #[error("{doing}: {source}")]
     Io {
-        /// What was to be done.
+        /// The operation that failed.
         doing: String,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
 }
@@ -77,7 +76,7 @@ pub enum Error {
 impl Error {
     pub(crate) fn of(doing: impl Into<String>, source: impl Into<io::Error>) -> Error {
         let (doing, source) = (doing.into(), source.into());
-        // Denied though nothing is missing: the system's own words say more.
+        // If no capability is missing, the operating system's error is more useful.
         if source.kind() == io::ErrorKind::PermissionDenied
             && let Err(missing) = check()
         {

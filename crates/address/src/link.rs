@@ -1,4 +1,4 @@
-//! Which interface an address belongs on.
+//! Selects the network interface for a service address.
 
 use crate::Service;
 use crate::frame::Mac;
@@ -8,34 +8,34 @@ use std::net::IpAddr;
 /// An interface of this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
-    /// Its index.
+    /// The interface index.
     pub index: u32,
-    /// Its name.
+    /// The interface name.
     pub name: String,
-    /// Its hardware address, when it is an Ethernet (or behaves like one): else there is nothing to announce.
+    /// The MAC address of an Ethernet-like interface. Other interfaces need no announcements.
     pub mac: Option<Mac>,
-    /// It is switched on.
+    /// The interface is administratively up.
     pub up: bool,
-    /// It is connected to something.
+    /// The interface has a carrier.
     pub carrier: bool,
-    /// It is the loopback.
+    /// This is the loopback interface.
     pub loopback: bool,
-    /// IPv6 is not switched off on it.
+    /// IPv6 is enabled on the interface.
     pub ipv6: bool,
 }
 
 /// There is no interface for an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoLink {
-    /// The one that the configuration names is not there.
+    /// The configured interface does not exist.
     #[error("this host has no interface {name:?} (address.service-interface); it has {others}")]
     Named {
         /// The name.
         name: String,
-        /// What there is.
+        /// The names of the existing interfaces.
         others: String,
     },
-    /// None has an address of the same network.
+    /// No interface has an address in the same network.
     #[error(
         "no interface of this host has an address in the network of {service}: name the one to use \
          (address.service-interface), or correct the prefix"
@@ -44,7 +44,7 @@ pub enum NoLink {
         /// The address.
         service: Service,
     },
-    /// It is there, and takes no IPv6.
+    /// The interface has IPv6 disabled.
     #[error("IPv6 is switched off on {link} (sysctl net.ipv6.conf.{link}.disable_ipv6)")]
     NoIpv6 {
         /// The interface.
@@ -52,10 +52,10 @@ pub enum NoLink {
     },
 }
 
-/// The interface for an address: the one that is named, else the one that has an address of the same network.
+/// Returns the interface called `name`, or without a name the interface with an address in the same network.
 ///
 /// # Errors
-/// There is none.
+/// No interface is suitable.
 pub fn choose(service: Service, name: Option<&str>, links: &[Link], held: &[Held]) -> Result<Link, NoLink> {
     if let Some(name) = name {
         let Some(link) = links.iter().find(|link| link.name == name) else {
@@ -67,7 +67,7 @@ pub fn choose(service: Service, name: Option<&str>, links: &[Link], held: &[Held
         }
         return Ok(link.clone());
     }
-    let beside = held
+    let candidates = held
         .iter()
         .filter(|held| held.service.ip != service.ip)
         .filter(|held| {
@@ -75,16 +75,16 @@ pub fn choose(service: Service, name: Option<&str>, links: &[Link], held: &[Held
                 || same_network(held.service.ip, service.ip, service.prefix)
         })
         .filter_map(|held| links.iter().find(|link| link.index == held.link && !link.loopback));
-    // One that is up before one that is not.
-    beside
+    // Prefer interfaces that are up.
+    candidates
         .max_by_key(|link| (link.up, link.carrier, std::cmp::Reverse(link.index)))
         .cloned()
         .ok_or(NoLink::Unknown { service })
 }
 
-/// What is added. The host's own address in that network brings the route already; then the address comes as a host
-/// address, as one of a network could become the primary one of its network, and take the host's own with it when it
-/// goes.
+/// Returns the address and prefix to add. If the host's own address already provides the route, this is a /32 or /128.
+/// With a network prefix, the service address could become the primary address of its subnet, and removing it would
+/// also remove the host's own.
 pub(crate) fn as_added(service: Service, link: &Link, held: &[Held]) -> Service {
     let covered = held
         .iter()
@@ -94,7 +94,7 @@ pub(crate) fn as_added(service: Service, link: &Link, held: &[Held]) -> Service 
     if covered { Service { prefix: whole, ..service } } else { service }
 }
 
-/// The first `prefix` bits are equal. With no bits nothing is said.
+/// Whether the first `prefix` bits are equal. A prefix of 0 never matches.
 fn same_network(one: IpAddr, other: IpAddr, prefix: u8) -> bool {
     let bits = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => (u128::from(u32::from(ip)) << 96, 32),
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_has_the_network() {
+    fn chooses_interface_in_same_network() {
         let links = [link(1, "lo"), link(2, "eth0"), link(3, "eth1")];
         let there = [
             held(1, "127.0.0.1", 8),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_the_hosts_own_it_is_a_host_address() {
+    fn uses_host_prefix_when_route_exists() {
         let eth0 = link(2, "eth0");
         let there = [held(2, "10.0.0.1", 24), held(3, "10.9.0.1", 24)];
         assert_eq!(as_added(service("10.0.0.100", 24), &eth0, &there).prefix, 32);

@@ -1,4 +1,4 @@
-//! A moment of the host's monotonic clock.
+//! Timestamps that the agent and the guard process can compare.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 pub struct Moment(pub u64);
 
 impl Moment {
-    /// This moment.
+    /// Returns the current time.
     pub fn now() -> Moment {
         let now = clock_gettime(ClockId::Monotonic);
         let seconds = u64::try_from(now.tv_sec).unwrap_or(0);
@@ -24,18 +24,18 @@ impl Moment {
         }
     }
 
-    /// So much later.
+    /// Adds a duration, saturating.
     #[must_use]
     pub fn after(self, pause: Duration) -> Moment {
         Moment(self.0.saturating_add(nanos(pause)))
     }
 
-    /// How long it is until then; `None` when it is over.
+    /// Returns the remaining time, or `None` if this moment has passed.
     pub fn left(self) -> Option<Duration> {
         self.since(Moment::now())
     }
 
-    /// How long after `earlier` it is; `None` when it is not.
+    /// Returns the time since `earlier`, or `None` unless it is positive.
     pub fn since(self, earlier: Moment) -> Option<Duration> {
         self.0.checked_sub(earlier.0).filter(|left| *left > 0).map(Duration::from_nanos)
     }

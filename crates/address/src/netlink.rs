@@ -1,4 +1,4 @@
-//! Messages to and from the kernel: the bytes of netlink, and a socket for questions and answers.
+//! Netlink message encoding, and a socket for kernel requests and events.
 
 use nix::sys::socket::{MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, sendto};
 use rustix::net::RecvFlags;
@@ -17,14 +17,12 @@ const INTERRUPTED: u16 = 0x10;
 const ERROR: u16 = 2;
 const DONE: u16 = 3;
 
-/// Length of a message's head, bytes.
-const HEAD: usize = 16;
-/// The kernel makes no larger parts of a dump.
+const HEADER_BYTES: usize = 16;
+/// The largest datagram that the kernel sends in a dump.
 const BUFFER: usize = 64 * 1024;
-/// How long an answer of the kernel may take.
-const ANSWERS: Duration = Duration::from_secs(2);
-/// Dumps in which something changed meanwhile are asked for again so often.
-const AGAIN: usize = 5;
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// A dump is retried if a concurrent change interrupts it.
+const DUMP_ATTEMPTS_MAX: usize = 5;
 
 /// A message being written.
 pub(crate) struct Message {
@@ -36,7 +34,7 @@ impl Message {
         let mut bytes = vec![0; 4];
         bytes.extend(kind.to_ne_bytes());
         bytes.extend(flags.to_ne_bytes());
-        // Its number and the sender's, set when it is sent.
+        // The sequence number, which `finish` sets, and the sender's port ID.
         bytes.extend([0; 8]);
         Message { bytes }
     }
@@ -63,7 +61,6 @@ impl Message {
     }
 }
 
-/// A message that came.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Received<'a> {
     pub(crate) kind: u16,
@@ -72,11 +69,11 @@ pub(crate) struct Received<'a> {
     pub(crate) body: &'a [u8],
 }
 
-/// The messages of one datagram; whatever does not hold together ends them.
+/// Iterates over the messages of a datagram, up to the first malformed one.
 pub(crate) fn messages(mut bytes: &[u8]) -> impl Iterator<Item = Received<'_>> {
     std::iter::from_fn(move || {
         let length = usize::try_from(u32_at(bytes, 0)?).ok()?;
-        let body = bytes.get(HEAD..length)?;
+        let body = bytes.get(HEADER_BYTES..length)?;
         let message =
             Received { kind: u16_at(bytes, 4)?, flags: u16_at(bytes, 6)?, number: u32_at(bytes, 8)?, body };
         bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
@@ -111,12 +108,12 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// `groups`: of which events it wants to hear.
+    /// Opens a socket that subscribes to the multicast `groups`.
     pub(crate) fn open(protocol: SockProtocol, groups: u32) -> io::Result<Socket> {
         let family = nix::sys::socket::AddressFamily::Netlink;
         let fd = nix::sys::socket::socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
         nix::sys::socket::bind(fd.as_raw_fd(), &NetlinkAddr::new(0, groups))?;
-        set_socket_timeout(&fd, Timeout::Recv, Some(ANSWERS))?;
+        set_socket_timeout(&fd, Timeout::Recv, Some(REPLY_TIMEOUT))?;
         Ok(Socket { fd, number: 0, buffer: vec![0; BUFFER] })
     }
 
@@ -131,14 +128,14 @@ impl Socket {
         Ok(self.number)
     }
 
-    /// Asks for something to be done; the kernel says whether it is.
+    /// Sends a request and waits for the kernel's acknowledgement.
     pub(crate) fn ask(&mut self, message: Message) -> io::Result<()> {
         let number = self.send(message)?;
         loop {
             let (_, length) = rustix::net::recv(&self.fd, &mut self.buffer[..], RecvFlags::empty())?;
             let bytes = self.buffer.get(..length).unwrap_or_default();
             if let Some(answer) = messages(bytes).find(|answer| answer.number == number) {
-                return verdict(&answer);
+                return ack_result(&answer);
             }
         }
     }
@@ -150,7 +147,7 @@ impl Socket {
         read: impl Fn(&Received<'_>) -> Option<T>,
     ) -> io::Result<Vec<T>> {
         let mut list = Vec::new();
-        for _ in 0..AGAIN {
+        for _ in 0..DUMP_ATTEMPTS_MAX {
             list.clear();
             if self.dump_once(message(), &read, &mut list)? {
                 break;
@@ -159,7 +156,7 @@ impl Socket {
         Ok(list)
     }
 
-    /// Says whether nothing changed meanwhile.
+    /// Returns `false` if a concurrent change interrupted the dump.
     fn dump_once<T>(
         &mut self,
         message: Message,
@@ -175,7 +172,7 @@ impl Socket {
                 whole &= message.flags & INTERRUPTED == 0;
                 match message.kind {
                     DONE => return Ok(whole),
-                    ERROR => return verdict(&message).map(|()| whole),
+                    ERROR => return ack_result(&message).map(|()| whole),
                     _ => list.extend(read(&message)),
                 }
             }
@@ -192,8 +189,8 @@ impl Socket {
     }
 }
 
-/// An answer of 0 says that it is done.
-fn verdict(answer: &Received<'_>) -> io::Result<()> {
+/// Decodes an acknowledgement. Error code 0 means success.
+fn ack_result(answer: &Received<'_>) -> io::Result<()> {
     let code = answer.body.first_chunk().map_or(0, |chunk| i32::from_ne_bytes(*chunk));
     match code {
         _ if answer.kind != ERROR => Ok(()),
@@ -207,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn messages_round_trip() {
         let message = Message::new(20, REQUEST).put(&[1, 2, 3, 4]).attribute(7, b"abcde").attribute(9, &[]);
         let bytes = message.finish(5);
         assert_eq!(bytes.len() % 4, 0);
@@ -218,12 +215,12 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_do_not_hold_together_end_the_list() {
+    fn malformed_bytes_end_iteration() {
         for length in 0..32 {
             let bytes = vec![3; length];
             assert_eq!(messages(&bytes).count(), 0);
         }
-        // Shorter than its own head: no progress must not mean no end.
+        // A length below the header size must not cause an endless loop.
         assert_eq!(messages(&[0; 64]).count(), 0);
         assert_eq!(attributes(&[0; 64]).count(), 0);
         assert_eq!(attributes(&[3, 0, 1, 0]).count(), 0);

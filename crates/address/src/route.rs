@@ -24,22 +24,22 @@ const GROUP_IPV6_ADDRESS: u32 = 0x100;
 const IPV4: u8 = 2;
 const IPV6: u8 = 10;
 
-/// No detection of duplicates by the kernel: it takes a second, in which the address does not work. The agent's own
-/// detection comes before.
+/// Skips the kernel's duplicate address detection, which makes the address unusable for a second. The agent probes for
+/// duplicates beforehand.
 const NO_DETECTION: u8 = 0x02;
 
-/// What is known of an address that this host has.
+/// An address that is assigned to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Held {
     /// Index of its interface.
     pub link: u32,
     /// The address and its prefix.
     pub service: Service,
-    /// It has no end: whoever added it set no lifetime, and ours always have one.
+    /// The address has no lifetime, so Xenon did not add it.
     pub permanent: bool,
 }
 
-/// What has changed, as far as it matters here.
+/// A relevant kernel notification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     Added(IpAddr),
@@ -49,7 +49,7 @@ pub(crate) enum Change {
     Lost,
 }
 
-/// Asks the kernel for addresses, and to change them.
+/// A netlink client that lists, adds and removes addresses.
 pub struct Routes {
     socket: Socket,
 }
@@ -63,19 +63,19 @@ impl Routes {
         Ok(Routes { socket })
     }
 
-    /// All interfaces.
+    /// Lists all interfaces.
     ///
     /// # Errors
-    /// The kernel does not say.
+    /// The netlink request fails.
     pub fn links(&mut self) -> Result<Vec<Link>, Error> {
         let request = || Message::new(GET_LINK, REQUEST | DUMP).put(&[0; 16]);
         self.socket.dump(request, link).map_err(|error| Error::of("listing the interfaces", error))
     }
 
-    /// All addresses.
+    /// Lists all addresses.
     ///
     /// # Errors
-    /// The kernel does not say.
+    /// The netlink request fails.
     pub fn addresses(&mut self) -> Result<Vec<Held>, Error> {
         let request = || Message::new(GET_ADDRESS, REQUEST | DUMP).put(&[0; 8]);
         self.socket.dump(request, held).map_err(|error| Error::of("listing the addresses", error))
@@ -105,7 +105,7 @@ impl Routes {
             .map_err(|error| Error::of(format!("adding {service} to {}", link.name), error))
     }
 
-    /// Removes an address wherever this host has it, with whatever prefix. Says from how many places.
+    /// Removes an address from every interface, with any prefix. Returns the number of assignments.
     ///
     /// # Errors
     /// The kernel refuses.
@@ -117,7 +117,7 @@ impl Routes {
                 .put(&held.link.to_ne_bytes())
                 .attribute(2, &octets(ip));
             match self.socket.ask(message) {
-                // It went by itself in this moment: that is what was wanted.
+                // The address has just disappeared, which counts as success.
                 Err(error) if error.raw_os_error() == Some(nix::errno::Errno::EADDRNOTAVAIL as i32) => {}
                 done => done.map_err(|error| Error::of(format!("removing {ip}"), error))?,
             }
@@ -143,7 +143,7 @@ impl Changes {
         self.socket.fd()
     }
 
-    /// What has changed since the last time, at most so many datagrams of it.
+    /// Returns the pending changes, from at most 64 datagrams.
     pub(crate) fn read(&mut self) -> Vec<Change> {
         let mut changes = Vec::new();
         for _ in 0..64 {
@@ -181,7 +181,7 @@ fn held_at(message: &Received<'_>) -> Option<Held> {
             .find(|(kind, _)| *kind == wanted)
             .map(|(_, value)| value)
     };
-    // Of a link from point to point the first is this end, the second the other one.
+    // Prefer IFA_LOCAL (2): on a point-to-point link, IFA_ADDRESS (1) is the remote end.
     let ip = address(find(2).or_else(|| find(1))?)?;
     let valid_s = find(6).and_then(|lifetime| u32_at(lifetime, 4)).unwrap_or(u32::MAX);
     Some(Held { link, service: Service { ip, prefix }, permanent: valid_s == u32::MAX })
@@ -213,8 +213,8 @@ fn link(message: &Received<'_>) -> Option<Link> {
     })
 }
 
-/// From what each family says of an interface: IPv6 says nothing where it is switched off for the whole host, or where
-/// frames are too short for it; else it lists the interface's settings by their numbers.
+/// Whether an interface's `IFLA_AF_SPEC` shows IPv6 as enabled. The IPv6 entry lists the settings by index. It is
+/// absent if IPv6 is disabled on the whole host or the MTU is too small.
 fn takes_ipv6(families: &[u8]) -> bool {
     const SETTINGS: u16 = 2;
     const DISABLE_IPV6: usize = 26;

@@ -1,10 +1,10 @@
-//! When an address that was taken is announced again.
+//! The schedule for repeated announcements of a service address.
 
 use std::time::{Duration, Instant};
 
-/// After the first announcement: frames are lost, switches learn late, and a host may have asked the old holder in
-/// between.
-const AGAIN: [Duration; 6] = [
+/// Offsets from the first announcement. Frames get lost, switches learn late, and a host may have asked the old holder
+/// in between.
+const REPEAT_DELAYS: [Duration; 6] = [
     Duration::from_millis(20),
     Duration::from_millis(100),
     Duration::from_millis(300),
@@ -12,8 +12,8 @@ const AGAIN: [Duration; 6] = [
     Duration::from_secs(2),
     Duration::from_secs(4),
 ];
-/// Another holder is answered at most so often (RFC 5227 asks for restraint).
-const DEFENCE: Duration = Duration::from_secs(1);
+/// The minimum time between replies to a conflicting claim (RFC 5227 requires a rate limit).
+const DEFENCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The announcements that are left.
 #[derive(Debug, Default)]
@@ -24,16 +24,16 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// The first one has been made.
+    /// Starts the schedule after the first announcement.
     pub(crate) fn begin(&mut self, now: Instant) {
         (self.began, self.done) = (Some(now), 0);
     }
 
     pub(crate) fn next(&self) -> Option<Instant> {
-        Some(self.began? + *AGAIN.get(self.done)?)
+        Some(self.began? + *REPEAT_DELAYS.get(self.done)?)
     }
 
-    /// Whether one is due; those that were missed are one.
+    /// Whether an announcement is due. Missed announcements are merged into one.
     pub(crate) fn take_due(&mut self, now: Instant) -> bool {
         let mut due = false;
         while self.next().is_some_and(|at| at <= now) {
@@ -45,7 +45,7 @@ impl Schedule {
 
     /// Another host claims the address: whether to answer now.
     pub(crate) fn defends(&mut self, now: Instant) -> bool {
-        let may = self.defended.is_none_or(|at| now.duration_since(at) >= DEFENCE);
+        let may = self.defended.is_none_or(|at| now.duration_since(at) >= DEFENCE_INTERVAL);
         if may {
             self.defended = Some(now);
         }
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn another_holder_is_answered_with_restraint() {
+    fn defence_is_rate_limited() {
         let begin = Instant::now();
         let mut schedule = Schedule::default();
         assert!(schedule.defends(begin));

@@ -1,7 +1,7 @@
-//! Connections to an address that is removed: their clients get a reset at once.
+//! Resets the TCP connections to a service address before it is removed.
 //!
-//! Without it, a client that waits for an answer waits until it loses patience: what the server still sends cannot
-//! leave from an address that is not here any more, and the client has nothing to send that would be refused.
+//! Otherwise a client that waits for a result hangs until its own timeout: the server cannot send from a removed
+//! address, and the client sends nothing that would trigger a reset.
 
 use crate::Error;
 use crate::netlink::{ACK, DUMP, Message, REQUEST, Socket};
@@ -12,20 +12,20 @@ use std::time::{Duration, Instant};
 const BY_FAMILY: u16 = 20;
 const DESTROY: u16 = 21;
 const TCP: u8 = 6;
-/// All states but listening and those in which nobody waits any more.
+/// All TCP states except `LISTEN`, `TIME_WAIT` and `CLOSE`.
 const STATES: u32 = !(1 << 10 | 1 << 6 | 1 << 7 | 1 << 0);
 const FAMILIES: [u8; 2] = [2, 10];
-/// So many resets take a few milliseconds, and are sent also when this thread ran too late: on a busy host an address
-/// moves, too.
-const ALWAYS: usize = 256;
-/// Family, state, timer, retransmissions; then what names the connection.
+/// This many resets take a few milliseconds. They are sent even after the deadline, which a thread on a busy host can
+/// miss.
+const RESETS_MIN: usize = 256;
+/// The socket ID, which follows family, state, timer and retransmissions.
 const ID: std::ops::Range<usize> = 4..52;
 
-/// Resets the TCP connections whose end here is one of these addresses. Says how many; of more than 256 it stops at
-/// the bound, for the address goes with or without it.
+/// Resets the TCP connections whose local address is in `ips`, and returns their number. After 256 resets it stops once
+/// `bound` has elapsed, because the removal of the address must not wait.
 ///
 /// # Errors
-/// The kernel cannot do so (`CONFIG_INET_DIAG_DESTROY`), or does not let us.
+/// The kernel lacks `CONFIG_INET_DIAG_DESTROY`, or denies permission.
 pub fn reset(ips: &[IpAddr], bound: Duration) -> Result<usize, Error> {
     let until = Instant::now() + bound;
     let failed = |error: std::io::Error| Error::of("resetting connections", error);
@@ -45,7 +45,7 @@ pub fn reset(ips: &[IpAddr], bound: Duration) -> Result<usize, Error> {
             })
             .map_err(failed)?;
         for id in found {
-            if count >= ALWAYS && Instant::now() > until {
+            if count >= RESETS_MIN && Instant::now() > until {
                 return Ok(count);
             }
             let message = Message::new(DESTROY, REQUEST | ACK)
@@ -54,7 +54,7 @@ pub fn reset(ips: &[IpAddr], bound: Duration) -> Result<usize, Error> {
                 .put(&id);
             match socket.ask(message) {
                 Ok(()) => count += 1,
-                // It ended by itself.
+                // The connection has already closed.
                 Err(error) if error.raw_os_error() == Some(nix::errno::Errno::ENOENT as i32) => {}
                 Err(error) => return Err(failed(error)),
             }
@@ -63,8 +63,7 @@ pub fn reset(ips: &[IpAddr], bound: Duration) -> Result<usize, Error> {
     Ok(count)
 }
 
-/// This host's end: ports, then the source's 16 bytes. A server that listens for both families has IPv4 as mapped
-/// IPv6.
+/// Returns the local address: the 16 bytes after the ports. Dual-stack sockets report IPv4 as mapped IPv6.
 fn local(family: u8, id: &[u8]) -> Option<IpAddr> {
     let source: [u8; 16] = id.get(4..20)?.try_into().ok()?;
     if family == 2 {

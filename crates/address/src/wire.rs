@@ -1,4 +1,4 @@
-//! Frames out of an interface and claims in from it, by packet sockets.
+//! Sends address probes and announcements on an interface, and receives the claims of other hosts.
 
 use crate::Error;
 use crate::frame::{self, Mac};
@@ -12,15 +12,15 @@ use std::num::NonZeroU32;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::time::{Duration, Instant};
 
-/// Frames that are read at once, at most: on a busy network there is always one more.
-const AT_ONCE: usize = 256;
+/// Bounds one read, because the socket never runs empty on a busy network.
+const FRAMES_PER_READ_MAX: usize = 256;
 
-/// Somebody has an address; without a hardware address when it was not said.
+/// Another host's claim to an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Probe {
     /// The address.
     pub ip: IpAddr,
-    /// Whose.
+    /// The host's MAC address, if the frame included it.
     pub mac: Option<Mac>,
 }
 
@@ -33,18 +33,17 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// `ipv6`: reads neighbour discovery, too, if there is any. `None` when the interface is no Ethernet: there is
-    /// nothing to announce.
+    /// Opens the sockets, with `ipv6` also for neighbour discovery. Returns `None` for a non-Ethernet interface, which
+    /// needs no announcements.
     ///
     /// # Errors
-    /// No right to do so, or the interface has gone.
+    /// A capability is missing, or the interface has disappeared.
     pub fn open(link: &Link, ipv6: bool) -> Result<Option<Wire>, Error> {
         let Some(mac) = link.mac.filter(|_| !link.loopback) else { return Ok(None) };
         let failed = |error: io::Error| Error::of(format!("opening a packet socket on {}", link.name), error);
         let to = address(link.index).map_err(failed)?;
-        // Of ARP alone: a socket that hears everything costs every packet of this host. Not bound to the interface:
-        // for that the kernel waits until all its processors have seen it (10 ms), so what others say is told apart
-        // when it comes.
+        // Receive only ARP: a socket for all protocols slows every packet of this host. Binding to the interface would
+        // wait 10 ms for all CPUs, so `claims` filters by interface instead.
         let protocol = NonZeroU32::new(u32::from(0x0806_u16.to_be())).map(Protocol::from_raw);
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let arp = socket_with(AddressFamily::PACKET, SocketType::RAW, flags, protocol)
@@ -57,10 +56,10 @@ impl Wire {
         [Some(&self.arp), self.icmp.as_ref()].into_iter().flatten().map(AsFd::as_fd)
     }
 
-    /// Asks who has it.
+    /// Sends a probe for the holder of `ip`.
     ///
     /// # Errors
-    /// The frame does not leave: the interface is down, say.
+    /// Sending fails, for example because the interface is down.
     pub fn ask(&self, ip: IpAddr) -> Result<(), Error> {
         self.send(&frame::probe(ip, self.mac))
             .map_err(|error| Error::of(format!("asking who has {ip}"), error))
@@ -82,12 +81,12 @@ impl Wire {
         Ok(())
     }
 
-    /// What others said since the last time.
+    /// Returns the claims of other hosts since the last call.
     pub fn claims(&self) -> Vec<Probe> {
         let mut claims = Vec::new();
         let mut buffer = [0; 1600];
-        for _ in 0..AT_ONCE {
-            // It does not wait: the socket is made so.
+        for _ in 0..FRAMES_PER_READ_MAX {
+            // The socket is non-blocking.
             let Ok((length, from)) = recvfrom::<LinkAddr>(self.arp.as_raw_fd(), &mut buffer) else { break };
             if from.is_some_and(|from| from.ifindex() != self.to.ifindex()) {
                 continue;
@@ -95,7 +94,7 @@ impl Wire {
             let claim = frame::arp_claim(buffer.get(..length).unwrap_or_default());
             claims.extend(claim.map(|(ip, mac)| Probe { ip: ip.into(), mac: Some(mac) }));
         }
-        for _ in 0..AT_ONCE {
+        for _ in 0..FRAMES_PER_READ_MAX {
             let Some(icmp) = &self.icmp else { break };
             let Ok((_, length)) = rustix::net::recv(icmp, &mut buffer[..], RecvFlags::DONTWAIT) else {
                 break;
@@ -103,12 +102,12 @@ impl Wire {
             let claim = frame::icmp_claim(buffer.get(..length).unwrap_or_default());
             claims.extend(claim.map(|(ip, mac)| Probe { ip: ip.into(), mac }));
         }
-        // Frames of its own come back from some networks.
+        // Some networks echo this host's own frames.
         claims.retain(|claim| claim.mac != Some(self.mac));
         claims
     }
 
-    /// Waits until something is said, or the time is over.
+    /// Waits for a frame or the deadline.
     pub(crate) fn wait(&self, until: Instant) {
         let Some(left) = until.checked_duration_since(Instant::now()) else { return };
         let mut fds: Vec<PollFd<'_>> =
@@ -125,7 +124,7 @@ pub(crate) fn timespec(duration: Duration) -> Timespec {
     }
 }
 
-/// The kernel's own name for an interface among packet sockets.
+/// Returns the packet socket address of an interface.
 fn address(index: u32) -> io::Result<LinkAddr> {
     nix::ifaddrs::getifaddrs()?
         .filter_map(|interface| interface.address?.as_link_addr().copied())
@@ -133,7 +132,7 @@ fn address(index: u32) -> io::Result<LinkAddr> {
         .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the interface has gone"))
 }
 
-/// `None`: this host has no IPv6 at all, which is no reason to do without IPv4.
+/// Returns `None` on a host without IPv6, where IPv4 must still work.
 fn listen_icmp(name: &str) -> io::Result<Option<OwnedFd>> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = match socket_with(AddressFamily::INET6, SocketType::RAW, flags, Some(ipproto::ICMPV6)) {

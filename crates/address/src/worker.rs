@@ -3,8 +3,8 @@
 //! It does nothing without a command, and holds the address no longer than the last `Hold` allows. The agent sends one
 //! with every heartbeat that a majority has answered, so an agent that hangs loses the address, too.
 
+use crate::manager::AddressManager;
 use crate::moment::Moment;
-use crate::work::Work;
 use crate::{Error, Mac, Service};
 use rustix::event::{EventfdFlags, eventfd};
 use std::net::IpAddr;
@@ -12,9 +12,8 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, mpsc};
 use std::time::Instant;
 
-/// Commands that wait for the thread.
-const QUEUE: usize = 64;
-/// What is to be kept.
+const QUEUED_COMMANDS_MAX: usize = 64;
+/// The service addresses to manage.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// The addresses.
@@ -23,46 +22,46 @@ pub struct Settings {
     pub interface: Option<String>,
 }
 
-/// What the agent wants.
+/// A command from the agent to the worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
-    /// It may be wanted here soon: find out who has it.
+    /// Probes for the current holder ahead of a promotion.
     Prepare,
-    /// Take it; it may stay until then.
+    /// Adds and announces the addresses.
     Take {
-        /// Until when.
+        /// The end of the lease.
         until: Moment,
     },
-    /// It may stay until then.
+    /// Renews the lease.
     Hold {
-        /// Until when.
+        /// The new end of the lease.
         until: Moment,
     },
-    /// Give it up.
+    /// Releases the addresses.
     Drop,
 }
 
-/// How it was taken.
+/// The result of a successful [`Command::Take`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Taken {
-    /// From the command to the last first announcement, milliseconds.
+    /// Milliseconds from the command until every address was announced once.
     pub ms: f64,
-    /// What is where.
+    /// The added addresses with their interface names.
     pub places: Vec<(Service, String)>,
-    /// What is not here though it should, and why. It is tried again once a second.
+    /// The addresses that failed, with the reason. They are retried every second.
     pub missing: Vec<(Service, String)>,
-    /// Who said that it has one of them, and did not stop saying so.
+    /// Other hosts that kept claiming one of the addresses.
     pub others: Vec<(IpAddr, Option<Mac>)>,
 }
 
-/// What has happened.
+/// An event that the worker reports to the agent.
 #[derive(Debug, Clone, PartialEq)]
 pub enum WorkerEvent {
-    /// It is here, and the network knows; at least one of several.
+    /// At least one address was added and announced.
     Taken(Taken),
-    /// It is not, nothing of it.
+    /// No address was added, for this reason.
     NotTaken(String),
-    /// It is not here any more.
+    /// The addresses were released.
     Dropped {
         /// Addresses that were removed.
         removed: usize,
@@ -71,27 +70,27 @@ pub enum WorkerEvent {
         /// How long it took, milliseconds.
         ms: f64,
     },
-    /// It may still be here.
+    /// Removal failed, so an address may still be assigned.
     NotDropped(String),
-    /// It was not renewed in time, so it was given up.
+    /// The lease expired, and the addresses were released.
     Lapsed,
-    /// Another program had removed it, and it is back.
+    /// An address was restored after another program removed it.
     PutBack {
-        /// Which.
+        /// The address.
         service: Service,
-        /// Where.
+        /// The interface name.
         link: String,
     },
-    /// It could not be taken with the others, and is here now.
+    /// An address that failed at first was added on a retry.
     Late {
-        /// Which.
+        /// The address.
         service: Service,
-        /// Where.
+        /// The interface name.
         link: String,
     },
-    /// It was here without being wanted, and was removed.
+    /// An address appeared without a lease and was removed.
     Uninvited(IpAddr),
-    /// What is wrong now; while it is not wanted here: what would be.
+    /// The current problems; without a lease, those that a promotion would meet.
     Warnings(Vec<String>),
 }
 
@@ -102,20 +101,20 @@ pub struct AddressWorker {
 }
 
 impl AddressWorker {
-    /// Starts it. `tell` is called on it, and must not wait.
+    /// Starts the thread. `on_event` runs on that thread and must not block.
     ///
     /// # Errors
-    /// No thread, or no netlink.
+    /// The thread or a netlink socket cannot be created.
     pub fn start(
         settings: Settings,
-        tell: impl Fn(WorkerEvent) + Send + 'static,
+        on_event: impl Fn(WorkerEvent) + Send + 'static,
     ) -> Result<AddressWorker, Error> {
         let failed = |error: std::io::Error| Error::of("starting a thread for the address", error);
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)
             .map_err(|error| failed(error.into()))?;
         let wake = Arc::new(wake);
-        let (commands, queue) = mpsc::sync_channel(QUEUE);
-        let work = Work::new(settings, Box::new(tell))?;
+        let (commands, queue) = mpsc::sync_channel(QUEUED_COMMANDS_MAX);
+        let work = AddressManager::new(settings, Box::new(on_event))?;
         let reader = Arc::clone(&wake);
         std::thread::Builder::new()
             .name("address".to_owned())
@@ -124,7 +123,7 @@ impl AddressWorker {
         Ok(AddressWorker { commands, wake })
     }
 
-    /// Says what is wanted. `false`: the thread does not keep up, or is gone.
+    /// Queues a command. Returns `false` if the queue is full or the thread has exited.
     pub fn send(&self, command: Command) -> bool {
         let sent = self.commands.try_send((Instant::now(), command)).is_ok();
         // A counter that is full wakes as well.

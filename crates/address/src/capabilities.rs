@@ -1,4 +1,4 @@
-//! The two capabilities that the address takes.
+//! Checks the two Linux capabilities that the service address requires.
 
 use std::fmt;
 
@@ -47,7 +47,7 @@ pub fn check() -> Result<(), Missing> {
 fn missing(status: &str) -> Vec<&'static str> {
     let line = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
     let Some(held) = line.and_then(|text| u64::from_str_radix(text.trim(), 16).ok()) else {
-        // Not known: the kernel says it when it is asked.
+        // The capabilities are unknown. If one is missing, the kernel refuses the request later.
         return Vec::new();
     };
     [(NET_ADMIN, "CAP_NET_ADMIN"), (NET_RAW, "CAP_NET_RAW")]
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn says_which_one_is_missing() {
+    fn names_missing_capability() {
         assert_eq!(missing("Name:\tx\nCapEff:\t000001ffffffffff\n"), [""; 0]);
         assert_eq!(missing("CapEff:\t0000000000000000\n"), ["CAP_NET_ADMIN", "CAP_NET_RAW"]);
         assert_eq!(missing("CapEff:\t0000000000001000\n"), ["CAP_NET_RAW"]);

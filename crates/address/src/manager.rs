@@ -1,4 +1,4 @@
-//! What the thread of the [`AddressWorker`](crate::AddressWorker) does.
+//! The event loop of the [`AddressWorker`](crate::AddressWorker): probes, adds, renews and releases the addresses.
 
 mod check;
 
@@ -18,55 +18,52 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// An answer to a probe comes within this on a local network.
-const ANSWER: Duration = Duration::from_millis(5);
-/// An old holder that is just giving it up is waited for so long. What is longer is not worth the clients' time: the
-/// newer term takes it.
-const PATIENCE: Duration = Duration::from_millis(15);
-/// A probe that nobody has answered says so for this long.
-const FRESH: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(5);
+/// The time that the old holder gets to release the address. Then the newer term takes it, because clients are waiting.
+const OLD_HOLDER_TIMEOUT: Duration = Duration::from_millis(15);
+/// How long an unanswered probe counts as proof that the address is free.
+const PROBE_AGE_MAX: Duration = Duration::from_secs(1);
 /// How often the address is checked while held, beside the kernel's events.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Another holder that has not been heard for so long is gone.
-const GONE: Duration = Duration::from_secs(30);
-/// Connections are reset within this before the address goes.
-const RESET: Duration = Duration::from_millis(20);
-/// The kernel itself removes the address so long after the moment until which it may stay: when nobody is left to do
-/// it.
-const BEYOND: Duration = Duration::from_secs(4);
-/// That is put off again when it has come so near.
-const RENEW: Duration = Duration::from_secs(2);
-/// Other holders that are kept apart.
-const OTHERS: usize = 8;
+/// A conflicting host is forgotten after this much silence.
+const CONFLICT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time allowed for resetting connections before the address is removed.
+const RESET_TIMEOUT: Duration = Duration::from_millis(20);
+/// The kernel removes the address this long after the lease ends, in case both agent and guard are dead.
+const LIFETIME_MARGIN: Duration = Duration::from_secs(4);
+/// The kernel's lifetime is updated once it differs this much from the desired one.
+const RENEW_THRESHOLD: Duration = Duration::from_secs(2);
+/// The maximum number of conflicting hosts that are tracked.
+const CONFLICTS_MAX: usize = 8;
 
-/// Why an address is not taken though everything is in place.
-const OVER: &str = "leadership has ended meanwhile";
+const LEASE_EXPIRED: &str = "leadership has ended meanwhile";
 
-/// Which address belongs where.
+/// Addresses with their interfaces.
 type Places = Vec<(Service, Link)>;
-/// Which address cannot be here, and why.
+/// Addresses that cannot be added, with the reason.
 type Missing = Vec<(Service, String)>;
-/// Who else says that it has one of the addresses.
-type Others = Vec<(IpAddr, Option<Mac>)>;
+/// Other hosts' claims to the addresses.
+type Conflicts = Vec<(IpAddr, Option<Mac>)>;
 
-/// One address that is here.
-struct Here {
+/// A service address that this host holds.
+struct Assigned {
     link: Link,
     added: Service,
-    /// When the kernel removes it; `None` when it is not ours to last.
+    /// The end of the kernel's lifetime; `None` if this worker does not renew it.
     ends: Option<Moment>,
     schedule: Schedule,
 }
 
-pub(crate) struct Work {
+pub(crate) struct AddressManager {
     settings: Settings,
-    tell: Box<dyn Fn(WorkerEvent) + Send>,
+    on_event: Box<dyn Fn(WorkerEvent) + Send>,
     routes: Routes,
     changes: Changes,
     /// By the interface's index; open while the address is wanted here.
     wires: BTreeMap<u32, Wire>,
     until: Option<Moment>,
-    here: BTreeMap<Service, Here>,
-    /// When it was asked who has them, and who answered since.
+    here: BTreeMap<Service, Assigned>,
+    /// The time of the last probe. `answers` holds the claims received since.
     asked: Option<Instant>,
     answers: BTreeMap<IpAddr, Option<Mac>>,
     /// Other hosts that claimed the address while it was here.
@@ -75,11 +72,14 @@ pub(crate) struct Work {
     warnings: Vec<String>,
 }
 
-impl Work {
-    pub(crate) fn new(settings: Settings, tell: Box<dyn Fn(WorkerEvent) + Send>) -> Result<Work, Error> {
-        Ok(Work {
+impl AddressManager {
+    pub(crate) fn new(
+        settings: Settings,
+        on_event: Box<dyn Fn(WorkerEvent) + Send>,
+    ) -> Result<AddressManager, Error> {
+        Ok(AddressManager {
             settings,
-            tell,
+            on_event,
             routes: Routes::open()?,
             changes: Changes::open()?,
             wires: BTreeMap::new(),
@@ -88,19 +88,19 @@ impl Work {
             asked: None,
             answers: BTreeMap::new(),
             others: BTreeMap::new(),
-            // What would be wrong here is known before it is wanted.
+            // Check at once, so that problems show before a promotion.
             check_at: Some(Instant::now()),
             warnings: Vec::new(),
         })
     }
 
-    /// Until the agent has let go of its end.
+    /// Runs until the agent closes the command queue.
     pub(crate) fn run(mut self, queue: &mpsc::Receiver<(Instant, Command)>, wake: &OwnedFd) {
         loop {
             self.wait(wake);
             let mut drained = [0; 8];
             let _ = rustix::io::read(wake, &mut drained);
-            if !self.obey(queue) {
+            if !self.run_commands(queue) {
                 return;
             }
             self.watch();
@@ -117,14 +117,14 @@ impl Work {
             PollFd::from_borrowed_fd(wake.as_fd(), PollFlags::IN),
             PollFd::from_borrowed_fd(self.changes.fd(), PollFlags::IN),
         ];
-        let ears = self.wires.values().flat_map(Wire::fds);
-        fds.extend(ears.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)));
+        let sockets = self.wires.values().flat_map(Wire::fds);
+        fds.extend(sockets.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)));
         // Whatever ends the wait: everything is checked.
         let _ = poll(&mut fds, timeout.map(timespec).as_ref());
     }
 
-    /// `false`: the agent has let go of its end.
-    fn obey(&mut self, queue: &mpsc::Receiver<(Instant, Command)>) -> bool {
+    /// Executes the queued commands. Returns `false` if the agent has closed the queue.
+    fn run_commands(&mut self, queue: &mpsc::Receiver<(Instant, Command)>) -> bool {
         let mut commands = Vec::new();
         let gone = loop {
             match queue.try_recv() {
@@ -133,7 +133,7 @@ impl Work {
                 Err(mpsc::TryRecvError::Disconnected) => break true,
             }
         };
-        // The last of taking and giving up is what is wanted; what was wanted before is over.
+        // The last `Take` or `Drop` supersedes the earlier ones.
         let turn =
             commands.iter().rposition(|(_, command)| matches!(command, Command::Take { .. } | Command::Drop));
         for (index, (sent, command)) in commands.iter().enumerate() {
@@ -148,11 +148,11 @@ impl Work {
         !gone
     }
 
-    fn may_stay(&self) -> bool {
+    fn has_lease(&self) -> bool {
         self.until.is_some_and(|until| until.left().is_some())
     }
 
-    /// Where each belongs. One that belongs nowhere keeps none of the others away.
+    /// Selects an interface for each address. A failure does not affect the other addresses.
     fn places(&self, host: &Host) -> (Places, Missing) {
         let (mut places, mut missing) = (Vec::new(), Vec::new());
         for service in &self.settings.services {
@@ -174,9 +174,10 @@ impl Work {
         Ok(self.wires.get(&link.index))
     }
 
-    /// `false`: nobody can be asked. That is no reason to leave clients without an address: the interface may be down.
+    /// Probes for other holders. Returns `false` if no probe was sent, as on an interface that is down. The caller
+    /// still takes the address.
     fn ask(&mut self, places: &[(Service, Link)]) -> bool {
-        self.hear();
+        self.read_claims();
         self.answers.clear();
         let mut asked = false;
         for (service, link) in places {
@@ -187,7 +188,7 @@ impl Work {
         asked
     }
 
-    /// The marker of the term waits for its acknowledgement meanwhile: the answer costs clients nothing.
+    /// Probes while the term's marker transaction awaits its acknowledgement, so that probing adds no downtime.
     fn prepare(&mut self) {
         if self.until.is_some() {
             return;
@@ -206,36 +207,36 @@ impl Work {
                 let ms = sent.elapsed().as_secs_f64() * 1e3;
                 let places =
                     self.here.iter().map(|(service, here)| (*service, here.link.name.clone())).collect();
-                let warnings = missing.iter().map(|(service, why)| check::cannot(*service, why)).collect();
-                (self.tell)(WorkerEvent::Taken(Taken { ms, places, missing, others }));
+                let warnings =
+                    missing.iter().map(|(service, why)| check::cannot_take_warning(*service, why)).collect();
+                (self.on_event)(WorkerEvent::Taken(Taken { ms, places, missing, others }));
                 self.set_warnings(warnings);
             }
             Err(why) => {
-                (self.tell)(WorkerEvent::NotTaken(why));
-                // Part of it may be here. Whoever wants it asks again; what cannot be removed is what the guard is
-                // for.
-                let _ = self.give_up();
+                (self.on_event)(WorkerEvent::NotTaken(why));
+                // Undo a partial result. The agent retries, and the guard handles a failed removal.
+                let _ = self.release();
             }
         }
     }
 
-    /// Each by itself. An error says why there is none.
-    fn take_all(&mut self) -> Result<(Others, Missing), String> {
+    /// Adds each address independently. Fails if none was added or the lease has expired.
+    fn take_all(&mut self) -> Result<(Conflicts, Missing), String> {
         let host = Host::read(&mut self.routes).map_err(|error| error.to_string())?;
         let (places, mut missing) = self.places(&host);
         let others = if places.iter().all(|(service, _)| host.has(*service)) {
-            // Taken up again by an agent that was away for a moment.
+            // The addresses survived a short restart of the agent.
             Vec::new()
         } else {
-            self.find_others(&places)
+            self.find_conflicts(&places)
         };
         for (service, link) in &places {
             if let Err(error) = self.add(*service, link, &host.held) {
                 missing.push((*service, error.to_string()));
             }
         }
-        if !self.may_stay() {
-            return Err(OVER.to_owned());
+        if !self.has_lease() {
+            return Err(LEASE_EXPIRED.to_owned());
         }
         if self.here.is_empty() {
             let why: Vec<String> = missing.into_iter().map(|(_, why)| why).collect();
@@ -244,58 +245,57 @@ impl Work {
         Ok((others, missing))
     }
 
-    /// Who says that it has one of the addresses, and goes on saying so.
-    fn find_others(&mut self, places: &[(Service, Link)]) -> Others {
-        let until = Instant::now() + PATIENCE;
-        let fresh = self.asked.is_some_and(|asked| asked.elapsed() < FRESH);
-        self.hear();
+    /// Returns the hosts that still claim one of the addresses after repeated probes.
+    fn find_conflicts(&mut self, places: &[(Service, Link)]) -> Conflicts {
+        let until = Instant::now() + OLD_HOLDER_TIMEOUT;
+        let fresh = self.asked.is_some_and(|asked| asked.elapsed() < PROBE_AGE_MAX);
+        self.read_claims();
         if (!fresh || !self.answers.is_empty()) && !self.ask(places) {
             return Vec::new();
         }
         loop {
-            let answered_by = self.asked.unwrap_or_else(Instant::now) + ANSWER;
+            let answered_by = self.asked.unwrap_or_else(Instant::now) + PROBE_TIMEOUT;
             while self.answers.is_empty() && Instant::now() < answered_by {
                 if let Some(wire) = self.wires.values().next() {
                     wire.wait(answered_by);
                 }
-                self.hear();
+                self.read_claims();
                 if self.wires.is_empty() {
                     break;
                 }
             }
-            if self.answers.is_empty() || Instant::now() + ANSWER > until {
+            if self.answers.is_empty() || Instant::now() + PROBE_TIMEOUT > until {
                 return self.answers.iter().map(|(ip, mac)| (*ip, *mac)).collect();
             }
-            // It may be giving it up in this moment.
+            // The other host may be releasing the address right now.
             std::thread::sleep(Duration::from_millis(1));
             self.ask(places);
         }
     }
 
-    /// Reads what others say.
-    fn hear(&mut self) {
+    fn read_claims(&mut self) {
         let now = Instant::now();
         for claim in self.wires.values().flat_map(Wire::claims) {
             if !self.settings.services.iter().any(|service| service.ip == claim.ip) {
                 continue;
             }
             self.answers.insert(claim.ip, claim.mac);
-            if self.others.len() < OTHERS && self.here.keys().any(|service| service.ip == claim.ip) {
+            if self.others.len() < CONFLICTS_MAX && self.here.keys().any(|service| service.ip == claim.ip) {
                 self.others.insert((claim.ip, claim.mac), now);
             }
         }
     }
 
     fn add(&mut self, service: Service, link: &Link, held: &[Held]) -> Result<(), Error> {
-        // Before it is here: one that cannot be announced is not left behind.
+        // Open the sockets first, so that a failure leaves no unannounced address behind.
         self.open(link)?;
         let there = held.iter().find(|held| held.service.ip == service.ip && held.link == link.index);
         let added = there.map_or_else(|| link::as_added(service, link, held), |held| held.service);
         let ends = self.renew(link, added)?;
-        if !self.may_stay() {
+        if !self.has_lease() {
             // This thread may have been stopped for seconds between reading the clock and the kernel's answer.
             self.routes.remove(service.ip)?;
-            return Err(Error::of(format!("taking {}", service.ip), std::io::Error::other(OVER)));
+            return Err(Error::of(format!("taking {}", service.ip), std::io::Error::other(LEASE_EXPIRED)));
         }
         if let Some(wire) = self.wires.get(&link.index) {
             // When the interface is down, it is announced again when it is up.
@@ -303,14 +303,14 @@ impl Work {
         }
         let mut schedule = Schedule::default();
         schedule.begin(Instant::now());
-        self.here.insert(service, Here { link: link.clone(), added, ends: Some(ends), schedule });
+        self.here.insert(service, Assigned { link: link.clone(), added, ends: Some(ends), schedule });
         Ok(())
     }
 
-    /// Adds it, or lets it last longer.
+    /// Adds the address or updates its lifetime, and returns the expiry.
     fn renew(&mut self, link: &Link, added: Service) -> Result<Moment, Error> {
         let until = self.until.unwrap_or_else(Moment::now);
-        let ends = until.after(BEYOND);
+        let ends = until.after(LIFETIME_MARGIN);
         let left = ends.left().unwrap_or_default().as_secs().saturating_add(1);
         self.routes.add(link, added, u32::try_from(left).unwrap_or(u32::MAX - 1))?;
         Ok(ends)
@@ -321,9 +321,10 @@ impl Work {
             return;
         }
         self.until = Some(until);
-        let end = until.after(BEYOND);
-        // Sooner, too: else the kernel's end for it is a minute away when somebody else may lead again.
-        let is_due = |ends: Moment| end.since(ends).max(ends.since(end)).is_some_and(|by| by >= RENEW);
+        let end = until.after(LIFETIME_MARGIN);
+        // Shorten the lifetime too, or the address could stay for a minute after another node may lead.
+        let is_due =
+            |ends: Moment| end.since(ends).max(ends.since(end)).is_some_and(|by| by >= RENEW_THRESHOLD);
         let due: Vec<(Service, Link, Service)> = self
             .here
             .iter()
@@ -331,7 +332,7 @@ impl Work {
             .map(|(service, here)| (*service, here.link.clone(), here.added))
             .collect();
         for (service, link, added) in due {
-            // One that is not there any more is put back, and reported, by the next check.
+            // The next check restores and reports a missing address.
             if !self.is_there(service.ip) {
                 continue;
             }
@@ -348,16 +349,16 @@ impl Work {
     }
 
     fn drop_all(&mut self, sent: Instant) {
-        match self.give_up() {
+        match self.release() {
             Ok((removed, reset)) => {
                 let ms = sent.elapsed().as_secs_f64() * 1e3;
-                (self.tell)(WorkerEvent::Dropped { removed, reset, ms });
+                (self.on_event)(WorkerEvent::Dropped { removed, reset, ms });
             }
-            Err(error) => (self.tell)(WorkerEvent::NotDropped(error.to_string())),
+            Err(error) => (self.on_event)(WorkerEvent::NotDropped(error.to_string())),
         }
     }
 
-    fn give_up(&mut self) -> Result<(usize, usize), Error> {
+    fn release(&mut self) -> Result<(usize, usize), Error> {
         self.until = None;
         self.here.clear();
         self.others.clear();
@@ -367,7 +368,7 @@ impl Work {
         removed
     }
 
-    /// The kernel takes 10 ms to close a packet socket, and this thread may be wanted sooner.
+    /// Closes the packet sockets on another thread, because the kernel takes 10 ms for each.
     fn close(&mut self) {
         let wires = std::mem::take(&mut self.wires);
         if !wires.is_empty() {
@@ -377,8 +378,8 @@ impl Work {
     }
 }
 
-/// Removes them from this host. Their connections are reset first, since nothing can be sent from an address that is
-/// gone.
+/// Removes the addresses, and returns the numbers of removals and of reset connections. Resets come first, because a
+/// removed address cannot send.
 pub(crate) fn remove(
     routes: &mut Routes,
     ips: impl Iterator<Item = IpAddr>,
@@ -388,14 +389,14 @@ pub(crate) fn remove(
     if !held.iter().any(|held| ips.contains(&held.service.ip)) {
         return Ok((0, 0));
     }
-    // A kernel that cannot do it leaves clients to their own patience; the address goes all the same.
-    let reset = reset(&ips, RESET).unwrap_or(0);
+    // Without kernel support for resets, clients time out. Remove the address regardless.
+    let reset = reset(&ips, RESET_TIMEOUT).unwrap_or(0);
     let mut removed = 0;
     let mut failed = None;
     for ip in ips {
         match routes.remove(ip) {
             Ok(count) => removed += count,
-            // The others go, whatever becomes of this one.
+            // Continue with the other addresses.
             Err(error) => failed = Some(error),
         }
     }

@@ -1,6 +1,6 @@
-//! What ends every turn of the thread: is the address still where it should be, and could it be if it should?
+//! Checks after each iteration of the address worker: lease expiry, missing addresses, interface state and conflicts.
 
-use super::{CHECK_INTERVAL, FRESH, GONE, Work};
+use super::{AddressManager, CHECK_INTERVAL, CONFLICT_TIMEOUT, PROBE_AGE_MAX};
 use crate::host::Host;
 use crate::link::Link;
 use crate::route::Change;
@@ -9,34 +9,33 @@ use crate::{Mac, Service};
 use std::net::IpAddr;
 use std::time::Instant;
 
-impl Work {
-    /// What every turn ends with.
+impl AddressManager {
     pub(super) fn watch(&mut self) {
         let changes = self.changes.read();
-        if self.until.is_some() && !self.may_stay() {
-            // I5: others may take it from now on.
-            let news = match self.give_up() {
+        if self.until.is_some() && !self.has_lease() {
+            // I5: the lease has expired, so other nodes may take the address.
+            let event = match self.release() {
                 Ok(_) => WorkerEvent::Lapsed,
                 Err(error) => WorkerEvent::NotDropped(error.to_string()),
             };
-            (self.tell)(news);
+            (self.on_event)(event);
         }
         if self.until.is_none() {
-            self.turn_away(&changes);
-            // Asked, and not wanted yet: what is said is read, or the waiting would never wait.
-            self.hear();
-            if self.asked.is_some_and(|asked| asked.elapsed() > FRESH) {
+            self.remove_unwanted(&changes);
+            // Drain the sockets of an early probe, or `poll` would always return at once.
+            self.read_claims();
+            if self.asked.is_some_and(|asked| asked.elapsed() > PROBE_AGE_MAX) {
                 self.asked = None;
                 self.close();
             }
             if !changes.is_empty() || self.check_at.is_some() {
                 self.check_at = None;
-                self.check_ahead();
+                self.check_readiness();
             }
             return;
         }
         let now = Instant::now();
-        self.hear();
+        self.read_claims();
         let ours = |ip: &IpAddr| self.settings.services.iter().any(|service| service.ip == *ip);
         let missed = changes.iter().any(|change| match change {
             Change::Removed(ip) => ours(ip),
@@ -50,34 +49,34 @@ impl Work {
         self.announce_again(now);
     }
 
-    /// Not wanted here, and somebody has added it.
-    fn turn_away(&mut self, changes: &[Change]) {
+    /// Removes service addresses that another program added while this node has no lease.
+    fn remove_unwanted(&mut self, changes: &[Change]) {
         for change in changes {
             let Change::Added(ip) = change else { continue };
             if self.settings.services.iter().any(|service| service.ip == *ip)
                 && self.routes.remove(*ip).is_ok_and(|removed| removed > 0)
             {
-                (self.tell)(WorkerEvent::Uninvited(*ip));
+                (self.on_event)(WorkerEvent::Uninvited(*ip));
             }
         }
     }
 
-    /// A standby reports what would keep the address away before it is wanted here.
-    fn check_ahead(&mut self) {
+    /// On a replica, warns of problems that would affect the address after a promotion.
+    fn check_readiness(&mut self) {
         let host = match Host::read(&mut self.routes) {
             Ok(host) => host,
             Err(error) => return self.set_warnings(vec![error.to_string()]),
         };
         let warning = |service: &Service| match host.place(*service, &self.settings) {
             Ok(link) => {
-                silent(&link).map(|why| format!("{why}, so {} would not be reached here", service.ip))
+                link_problem(&link).map(|why| format!("{why}, so {} would not be reached here", service.ip))
             }
-            Err(error) => Some(cannot(*service, &error.to_string())),
+            Err(error) => Some(cannot_take_warning(*service, &error.to_string())),
         };
         self.set_warnings(self.settings.services.iter().filter_map(warning).collect());
     }
 
-    /// Puts back what is missing, and reports what is wrong.
+    /// Restores missing addresses and updates the warnings.
     fn check(&mut self) {
         let host = match Host::read(&mut self.routes) {
             Ok(host) => host,
@@ -97,28 +96,27 @@ impl Work {
                 Err(error) => Err(error.into()),
             };
             match (added, old) {
-                (Ok(link), Some(_)) => (self.tell)(WorkerEvent::PutBack { service, link }),
-                (Ok(link), None) => (self.tell)(WorkerEvent::Late { service, link }),
+                (Ok(link), Some(_)) => (self.on_event)(WorkerEvent::PutBack { service, link }),
+                (Ok(link), None) => (self.on_event)(WorkerEvent::Late { service, link }),
                 (Err(error), Some(_)) => {
                     warnings.push(format!("{} was removed and cannot be put back: {error}", service.ip));
                 }
-                (Err(error), None) => warnings.push(cannot(service, &error.to_string())),
+                (Err(error), None) => warnings.push(cannot_take_warning(service, &error.to_string())),
             }
         }
         self.set_warnings(warnings);
     }
 
-    /// What keeps clients from an address on this interface. When the interface is back, the address is announced
-    /// again.
+    /// Returns a warning if the interface is unusable. Announces the address again when the interface recovers.
     fn check_link(&mut self, service: Service, old: &Link, host: &Host) -> Option<String> {
         let Some(now) = host.links.iter().find(|link| link.index == old.index) else {
             self.wires.remove(&old.index);
             return Some(format!("interface {} is gone, and {} with it", old.name, service.ip));
         };
-        let silent = silent(now);
+        let link_problem = link_problem(now);
         if let Some(here) = self.here.get_mut(&service) {
             here.link = now.clone();
-            if silent.is_none() && !(old.up && old.carrier) {
+            if link_problem.is_none() && !(old.up && old.carrier) {
                 // Hosts that asked meanwhile got no answer.
                 here.schedule.begin(Instant::now());
                 if let Some(wire) = self.wires.get(&old.index) {
@@ -126,11 +124,11 @@ impl Work {
                 }
             }
         }
-        silent.map(|why| format!("{why}, so {} is not reached", service.ip))
+        link_problem.map(|why| format!("{why}, so {} is not reached", service.ip))
     }
 
     fn announce_again(&mut self, now: Instant) {
-        self.others.retain(|_, heard| now.duration_since(*heard) < GONE);
+        self.others.retain(|_, heard| now.duration_since(*heard) < CONFLICT_TIMEOUT);
         for (service, here) in &mut self.here {
             let contested = self
                 .others
@@ -140,7 +138,7 @@ impl Work {
             if (here.schedule.take_due(now) || defends)
                 && let Some(wire) = self.wires.get(&here.link.index)
             {
-                // One that is lost is one of several.
+                // Announcements are repeated, so one failure is harmless.
                 let _ = wire.announce(service.ip);
             }
         }
@@ -150,18 +148,17 @@ impl Work {
     }
 
     pub(super) fn set_warnings(&mut self, mut warnings: Vec<String>) {
-        warnings.extend(self.others.keys().map(|(ip, mac)| also_at(*ip, *mac)));
+        warnings.extend(self.others.keys().map(|(ip, mac)| conflict_warning(*ip, *mac)));
         warnings.sort_unstable();
         warnings.dedup();
         if self.warnings != warnings {
             self.warnings.clone_from(&warnings);
-            (self.tell)(WorkerEvent::Warnings(warnings));
+            (self.on_event)(WorkerEvent::Warnings(warnings));
         }
     }
 }
 
-/// The sentence about another holder.
-fn also_at(ip: IpAddr, mac: Option<Mac>) -> String {
+fn conflict_warning(ip: IpAddr, mac: Option<Mac>) -> String {
     let whose = mac.map_or("without saying its hardware address".to_owned(), |mac| format!("at {mac}"));
     format!(
         "another host answers for {ip}, {whose}: this node's leadership is newer, so it goes on announcing the \
@@ -170,7 +167,7 @@ fn also_at(ip: IpAddr, mac: Option<Mac>) -> String {
 }
 
 /// Why the interface receives nothing.
-fn silent(link: &Link) -> Option<String> {
+fn link_problem(link: &Link) -> Option<String> {
     match link {
         Link { up: false, .. } => Some(format!("interface {} is down", link.name)),
         Link { carrier: false, .. } => Some(format!("interface {} is not connected", link.name)),
@@ -178,7 +175,7 @@ fn silent(link: &Link) -> Option<String> {
     }
 }
 
-/// The same sentence before and after it is wanted here.
-pub(super) fn cannot(service: Service, why: &str) -> String {
+/// Formats the warning that both replicas and the primary use.
+pub(super) fn cannot_take_warning(service: Service, why: &str) -> String {
     format!("the service address {service} cannot be taken here: {why}")
 }
