@@ -5,12 +5,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use xenon_api::{EventKind, NodeStatus, Request, Response};
 
-/// How long a node that was told to lead may take until it takes writes.
+/// The time that the target of a handover gets to become writable.
 pub const OPENS_WITHIN: Duration = Duration::from_secs(15);
-/// Between two requests for this node's status.
-const PAUSE: Duration = Duration::from_millis(20);
-/// Between two requests for the old leader's events.
-const PAGE_PAUSE: Duration = Duration::from_millis(200);
+const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const EVENTS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Whether the node is the leader, and its server the open primary of this very term.
 pub fn serves(status: &NodeStatus) -> bool {
@@ -19,31 +17,31 @@ pub fn serves(status: &NodeStatus) -> bool {
     status.state == "LEADER" && status.mysql.alive && (promoted || status.mysql.writable)
 }
 
-/// Waits until a node takes writes. `told` names the leader whose events say why it might not, and the last one seen.
+/// Waits until a node accepts writes. `old_leader` gives the node to watch for an abort, and its last seen event.
 ///
 /// # Errors
-/// The handover was given up, the node does not answer, or it does not take writes within `bound`.
+/// The handover was aborted, the node does not answer, or it is not writable within `bound`.
 pub async fn wait_for_primary(
     agents: &impl Agents,
     node: &str,
-    told: Option<(&str, u64)>,
+    old_leader: Option<(&str, u64)>,
     bound: Duration,
 ) -> Outcome {
     let until = Instant::now() + bound;
-    let mut next_page = Instant::now() + PAGE_PAUSE;
-    let mut seen = told.map_or(0, |(_, seen)| seen);
+    let mut next_page = Instant::now() + EVENTS_POLL_INTERVAL;
+    let mut seen = old_leader.map_or(0, |(_, seen)| seen);
     loop {
         let status = status(agents, node).await?;
         if serves(&status) {
             return Ok(());
         }
         let now = Instant::now();
-        if let Some((leader, _)) = told.filter(|_| now >= next_page) {
-            next_page = now + PAGE_PAUSE;
+        if let Some((leader, _)) = old_leader.filter(|_| now >= next_page) {
+            next_page = now + EVENTS_POLL_INTERVAL;
             // If the old leader is gone, only this node's own state counts.
             let events = events(agents, leader, seen).await.unwrap_or_default();
             seen = events.last().map_or(seen, |(seq, _)| *seq);
-            // A switchover that waits may have given earlier handovers up.
+            // A waiting switchover may have aborted earlier handovers.
             let mut of_the_last =
                 events.iter().rev().take_while(|(_, text)| !text.contains("handing over to"));
             if let Some((_, text)) = of_the_last.find(|(_, text)| text.contains("given up")) {
@@ -64,7 +62,7 @@ pub async fn wait_for_primary(
             );
             return Err(Failed::new(what).hint("see xenoncli status, and the agents' logs"));
         }
-        sleep(PAUSE).await;
+        sleep(STATUS_POLL_INTERVAL).await;
     }
 }
 
@@ -77,7 +75,7 @@ pub async fn last_event(agents: &impl Agents, node: &str) -> Outcome<u64> {
     loop {
         let request = Request::Events { after: last, wait_ms: 0 };
         let Response::Events(page) = ask(agents, node, request, CHANGE_TIMEOUT).await? else {
-            return Err(Failed::strange(node));
+            return Err(Failed::unexpected_response(node));
         };
         match page.events.last() {
             // Sequence numbers only rise; an agent that answers otherwise must not keep this loop going.
@@ -90,8 +88,8 @@ pub async fn last_event(agents: &impl Agents, node: &str) -> Outcome<u64> {
 /// A node's handover events after a sequence number: number and text.
 async fn events(agents: &impl Agents, node: &str, after: u64) -> Outcome<Vec<(u64, String)>> {
     let request = Request::Events { after, wait_ms: 0 };
-    let Response::Events(page) = ask(agents, node, request, PAGE_PAUSE).await? else {
-        return Err(Failed::strange(node));
+    let Response::Events(page) = ask(agents, node, request, EVENTS_POLL_INTERVAL).await? else {
+        return Err(Failed::unexpected_response(node));
     };
     let about = page.events.into_iter().filter(|event| event.kind == EventKind::Handover);
     Ok(about.map(|event| (event.seq, event.text)).collect())

@@ -1,9 +1,10 @@
-//! Work on a whole cluster that takes many requests: a switchover that somebody waits for, and restarts and settings that
-//! go from node to node. `xenoncli` and the HTTP API do it alike; each lends its way to the agents.
+//! Cluster operations that need many requests: switchovers, rolling restarts and rolling changes of settings.
+//! `xenoncli` and the HTTP API share this code, and each supplies its transport through [`Agents`].
 //!
-//! Whoever does this may be cut off at any moment: the agents do each step by themselves, and every server runs on.
+//! The caller may be interrupted at any time: the agents finish each step themselves, and every server keeps running.
 
-mod doubt;
+mod blocker;
+mod executor;
 mod handover;
 mod order;
 mod plan;
@@ -11,7 +12,6 @@ mod switchover;
 #[cfg(test)]
 mod tests;
 mod versions;
-mod work;
 
 pub use handover::{OPENS_WITHIN, last_event, serves, wait_for_primary};
 pub use plan::{DryRun, Ended, Plan, Work};
@@ -25,10 +25,10 @@ use xenon_api::{NodeStatus, Refusal, Reply, Request, Response};
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
 /// A node answers a request that changes something within this.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two attempts at a request that is refused for the moment only.
+/// The delay after a temporary refusal.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The way to the agents.
+/// The transport to the agents.
 pub trait Agents: Sync {
     /// Sends a request to one agent.
     fn call(
@@ -38,19 +38,19 @@ pub trait Agents: Sync {
         deadline: Duration,
     ) -> impl Future<Output = Outcome<Reply>> + Send;
 
-    /// What all members say of themselves at one moment.
+    /// Fetches the status of all members.
     fn cluster(&self) -> impl Future<Output = Vec<Answer>> + Send;
 
-    /// Says how far the work is.
+    /// Reports progress.
     fn note(&self, text: &str);
 }
 
 /// A node with its status, or why there is none.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// Its endpoint.
+    /// The node's endpoint.
     pub id: String,
-    /// The reason does not name the node.
+    /// The status, or an error message that omits the node's name.
     pub status: Result<Box<NodeStatus>, String>,
 }
 
@@ -63,25 +63,25 @@ impl Answer {
 /// The result of a step.
 pub type Outcome<T = ()> = Result<T, Failed>;
 
-/// Why something was not done, or not to its end.
+/// The error of a failed or incomplete operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failed {
-    /// What, and why.
+    /// The error message.
     pub what: String,
-    /// What to try; empty: nothing in particular.
+    /// A suggested remedy; may be empty.
     pub hint: String,
-    /// What kind of failure it is.
+    /// The category of the failure.
     pub kind: Kind,
 }
 
 /// Kinds of failures that callers treat differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Nobody has answered.
+    /// No agent answered.
     Silence,
-    /// The request names what is not there.
+    /// An argument is invalid, such as an unknown node.
     Usage,
-    /// Nobody leads who could be told.
+    /// The cluster has no reachable leader.
     NoPrimary,
     /// Anything else.
     Other,
@@ -93,12 +93,12 @@ impl Failed {
         Self { what: what.into(), hint: String::new(), kind: Kind::Other }
     }
 
-    /// Adds what to try.
+    /// Sets the suggested remedy.
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: hint.into(), ..self }
     }
 
-    /// Says of what kind it is.
+    /// Sets the category.
     pub fn of_kind(self, kind: Kind) -> Self {
         Self { kind, ..self }
     }
@@ -108,7 +108,7 @@ impl Failed {
     }
 
     /// An answer that does not fit the request.
-    fn strange(node: &str) -> Self {
+    fn unexpected_response(node: &str) -> Self {
         Self::new(format!("unexpected answer from {node}"))
             .hint("install the same version of xenon and xenoncli on all hosts")
     }
@@ -124,17 +124,17 @@ async fn ask(agents: &impl Agents, node: &str, request: Request, deadline: Durat
 async fn status(agents: &impl Agents, node: &str) -> Outcome<Box<NodeStatus>> {
     match ask(agents, node, Request::Status, ANSWER_TIMEOUT).await? {
         Response::Status(status) => Ok(status),
-        _ => Err(Failed::strange(node)),
+        _ => Err(Failed::unexpected_response(node)),
     }
 }
 
-/// Has one node change something. What is refused for the moment only is tried again.
-async fn tell(agents: &impl Agents, node: &str, request: Request) -> Outcome {
+/// Requests a change from one node, and retries temporary refusals.
+async fn request_change(agents: &impl Agents, node: &str, request: Request) -> Outcome {
     let until = Instant::now() + CHANGE_TIMEOUT;
     loop {
         match agents.call(node, request.clone(), CHANGE_TIMEOUT).await? {
             Reply::Ok(Response::Done { .. }) => return Ok(()),
-            Reply::Ok(_) => return Err(Failed::strange(node)),
+            Reply::Ok(_) => return Err(Failed::unexpected_response(node)),
             Reply::Refused(refusal) if refusal.is_for_the_moment() && Instant::now() < until => {
                 sleep(RETRY_INTERVAL).await;
             }

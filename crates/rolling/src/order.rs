@@ -1,11 +1,11 @@
-//! The order of rolling work, and its steps as sentences. Pure.
+//! Orders and describes the steps of a rolling operation. Does no IO.
 
 use super::{Failed, Kind, Outcome};
 use std::fmt;
 use xenon_api::{NodeStatus, Value};
 use xenon_election::{NodeId, Standing};
 
-/// Switches with which a server refuses what it took before: the primary must stop writing that first.
+/// Variables that make a server reject more statements. The primary must stop writing those statements first.
 const STRICTER: [&str; 2] = ["innodb_strict_mode", "sql_require_primary_key"];
 
 /// One step of a rolling restart.
@@ -34,7 +34,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// Replicas first, so that one that is done can take over from the primary. `only`: the nodes that are meant; none
+/// Orders replicas first, so that a restarted replica can take over from the primary. `only` selects the nodes; empty
 /// means all.
 pub(super) fn restarts(leader: &NodeStatus, only: &[NodeId]) -> Outcome<Vec<Step>> {
     let has_data = |id: &NodeId| leader.members.iter().any(|member| member.id == *id && !member.witness);
@@ -58,7 +58,7 @@ pub(super) fn restarts(leader: &NodeStatus, only: &[NodeId]) -> Outcome<Vec<Step
     Ok(steps)
 }
 
-/// What an operator should know before. `target`: who would take over from the primary.
+/// Returns advance notes for the operator. `target` is the node that would take over from the primary.
 pub(super) fn notes(leader: &NodeStatus, target: Option<&NodeId>) -> Vec<String> {
     let voters =
         || leader.members.iter().filter(|member| member.standing == Standing::Voter && !member.witness);
@@ -74,8 +74,8 @@ pub(super) fn notes(leader: &NodeStatus, target: Option<&NodeId>) -> Vec<String>
     notes
 }
 
-/// Whether the primary gets a value before its replicas. A replica must take what the primary writes: a limit that rises
-/// is raised there first, and one that falls comes last there.
+/// Whether the primary gets a value before its replicas. Replicas must accept everything that the primary writes, so
+/// their limits are raised first and lowered last.
 pub(super) fn is_primary_first(name: &str, now: &str, to: &Value) -> bool {
     let number = |text: &str| text.parse::<f64>().ok();
     match to {
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_gets_a_value_first() {
+    fn orders_nodes_by_direction_of_change() {
         let number = |text: &str| Value::Number(text.to_owned());
         let text = |text: &str| Value::Text(text.to_owned());
         for (name, now, to, expected) in [

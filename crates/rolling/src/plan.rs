@@ -1,58 +1,57 @@
-//! Rolling work, from the first look at the cluster to what is said at its end.
+//! Plans a rolling operation, runs it and reports the result.
 
-use super::doubt::{self, Settling, Unfit};
+use super::blocker::{self, Settling, Unfit};
+use super::executor::Executor;
 use super::order::{self, Step};
-use super::work::Steps;
 use super::{Agents, CHANGE_TIMEOUT, Failed, Kind, Outcome, ask, leader, plan_switchover, versions};
 use std::time::Duration;
 use xenon_api::{Assignment, CheckedGlobal, NodeStatus, Request, Response};
 use xenon_election::NodeId;
 
-/// What is to be done on all nodes in turn.
+/// An operation that is applied to one node at a time.
 #[derive(Debug, Clone)]
 pub enum Work {
     /// Restart the servers of these nodes; of all when none is named.
     Restart(Vec<NodeId>),
-    /// Persist global variables, and restart the servers where one is read only then.
+    /// Persist global variables, and restart the servers if a variable takes effect only at startup.
     Set(Vec<Assignment>),
 }
 
-/// Rolling work that has not begun.
+/// A rolling operation that has not started.
 #[derive(Debug)]
 pub struct Plan {
     leader: NodeStatus,
     unfit: Unfit,
-    /// What keeps it from beginning.
-    doubt: Option<String>,
-    /// The nodes that it is about.
+    blocker: Option<String>,
+    /// The affected nodes.
     nodes: Vec<String>,
     settings: Vec<Setting>,
     steps: Vec<Step>,
 }
 
-/// What would be done.
+/// The preview of a rolling operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DryRun {
-    /// In this order, a sentence each.
+    /// The description of each step, in order.
     pub steps: Vec<String>,
-    /// What is in the way now.
+    /// Conditions that currently block the operation.
     pub blockers: Vec<String>,
-    /// What an operator should know before.
+    /// Advance notes for the operator.
     pub notes: Vec<String>,
 }
 
-/// How the work has ended.
+/// The result of a rolling operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ended {
-    /// All is done.
+    /// All steps succeeded.
     pub ok: bool,
-    /// What was done; else what has stopped it, and how far it came.
+    /// A summary; after a failure, the cause and the progress.
     pub message: String,
     /// How to go on; empty when all is done.
     pub hint: String,
     /// Nodes that are done.
     pub done: Vec<String>,
-    /// Nodes that are not.
+    /// Nodes that remain to be done.
     pub left: Vec<String>,
 }
 
@@ -60,24 +59,26 @@ pub struct Ended {
 #[derive(Debug)]
 struct Setting {
     assignment: Assignment,
-    /// Its values now, for people.
+    /// The current values, formatted for display.
     now: String,
     primary_first: bool,
 }
 
 impl Plan {
-    /// Looks at the cluster, and asks every server whether it takes the values. Nothing is changed.
+    /// Reads the cluster's status and has every server validate the values. Changes nothing.
     ///
     /// # Errors
-    /// Nobody leads, a node has no server, an agent is too old, no replica could take over, or a server refuses a value.
+    /// There is no leader, a node has no server, an agent is too old, no replica could take over, or a server rejects a
+    /// value.
     pub async fn of(agents: &impl Agents, work: Work) -> Outcome<Plan> {
         let answers = agents.cluster().await;
         let Some(leader) = leader(&answers).cloned() else {
             let failed = Failed::new("no primary is seen from here").hint("see xenoncli status");
             return Err(failed.of_kind(Kind::NoPrimary));
         };
-        let unfit = doubt::unfit(&answers);
-        let doubt = doubt::first(&answers, leader.id.as_str(), Settling::Nobody, &unfit).map(|it| it.text);
+        let unfit = blocker::unfit(&answers);
+        let blocker =
+            blocker::first(&answers, leader.id.as_str(), Settling::Nobody, &unfit).map(|it| it.text);
         let (nodes, settings, steps) = match work {
             Work::Restart(only) => {
                 let steps = order::restarts(&leader, &only)?;
@@ -95,7 +96,7 @@ impl Plan {
                 (nodes, settings, steps)
             }
         };
-        Ok(Plan { leader, unfit, doubt, nodes, settings, steps })
+        Ok(Plan { leader, unfit, blocker, nodes, settings, steps })
     }
 
     /// The leader's status when the plan was made.
@@ -103,16 +104,16 @@ impl Plan {
         &self.leader
     }
 
-    /// Whether it may begin.
+    /// Checks that the operation may start.
     ///
     /// # Errors
-    /// The first thing that is not as it must be.
+    /// Returns the first blocker.
     pub fn check(&self) -> Outcome {
-        let Some(doubt) = &self.doubt else { return Ok(()) };
-        Err(Failed::new(format!("not begun: {doubt}")).hint("see to that first: xenoncli status"))
+        let Some(blocker) = &self.blocker else { return Ok(()) };
+        Err(Failed::new(format!("not begun: {blocker}")).hint("see to that first: xenoncli status"))
     }
 
-    /// What clients will notice; `None`: nothing.
+    /// Describes the effect on clients, if there is any.
     pub fn consequence(&self) -> Option<String> {
         if self.steps.is_empty() {
             return None;
@@ -134,9 +135,9 @@ impl Plan {
         ))
     }
 
-    /// The steps, and what is in their way.
+    /// Lists the steps and their blockers.
     pub async fn dry_run(&self, agents: &impl Agents) -> DryRun {
-        let mut blockers: Vec<String> = self.doubt.iter().cloned().collect();
+        let mut blockers: Vec<String> = self.blocker.iter().cloned().collect();
         let mut notes = Vec::new();
         if self.steps.iter().any(|step| matches!(step, Step::SwitchOver(_))) {
             match plan_switchover(agents, self.leader.id.as_str(), None).await {
@@ -155,19 +156,19 @@ impl Plan {
         DryRun { steps, blockers, notes }
     }
 
-    /// Does it, until all is done, something is not as it must be, or `stop` ends. `wait`: how long one server may take.
+    /// Runs the steps until all are done, one fails, or `stop` completes. `wait` is the timeout per server.
     pub async fn carry_out(
         &self,
         agents: &impl Agents,
         wait: Duration,
         stop: impl Future<Output = ()> + Send,
     ) -> Ended {
-        let mut work = Steps::new(agents, wait, self.leader.id.as_str(), self.unfit.clone());
+        let mut work = Executor::new(agents, wait, self.leader.id.as_str(), self.unfit.clone());
         let ended = tokio::select! {
             ended = self.all_steps(agents, &mut work) => ended,
             () = stop => Err(Failed::new("interrupted; what had begun is finished by the agents")),
         };
-        // It would end by itself.
+        // If this fails, the maintenance expires by itself.
         let _ = work.end_maintenance().await;
         let done = work.done;
         let left: Vec<String> = self.nodes.iter().filter(|node| !done.contains(node)).cloned().collect();
@@ -176,15 +177,15 @@ impl Plan {
         };
         let list = |nodes: &[String]| if nodes.is_empty() { "none".to_owned() } else { nodes.join(", ") };
         let message = format!("{}. Done: {}. Not done: {}", failed.what, list(&done), list(&left));
-        let again = self.again(&left);
+        let resume_hint = self.resume_hint(&left);
         let hint = match failed.hint.as_str() {
-            "" => format!("see to that (xenoncli status), then {again}"),
-            hint => format!("{hint}; then {again}"),
+            "" => format!("see to that (xenoncli status), then {resume_hint}"),
+            hint => format!("{hint}; then {resume_hint}"),
         };
         Ended { ok: false, message, hint, done, left }
     }
 
-    async fn all_steps<A: Agents>(&self, agents: &A, work: &mut Steps<'_, A>) -> Outcome {
+    async fn all_steps<A: Agents>(&self, agents: &A, work: &mut Executor<'_, A>) -> Outcome {
         let leader = self.leader.id.as_str();
         let (primary, replicas): (Vec<String>, Vec<String>) =
             self.nodes.iter().cloned().partition(|node| node == leader);
@@ -219,8 +220,7 @@ impl Plan {
         }
     }
 
-    /// How to go on after it has stopped.
-    fn again(&self, left: &[String]) -> String {
+    fn resume_hint(&self, left: &[String]) -> String {
         if self.settings.is_empty() {
             return format!("xenoncli rolling restart {}", left.join(" "));
         }
@@ -243,7 +243,7 @@ impl Setting {
     }
 }
 
-/// Asks every server what it would do with the values. One that it refuses ends the work before anything is changed.
+/// Has every server validate the values. A rejection aborts the operation before anything is changed.
 async fn check(
     agents: &impl Agents,
     nodes: &[String],
@@ -257,7 +257,7 @@ async fn check(
             Response::Globals { variables } if variables.len() == settings.len() => {
                 found.push((node, variables));
             }
-            _ => return Err(Failed::strange(node)),
+            _ => return Err(Failed::unexpected_response(node)),
         }
     }
     let planned = settings.into_iter().enumerate().map(|(place, assignment)| {

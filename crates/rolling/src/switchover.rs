@@ -6,23 +6,23 @@ use tokio::time::Instant;
 use xenon_api::{Reply, Request, Response, SWITCHOVER_CATCH_UP, SwitchoverPlan};
 use xenon_election::NodeId;
 
-/// How long it waits for blockers before it names them.
-const FIRST_WAIT: Duration = Duration::from_secs(2);
-/// Then it waits this long before it names them again.
-const NEXT_WAITS: Duration = Duration::from_secs(20);
+/// The wait before blockers are first reported.
+const FIRST_REPORT_DELAY: Duration = Duration::from_secs(2);
+/// The wait between later reports.
+const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 /// The leader checks for blockers several times within this.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Another node takes writes.
+/// A completed switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SwitchedOver {
-    /// Which.
+    /// The new primary.
     pub target: NodeId,
     /// How long that took, waiting for blockers included.
     pub took: Duration,
 }
 
-/// What a switchover would be now; without a target to the best node.
+/// Requests a dry run of a switchover. Without a target, the leader picks the best node.
 ///
 /// # Errors
 /// The leader refuses, or does not answer.
@@ -34,7 +34,7 @@ pub async fn plan_switchover(
     let request = Request::Switchover { target, dry_run: true, wait_ms: 0 };
     match ask(agents, leader, request, CHANGE_TIMEOUT).await? {
         Response::Switchover(plan) => Ok(plan),
-        _ => Err(Failed::strange(leader)),
+        _ => Err(Failed::unexpected_response(leader)),
     }
 }
 
@@ -54,8 +54,8 @@ pub async fn switch_over(
     let begun = Instant::now();
     let until = begun + wait;
     // A single request must be short, and the operator wants to know what is waited for.
-    let mut slice = FIRST_WAIT;
-    let mut told = String::new();
+    let mut slice = FIRST_REPORT_DELAY;
+    let mut reported = String::new();
     loop {
         let asked = Instant::now();
         let wait = until.saturating_duration_since(asked).min(slice);
@@ -63,15 +63,17 @@ pub async fn switch_over(
         let request = Request::Switchover { target: target.clone(), dry_run: false, wait_ms };
         match agents.call(leader, request, CHANGE_TIMEOUT + wait.max(SWITCHOVER_CATCH_UP)).await? {
             Reply::Ok(Response::Done { message }) => {
-                let target = target.or_else(|| named_in(&message)).ok_or_else(|| Failed::strange(leader))?;
+                let target = target
+                    .or_else(|| named_in(&message))
+                    .ok_or_else(|| Failed::unexpected_response(leader))?;
                 let bound = handover::OPENS_WITHIN;
                 handover::wait_for_primary(agents, target.as_str(), Some((leader, seen)), bound).await?;
                 return Ok(SwitchedOver { target, took: begun.elapsed() });
             }
-            Reply::Ok(_) => return Err(Failed::strange(leader)),
+            Reply::Ok(_) => return Err(Failed::unexpected_response(leader)),
             Reply::Refused(refusal) => {
                 let rest = until.saturating_duration_since(Instant::now());
-                // What waiting cannot resolve, the leader refuses at once.
+                // The leader refuses at once if waiting cannot help.
                 if asked.elapsed() + CHECK_INTERVAL < wait || rest < CHECK_INTERVAL {
                     return Err(Failed::refused(leader, &refusal));
                 }
@@ -81,14 +83,14 @@ pub async fn switch_over(
                         "see who leads now (xenoncli status), and repeat the switchover if still needed",
                     ));
                 }
-                if refusal.what != told {
+                if refusal.what != reported {
                     let rest = rest.as_secs();
                     agents.note(&format!("blocked: {}; waiting up to {rest} s more", refusal.what));
-                    told = refusal.what;
+                    reported = refusal.what;
                 }
             }
         }
-        slice = NEXT_WAITS;
+        slice = REPORT_INTERVAL;
     }
 }
 

@@ -1,7 +1,7 @@
-//! Which order, and what stops the work.
+//! Tests of the step order and the blockers of rolling operations.
 
 use super::Answer;
-use super::doubt::{self, Doubt, Settling, Unfit};
+use super::blocker::{self, Blocker, Settling, Unfit};
 use super::order::{self, Step};
 use xenon_api::{JobKind, JobStatus, Maintenance, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
@@ -51,7 +51,7 @@ fn leader() -> NodeStatus {
     status
 }
 
-/// Three nodes that are well, but for what is changed at one of them.
+/// Returns three healthy nodes, with `change` applied to one.
 fn cluster(node: usize, change: impl FnOnce(&mut NodeStatus)) -> Vec<Answer> {
     let mut all = [leader(), replica(SECOND), replica(THIRD)];
     change(&mut all[node]);
@@ -87,7 +87,7 @@ fn replicas_restart_first_and_the_primary_after_a_switchover() {
 }
 
 #[test]
-fn what_stops_the_work() {
+fn detects_blockers() {
     let job = |status: &mut NodeStatus| {
         status.job = Some(JobStatus { kind: JobKind::Backup, ..JobStatus::default() });
     };
@@ -106,7 +106,7 @@ fn what_stops_the_work() {
     fn replication(status: &mut NodeStatus) -> &mut ReplicationStatus {
         status.mysql.replication.as_mut().expect("a replica")
     }
-    // What is changed at which node, the words of the doubt, and whether it may pass while that node settles.
+    // Each case gives a change at one node, the blocker's text, and whether it is transient while that node settles.
     let table: Vec<(usize, Change, &str, bool)> = vec![
         (0, Box::new(|status| status.state = "FOLLOWER".to_owned()), "there was an election", false),
         (0, Box::new(|status| status.mysql.writable = false), "does not take writes", true),
@@ -125,19 +125,23 @@ fn what_stops_the_work() {
         (2, Box::new(|status| status.unfit = Some("its disk is full".to_owned())), "disk is full", true),
     ];
     let none = Unfit::new();
-    assert_eq!(doubt::first(&cluster(0, |_| {}), FIRST, Settling::Nobody, &none), None);
-    for (node, change, words, passes) in table {
+    assert_eq!(blocker::first(&cluster(0, |_| {}), FIRST, Settling::Nobody, &none), None);
+    for (node, change, words, transient) in table {
         let answers = cluster(node, change);
-        let found = |settling| doubt::first(&answers, FIRST, settling, &none);
-        let Some(Doubt { text, passes: now }) = found(Settling::Nobody) else { panic!("{words}") };
+        let found = |settling| blocker::first(&answers, FIRST, settling, &none);
+        let Some(Blocker { text, transient: now }) = found(Settling::Nobody) else { panic!("{words}") };
         assert!(text.contains(words) && !now, "{words}: {text}");
         let id = answers[node].id.as_str();
         for settling in [Settling::Node(id), Settling::Everybody] {
-            assert_eq!(found(settling).map(|doubt| doubt.passes), Some(passes), "{words} {settling:?}");
+            assert_eq!(
+                found(settling).map(|blocker| blocker.transient),
+                Some(transient),
+                "{words} {settling:?}"
+            );
         }
         if node == 2 {
             assert_eq!(
-                found(Settling::Node(SECOND)).map(|doubt| doubt.passes),
+                found(Settling::Node(SECOND)).map(|blocker| blocker.transient),
                 Some(false),
                 "{words}: another one"
             );
@@ -146,22 +150,22 @@ fn what_stops_the_work() {
 
     let mut silent = cluster(0, |_| {});
     silent[2].status = Err("cannot be reached: connection refused".to_owned());
-    let found = doubt::first(&silent, FIRST, Settling::Everybody, &none);
-    assert!(
-        found.is_some_and(|doubt| !doubt.passes && doubt.text.contains("does not answer: cannot be reached"))
-    );
-    // Meant to be so, and so before the work began.
+    let found = blocker::first(&silent, FIRST, Settling::Everybody, &none);
+    assert!(found.is_some_and(
+        |blocker| !blocker.transient && blocker.text.contains("does not answer: cannot be reached")
+    ));
+    // A node that was unfit from the start does not block.
     let delayed = cluster(2, |status| status.unfit = Some("it is a delayed replica".to_owned()));
-    assert_eq!(doubt::first(&delayed, FIRST, Settling::Nobody, &doubt::unfit(&delayed)), None);
+    assert_eq!(blocker::first(&delayed, FIRST, Settling::Nobody, &blocker::unfit(&delayed)), None);
 }
 
 #[test]
-fn commits_must_not_wait_for_who_restarts() {
-    let of = |answers: &[Answer]| doubt::would_wait(answers, FIRST, THIRD);
+fn restart_must_not_stall_commits() {
+    let of = |answers: &[Answer]| blocker::would_wait(answers, FIRST, THIRD);
     assert_eq!(of(&cluster(0, |_| {})), None);
     let no_other = cluster(1, |status| status.mysql.semi_sync_replica = Some(false));
     assert!(of(&no_other).is_some_and(|why| why.contains("0 other replica(s) acknowledge them, 1 must")));
-    // Of two the primary goes on alone.
+    // With two data nodes, the primary continues alone.
     let mut pair = cluster(0, |status| status.members.retain(|member| member.id.as_str() != SECOND));
     pair.remove(1);
     assert_eq!(of(&pair), None);

@@ -1,4 +1,4 @@
-//! What stops rolling work. Pure: from what all agents say to a sentence.
+//! Finds the conditions in the nodes' statuses that block a rolling operation. Does no IO.
 
 use super::{Answer, leader};
 use std::collections::BTreeMap;
@@ -6,14 +6,14 @@ use xenon_api::{Code, MemberStatus, NodeStatus};
 use xenon_diagnosis::text;
 use xenon_election::Standing;
 
-/// Whose servers are on their way to what they should be.
+/// The servers that are still recovering from the last step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Settling<'a> {
-    /// Nobody's: nothing is under way.
+    /// No step is in progress.
     Nobody,
-    /// That of this node, which was restarted or changed.
+    /// This node's server was restarted or reconfigured.
     Node(&'a str),
-    /// All: there is another primary.
+    /// All servers, after a switchover.
     Everybody,
 }
 
@@ -27,15 +27,15 @@ impl Settling<'_> {
     }
 }
 
-/// Why nothing more may be begun.
+/// A reason not to start the next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Doubt {
+pub(super) struct Blocker {
     pub(super) text: String,
-    /// It may pass by itself, since something is under way.
-    pub(super) passes: bool,
+    /// The blocker may clear by itself, because a step is still taking effect.
+    pub(super) transient: bool,
 }
 
-/// Why nodes could not lead when the work began: those are as they are meant to be.
+/// The reason why each node could not lead at the start. These reasons count as intended and do not block.
 pub(super) type Unfit = BTreeMap<String, String>;
 
 /// Why each node may not lead.
@@ -45,37 +45,37 @@ pub(super) fn unfit(answers: &[Answer]) -> Unfit {
     known.collect()
 }
 
-/// The first thing that is not as it must be. `wanted`: who must lead.
-pub(super) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit: &Unfit) -> Option<Doubt> {
-    let firm = |text: String| Some(Doubt { text, passes: false });
+/// Returns the first blocker. `wanted` is the expected leader.
+pub(super) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit: &Unfit) -> Option<Blocker> {
+    let fatal = |text: String| Some(Blocker { text, transient: false });
     for answer in answers {
         if let Err(why) = &answer.status {
-            return firm(format!("{} does not answer: {why}", answer.id));
+            return fatal(format!("{} does not answer: {why}", answer.id));
         }
     }
-    let there = || answers.iter().filter_map(Answer::status);
-    let Some(primary) = there().find(|status| status.id.as_str() == wanted) else {
-        return firm(format!("{wanted} is no member any more"));
+    let statuses = || answers.iter().filter_map(Answer::status);
+    let Some(primary) = statuses().find(|status| status.id.as_str() == wanted) else {
+        return fatal(format!("{wanted} is no member any more"));
     };
     if primary.state != "LEADER" {
         let now = leader(answers).map_or("nobody", |status| status.id.as_str());
-        return firm(format!("{now} leads now, and not {wanted}: there was an election"));
+        return fatal(format!("{now} leads now, and not {wanted}: there was an election"));
     }
     let is_under_way = settling != Settling::Nobody;
     if !primary.mysql.alive || !primary.mysql.writable {
         let text = format!("{wanted} leads, and its server does not take writes");
-        return Some(Doubt { text, passes: is_under_way });
+        return Some(Blocker { text, transient: is_under_way });
     }
     if let Some(planned) = text::planned(primary) {
-        return firm(planned);
+        return fatal(planned);
     }
-    if let Some(pause) = there().find_map(|status| status.warning(Code::Paused)) {
-        return firm(pause.message);
+    if let Some(pause) = statuses().find_map(|status| status.warning(Code::Paused)) {
+        return fatal(pause.message);
     }
-    if let Some(degraded) = there().find_map(|status| status.warning(Code::Degraded)) {
-        return Some(Doubt { text: degraded.message, passes: is_under_way });
+    if let Some(degraded) = statuses().find_map(|status| status.warning(Code::Degraded)) {
+        return Some(Blocker { text: degraded.message, transient: is_under_way });
     }
-    there().find_map(|status| {
+    statuses().find_map(|status| {
         let member = primary.members.iter().find(|member| member.id == status.id);
         of_node(status, member, settling.is_about(status.id.as_str()), unfit)
     })
@@ -86,31 +86,31 @@ fn of_node(
     member: Option<&MemberStatus>,
     settles: bool,
     unfit: &Unfit,
-) -> Option<Doubt> {
+) -> Option<Blocker> {
     let id = status.id.as_str();
-    let firm = |text: &str| Some(Doubt { text: format!("{id} {text}"), passes: false });
-    let passing = |text: &str| Some(Doubt { text: format!("{id} {text}"), passes: settles });
-    let Some(member) = member else { return firm("is no longer a member") };
+    let fatal = |text: &str| Some(Blocker { text: format!("{id} {text}"), transient: false });
+    let passing = |text: &str| Some(Blocker { text: format!("{id} {text}"), transient: settles });
+    let Some(member) = member else { return fatal("is no longer a member") };
     if let Some(maintenance) = status.own_maintenance() {
-        return firm(&format!("is {maintenance}; to end it: xenoncli maintenance {id} --end"));
+        return fatal(&format!("is {maintenance}; to end it: xenoncli maintenance {id} --end"));
     }
     if member.witness {
         return None;
     }
     if let Some(repair) = &status.repair {
-        return firm(&format!("repairs its data: {repair}"));
+        return fatal(&format!("repairs its data: {repair}"));
     }
     if let Some(job) = status.job.as_ref().filter(|job| job.is_active()) {
-        return firm(&format!("is busy with a {}", job.kind.word()));
+        return fatal(&format!("is busy with a {}", job.kind.word()));
     }
     if status.gives.is_some() {
-        return firm("serves a copy of its data");
+        return fatal("serves a copy of its data");
     }
     if !status.errant.is_empty() || status.state == "INVALID" {
-        return firm("is INVALID: it has transactions that the primary lacks");
+        return fatal("is INVALID: it has transactions that the primary lacks");
     }
     if status.state == "STOPPED" {
-        return firm("takes no part in the cluster; run there: xenoncli raft enable");
+        return fatal("takes no part in the cluster; run there: xenoncli raft enable");
     }
     let mysql = &status.mysql;
     if !status.mysqld.running {
@@ -140,11 +140,11 @@ fn of_node(
     why.and_then(|why| passing(&format!("may not lead: {why}")))
 }
 
-/// Why commits would wait for an acknowledgement while this replica is down. Of two nodes with data the primary goes on
-/// alone (DEGRADED).
+/// Returns the reason if commits would stall while this replica is down. With only two data nodes, the primary
+/// continues alone (DEGRADED).
 pub(super) fn would_wait(answers: &[Answer], leader: &str, node: &str) -> Option<String> {
-    let there = || answers.iter().filter_map(Answer::status);
-    let primary = there().find(|status| status.id.as_str() == leader)?;
+    let statuses = || answers.iter().filter_map(Answer::status);
+    let primary = statuses().find(|status| status.id.as_str() == leader)?;
     let votes = |id: &str| {
         let member = primary.members.iter().find(|member| member.id.as_str() == id);
         member.is_some_and(|member| member.standing == Standing::Voter && !member.witness)
@@ -158,13 +158,13 @@ pub(super) fn would_wait(answers: &[Answer], leader: &str, node: &str) -> Option
         let follows = status.mysql.replication.as_ref().is_some_and(|replication| replication.io_running);
         id != leader && id != node && votes(id) && follows && status.mysql.semi_sync_replica != Some(false)
     };
-    let others = there().filter(acknowledges).count();
+    let others = statuses().filter(acknowledges).count();
     (others < wanted as usize).then(|| {
         format!("commits would wait while {node} is down: {others} other replica(s) acknowledge them, {wanted} must")
     })
 }
 
-/// One that is just starting has no reason yet.
+/// Appends the error, if any. A server that is just starting has none.
 fn because(what: &str, why: &str) -> String {
     if why.is_empty() { what.to_owned() } else { format!("{what}: {why}") }
 }
