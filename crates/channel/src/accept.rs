@@ -1,12 +1,12 @@
-//! Accepting connections, and refusing others.
+//! Accepts connections, runs their TLS handshakes and enforces the connection limits.
 
 use crate::error;
 use crate::handler::{Handler, Peer};
 use crate::identity::Identity;
 use crate::limits::Limits;
+use crate::log_throttle::LogThrottle;
 use crate::messages;
 use crate::names::Naming;
-use crate::quiet::Quiet;
 use crate::serve::{Shared, serve_link, serve_requests};
 use crate::server::ServerState;
 use crate::slots::Slots;
@@ -25,27 +25,27 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 /// After a failed accept (mostly: no file descriptors left) the next one would fail at once, too.
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A refused client gets this long to read the alert with the reason.
 const ALERT_GRACE: Duration = Duration::from_millis(500);
 
-/// What the accepting task and its connections share.
+/// State shared by the accepting task and its connections.
 pub(crate) struct Acceptor {
     identity: Mutex<Identity>,
-    /// Handshakes in progress, oldest first; each is ended through its bell to make room.
+    /// The cancellation signals of the handshakes in progress, oldest first.
     handshakes: Mutex<VecDeque<Weak<Notify>>>,
     slots: Arc<Slots>,
     shared: Arc<Shared>,
     log: Log,
 }
 
-/// One silence for each kind of message, so that one kind cannot hide another.
+/// One throttle per kind of message, so that one kind cannot hide another.
 #[derive(Debug, Default)]
 struct Log {
-    accept: Quiet,
-    full: Quiet,
-    untrusted: Quiet,
-    garbage: Quiet,
+    accept: LogThrottle,
+    full: LogThrottle,
+    untrusted: LogThrottle,
+    garbage: LogThrottle,
 }
 
 /// Accepts connections until `stopping` turns true, then lets requests in progress finish for a while.
@@ -66,7 +66,7 @@ pub(crate) async fn accept(
                     if let Some(left_out) = acceptor.log.accept.allow() {
                         tracing::warn!(%error, left_out, "cannot accept a connection");
                     }
-                    tokio::time::sleep(ACCEPT_RETRY).await;
+                    tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
                 }
             },
         }
@@ -103,7 +103,7 @@ impl Acceptor {
             shared: Arc::new(Shared {
                 bodies: Semaphore::new(bodies),
                 streams: Slots::new(limits.max_streams, limits.max_streams_per_peer),
-                refusals: Quiet::default(),
+                refusals: LogThrottle::default(),
                 limits,
                 handler,
             }),
@@ -124,22 +124,22 @@ impl Acceptor {
         }
     }
 
-    /// Counts a handshake in, until the bell is dropped. When there are too many, the oldest one goes: an honest one
-    /// takes milliseconds, so a non-member that opens connections and sends nothing pushes out only itself.
+    /// Registers a handshake until the returned signal is dropped. At the limit, the oldest handshake is cancelled. A
+    /// real one takes milliseconds, so a non-member that opens idle connections evicts only its own.
     fn admit(&self, addr: SocketAddr) -> Arc<Notify> {
-        let bell = Arc::new(Notify::new());
+        let cancel = Arc::new(Notify::new());
         let mut handshakes = self.handshakes.lock().unwrap_or_else(PoisonError::into_inner);
         handshakes.retain(|other| other.strong_count() > 0);
         let full = handshakes.len() >= self.shared.limits.max_handshakes;
         if full && let Some(oldest) = handshakes.pop_front().and_then(|oldest| oldest.upgrade()) {
             oldest.notify_one();
         }
-        handshakes.push_back(Arc::downgrade(&bell));
+        handshakes.push_back(Arc::downgrade(&cancel));
         drop(handshakes);
         if full {
-            self.say_full(addr, "too many connections without a certificate");
+            self.log_limit_reached(addr, "too many connections without a certificate");
         }
-        bell
+        cancel
     }
 
     fn begin(
@@ -149,25 +149,25 @@ impl Acceptor {
         addr: SocketAddr,
         mut stopping: watch::Receiver<bool>,
     ) {
-        let bell = self.admit(addr);
+        let cancel = self.admit(addr);
         let this = self.clone();
         connections.spawn(async move {
             let shaken = tokio::select! {
-                // In order, not by chance: what this crate does follows from what comes in.
+                // A fixed polling order keeps the behaviour deterministic.
                 biased;
                 shaken = timeout(this.shared.limits.handshake_timeout, this.handshake(stream, addr)) => shaken,
-                () = bell.notified() => return,
+                () = cancel.notified() => return,
                 _ = stopping.wait_for(|stop| *stop) => return,
             };
-            drop(bell);
+            drop(cancel);
             let Ok(shaken) = shaken else {
-                this.say_garbage(addr, "no TLS handshake in time");
+                this.log_garbage(addr, "no TLS handshake in time");
                 return;
             };
             let Some((stream, peer)) = shaken else { return };
             let _slot = match this.slots.take(peer.certificate()) {
                 Ok(slot) => slot,
-                Err(reason) => return this.say_full(addr, reason),
+                Err(reason) => return this.log_limit_reached(addr, reason),
             };
             if stream.get_ref().1.alpn_protocol() == Some(messages::ALPN) {
                 serve_link(stream, peer, &this.shared, stopping).await;
@@ -194,21 +194,21 @@ impl Acceptor {
                 Some((Box::new(stream), Peer::new(certificate, naming, addr)))
             }
             Err((error, stream)) => {
-                self.say_refused(addr, naming, &error);
+                self.log_refused(addr, naming, &error);
                 let_alert_through(stream).await;
                 None
             }
         }
     }
 
-    fn say_refused(&self, addr: SocketAddr, naming: Naming, error: &io::Error) {
+    fn log_refused(&self, addr: SocketAddr, naming: Naming, error: &io::Error) {
         let about_certificates = match error::tls_error(error) {
             Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented) => true,
             Some(rustls::Error::AlertReceived(alert)) => error::is_about_certificates(*alert),
             _ => false,
         };
         if !about_certificates {
-            self.say_garbage(addr, &error.to_string());
+            self.log_garbage(addr, &error.to_string());
             return;
         }
         let Some(left_out) = self.log.untrusted.allow() else { return };
@@ -219,13 +219,13 @@ impl Acceptor {
         tracing::warn!(%addr, %error, left_out, "refused a connection: the two sides do not trust each other; {hint}");
     }
 
-    fn say_garbage(&self, addr: SocketAddr, reason: &str) {
+    fn log_garbage(&self, addr: SocketAddr, reason: &str) {
         if let Some(left_out) = self.log.garbage.allow() {
             tracing::info!(%addr, reason, left_out, "dropped a connection that is no client of this port");
         }
     }
 
-    fn say_full(&self, addr: SocketAddr, reason: &str) {
+    fn log_limit_reached(&self, addr: SocketAddr, reason: &str) {
         if let Some(left_out) = self.log.full.allow() {
             tracing::warn!(%addr, reason, left_out, "closed a connection to stay within the limits");
         }

@@ -1,4 +1,4 @@
-//! The calling side.
+//! The client: sends requests to peers and opens streams, over pooled connections.
 
 use crate::error::{ChannelError, is_stale};
 use crate::frames::{Reader, STREAM_TYPE};
@@ -20,9 +20,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// A peer's text is cut to this length in errors.
-const LONGEST_REFUSAL_BYTES: usize = 4 << 10;
+const REFUSAL_BYTES_MAX: usize = 4 << 10;
 /// Beyond this many peers, those without an open connection are forgotten.
-const REMEMBERED_PEERS: usize = 256;
+const POOLS_MAX: usize = 256;
 
 /// Calls peers. Clones share their connections and are cheap.
 #[derive(Clone)]
@@ -52,11 +52,11 @@ impl Client {
     pub fn renew(&self, identity: Identity) {
         let mut state = self.state();
         state.identity = identity;
-        // Kept connections have shown the old certificate.
+        // Pooled connections use the old certificate.
         state.pools.clear();
     }
 
-    /// What this client was made with.
+    /// Returns the client's options.
     pub fn options(&self) -> &ClientOptions {
         &self.inner.options
     }
@@ -160,7 +160,7 @@ impl Client {
         if let Some(pool) = state.pools.get(peer) {
             return Ok(pool.clone());
         }
-        if state.pools.len() >= REMEMBERED_PEERS {
+        if state.pools.len() >= POOLS_MAX {
             state.pools.retain(|_, pool| Arc::strong_count(pool) > 1 || pool.has_idle());
         }
         let pool = Arc::new(Pool::new(peer, &state.identity, &self.inner.options)?);
@@ -199,18 +199,18 @@ impl Call<'_> {
             self.progress.enter(Stage::Answer);
             match kept.send(self.request()).await {
                 Ok(response) => return self.finish(kept, response).await,
-                Err(error) if is_stale(&error) => self.pool.forget_idle(),
+                Err(error) if is_stale(&error) => self.pool.close_idle(),
                 Err(error) => return Err(self.broken(&error)),
             }
         }
-        let (fresh, response) = self.ask_again().await?;
+        let (fresh, response) = self.send_on_new_connection().await?;
         self.finish(fresh, response).await
     }
 
     async fn open(&self, bounds: StreamBounds) -> Result<Inflow, ChannelError> {
         let slot = self.pool.streams.clone().acquire_owned().await;
         let slot = slot.map_err(|_| self.protocol("the client is closed"))?;
-        let (connection, response) = self.ask_again().await?;
+        let (connection, response) = self.send_on_new_connection().await?;
         if !response.status().is_success() {
             let refused = self.finish(connection, response).await;
             return Err(refused.err().unwrap_or_else(|| self.protocol("it refused without a reason")));
@@ -233,7 +233,7 @@ impl Call<'_> {
         })
     }
 
-    async fn ask_again(&self) -> Result<(Connection, Response<Incoming>), ChannelError> {
+    async fn send_on_new_connection(&self) -> Result<(Connection, Response<Incoming>), ChannelError> {
         let limit = self.pool.connect_timeout;
         let connected = timeout(limit, self.pool.connect(&self.progress)).await;
         let mut fresh = connected.map_err(|_| self.timed_out(limit))??;
@@ -262,7 +262,7 @@ impl Call<'_> {
         let status = response.status();
         let body = response.into_body();
         let limit = self.max_response_bytes;
-        // Asked before reading, so that an answer that says its size is not read in vain.
+        // Reject an oversized Content-Length before reading the body.
         if body.size_hint().lower() > limit as u64 {
             return Err(self.answer_too_large());
         }
@@ -279,15 +279,15 @@ impl Call<'_> {
         if status.is_success() {
             return Ok(body);
         }
-        let words = words(&body);
+        let error_text = error_text(&body);
         if status == StatusCode::PAYLOAD_TOO_LARGE {
-            return Err(too_large(&self.pool.endpoint, self.path, "request to", words));
+            return Err(too_large(&self.pool.endpoint, self.path, "request to", error_text));
         }
         Err(ChannelError::Refused {
             peer: self.pool.endpoint.clone(),
             path: self.path.to_owned(),
             status: status.as_u16(),
-            body: words,
+            body: error_text,
         })
     }
 
@@ -302,7 +302,7 @@ impl Call<'_> {
                 if stage == Stage::Answer {
                     // A host that vanished takes all its connections with it; the next call must find out at once
                     // whether it is back, not wait on another dead one.
-                    self.pool.forget_idle();
+                    self.pool.close_idle();
                 }
                 ChannelError::Timeout {
                     peer: self.pool.endpoint.clone(),
@@ -332,8 +332,8 @@ fn too_large(peer: &str, path: &str, what: &'static str, detail: String) -> Chan
     ChannelError::TooLarge { peer: peer.to_owned(), path: path.to_owned(), what, detail }
 }
 
-/// A peer's text for an error message, cut to a bearable length.
-fn words(body: &[u8]) -> String {
-    let cut = body.len().min(LONGEST_REFUSAL_BYTES);
+/// Truncates a response body for use in an error message.
+fn error_text(body: &[u8]) -> String {
+    let cut = body.len().min(REFUSAL_BYTES_MAX);
     String::from_utf8_lossy(body.get(..cut).unwrap_or_default()).into_owned()
 }

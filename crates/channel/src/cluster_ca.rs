@@ -18,7 +18,7 @@ const INFO: &[u8] = b"cluster certificate authority, ed25519 seed";
 const ED25519_PKCS8: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
-/// What one node needs: whom it trusts and what it shows.
+/// A node's trusted CA, certificate and private key.
 pub(crate) struct Issued {
     pub(crate) ca: CertificateDer<'static>,
     pub(crate) certificate: CertificateDer<'static>,
@@ -64,7 +64,7 @@ fn leaf_params(name: &str) -> Result<CertificateParams, IdentityError> {
     let mut params = CertificateParams::new(vec![names::encode(name)]).map_err(crypto)?;
     params.distinguished_name = subject("xenon node");
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    // One certificate both answers and calls.
+    // The same certificate serves as server and client certificate.
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     valid_at_any_time(&mut params);

@@ -1,4 +1,4 @@
-//! What can go wrong with a call, sorted by what its caller can do about it.
+//! Errors of a call, classified by how the caller can react.
 
 use crate::names::{self, Naming};
 use rustls::{AlertDescription, CertificateError};
@@ -17,7 +17,7 @@ pub enum ChannelError {
     Unreachable {
         /// The endpoint that was called.
         peer: String,
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
     /// No answer within the deadline. The request may have been handled, or may still be.
@@ -83,10 +83,10 @@ pub enum ChannelError {
         path: String,
         /// `request to`, `answer from` or `stream from`.
         what: &'static str,
-        /// The limit, or the peer's words about its own.
+        /// The local limit, or the peer's message about its own.
         detail: String,
     },
-    /// The connection ended before the stream did: what came of it is a part.
+    /// The connection closed in mid-stream, so the data is incomplete.
     #[error(
         "{path} of {peer} was cut off after {bytes} bytes: {reason}; check that xenon still runs there, and try again"
     )]
@@ -97,17 +97,17 @@ pub enum ChannelError {
         path: String,
         /// Bytes that came before.
         bytes: u64,
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
-    /// The sender gave up in the middle of a stream: what came of it is a part.
+    /// The sender aborted the stream, so the data is incomplete.
     #[error("{peer} could not send all of {path}: {reason}")]
     SourceFailed {
         /// The endpoint that was called.
         peer: String,
         /// The path that was called.
         path: String,
-        /// The sender's words.
+        /// The sender's error message.
         reason: String,
     },
     /// The two sides do not understand each other: no TLS, no HTTP, not the JSON that was expected.
@@ -139,7 +139,7 @@ impl ChannelError {
         }
     }
 
-    /// Sorts an error of the TCP or TLS layer.
+    /// Classifies an error of the TCP or TLS layer.
     pub(crate) fn from_io(peer: &str, naming: Naming, error: &io::Error) -> Self {
         let peer = peer.to_owned();
         match tls_error(error) {
@@ -148,7 +148,7 @@ impl ChannelError {
         }
     }
 
-    /// Sorts an error of the HTTP layer, which mostly wraps one of the layers below.
+    /// Classifies an HTTP error, which usually wraps a TCP or TLS error.
     pub(crate) fn from_http(peer: &str, naming: Naming, error: &hyper::Error) -> Self {
         if let Some(io) = io_error(error) {
             return Self::from_io(peer, naming, io);
@@ -187,7 +187,7 @@ impl ChannelError {
     }
 }
 
-/// The alerts by which a peer says that it does not like the certificate it was shown.
+/// Whether the alert means that the peer rejected this host's certificate.
 pub(crate) fn is_about_certificates(alert: AlertDescription) -> bool {
     use AlertDescription as A;
     matches!(

@@ -1,4 +1,4 @@
-//! When an operator's own certificate ends: read from its bytes, for doctor, which warns in time.
+//! Reads the expiry time of an operator's certificate, so that `xenoncli doctor` can warn ahead of it.
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -37,7 +37,7 @@ fn not_after(der: &[u8]) -> Option<i64> {
     time(tag, std::str::from_utf8(text).ok()?)
 }
 
-/// Tag, contents, and what follows.
+/// Splits a DER element into tag, contents and the remaining bytes.
 fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (tag, rest) = der.split_first()?;
     let (first, mut rest) = rest.split_first()?;

@@ -1,19 +1,19 @@
-//! The form of a stream on its way: pieces, and a last frame that says whether they were all.
+//! The wire format of a stream: data frames, followed by one final frame.
 //!
-//! HTTP's own end of a body proves nothing: it only says that the sender has stopped. The last frame is either an end
-//! mark with the length and the SHA-256 of all that went before, or the reason why there will be none.
+//! The end of an HTTP body shows only that the sender stopped. The final frame therefore holds either the length and
+//! SHA-256 of all data, or an error message.
 
 use hyper::body::Bytes;
 
 /// The media type of an answer that is a stream.
 pub(crate) const STREAM_TYPE: &str = "application/x-xenon-stream";
 
-/// Largest piece, in bytes: a TLS record. The runtime of an agent has one thread, which polls its sockets again after
-/// some dozens of pieces: with four times as much heartbeats waited four times as long.
+/// The largest data frame: one TLS record. The agent's single runtime thread polls its sockets only every few dozen
+/// frames, so heartbeat latency grows in proportion to this size.
 pub(crate) const MAX_PIECE_BYTES: usize = 16 << 10;
 /// Longest reason why a stream failed, in bytes.
 const MAX_REASON_BYTES: usize = 4 << 10;
-/// A kind, and the length of what follows.
+/// The frame type and the payload length.
 const HEAD_BYTES: usize = 5;
 const MARK_BYTES: usize = 8 + 32;
 
@@ -21,7 +21,7 @@ const PIECE: u8 = b'D';
 const END: u8 = b'E';
 const FAILED: u8 = b'F';
 
-/// What proves that a stream is whole.
+/// The length and checksum that prove a stream complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EndMark {
     /// Bytes of the stream.
@@ -30,12 +30,12 @@ pub struct EndMark {
     pub sha256: [u8; 32],
 }
 
-/// Some bytes of a stream, as they are sent.
+/// Encodes a data frame.
 pub(crate) fn piece(bytes: &[u8]) -> Bytes {
     frame(PIECE, bytes)
 }
 
-/// The last frame of a stream that is whole.
+/// Encodes the final frame of a complete stream.
 pub(crate) fn end(mark: &EndMark) -> Bytes {
     let mut payload = [0; MARK_BYTES];
     let (bytes, sha256) = payload.split_at_mut(8);
@@ -44,7 +44,7 @@ pub(crate) fn end(mark: &EndMark) -> Bytes {
     frame(END, &payload)
 }
 
-/// The last frame of a stream that will not be whole.
+/// Encodes the final frame of an aborted stream.
 pub(crate) fn failed(reason: &str) -> Bytes {
     let cut = reason.floor_char_boundary(MAX_REASON_BYTES);
     frame(FAILED, reason.get(..cut).unwrap_or_default().as_bytes())
@@ -64,15 +64,14 @@ fn frame(kind: u8, payload: &[u8]) -> Bytes {
 pub(crate) enum Read {
     /// Bytes of the stream.
     Piece(Bytes),
-    /// It says that it is whole.
+    /// The sender declares the stream complete.
     End(EndMark),
-    /// It says that it is not.
+    /// The sender aborted the stream.
     Failed(String),
-    /// More must come first.
-    Wanting,
+    NeedMore,
 }
 
-/// Takes a stream apart, however it was cut on its way; holds no more than it was given and less than a frame.
+/// An incremental frame decoder. Buffers only the last input and less than one frame.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
     held: Vec<u8>,
@@ -82,8 +81,8 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// What came next. Only after [`Read::Wanting`], so that nothing heaps up.
-    pub(crate) fn give(&mut self, bytes: Bytes) {
+    /// Adds input. Call only after [`Read::NeedMore`], to keep the buffer bounded.
+    pub(crate) fn feed(&mut self, bytes: Bytes) {
         if self.given.is_empty() {
             self.given = bytes;
             return;
@@ -93,12 +92,14 @@ impl Reader {
         self.given = Bytes::from(both);
     }
 
+    /// Decodes the next item.
+    ///
     /// # Errors
-    /// What came is no stream; the text says why.
+    /// The input is not a valid stream.
     pub(crate) fn read(&mut self) -> Result<Read, String> {
         if self.left == 0 {
             if !self.hold(HEAD_BYTES) {
-                return Ok(Read::Wanting);
+                return Ok(Read::NeedMore);
             }
             let (kind, length) = self.head();
             match kind {
@@ -109,7 +110,7 @@ impl Reader {
                 END if length == MARK_BYTES => return Ok(self.mark()),
                 FAILED if length <= MAX_REASON_BYTES => {
                     if !self.hold(HEAD_BYTES + length) {
-                        return Ok(Read::Wanting);
+                        return Ok(Read::NeedMore);
                     }
                     let reason = self.held.get(HEAD_BYTES..).unwrap_or_default();
                     return Ok(Read::Failed(String::from_utf8_lossy(reason).into_owned()));
@@ -122,7 +123,7 @@ impl Reader {
             }
         }
         if self.given.is_empty() {
-            return Ok(Read::Wanting);
+            return Ok(Read::NeedMore);
         }
         let piece = self.given.split_to(self.left.min(self.given.len()));
         self.left -= piece.len();
@@ -131,11 +132,11 @@ impl Reader {
 
     fn mark(&mut self) -> Read {
         if !self.hold(HEAD_BYTES + MARK_BYTES) {
-            return Read::Wanting;
+            return Read::NeedMore;
         }
         let payload = self.held.get(HEAD_BYTES..).unwrap_or_default();
         let (bytes, sha256) = payload.split_at(payload.len().min(8));
-        // Both lengths were seen to by `hold`.
+        // `hold` has checked both lengths.
         let bytes = bytes.try_into().map_or(0, u64::from_be_bytes);
         let sha256 = sha256.try_into().unwrap_or([0; 32]);
         Read::End(EndMark { bytes, sha256 })
@@ -165,32 +166,32 @@ mod tests {
         let mut reader = Reader::default();
         let mut got = Vec::new();
         for some in sent.chunks(cut) {
-            reader.give(Bytes::copy_from_slice(some));
+            reader.feed(Bytes::copy_from_slice(some));
             loop {
                 match reader.read()? {
                     Read::Piece(piece) => got.extend_from_slice(&piece),
-                    Read::Wanting => break,
+                    Read::NeedMore => break,
                     last => return Ok((got, last)),
                 }
             }
         }
-        Ok((got, Read::Wanting))
+        Ok((got, Read::NeedMore))
     }
 
     #[test]
-    fn it_reads_what_was_written_however_it_is_cut() {
+    fn round_trips_with_any_chunk_size() {
         let mark = EndMark { bytes: 7, sha256: [9; 32] };
         let sent = [piece(b"abcd"), piece(b"efg"), end(&mark)].concat();
         for cut in 1..=sent.len() {
             let (got, last) = read_all(&sent, cut).unwrap();
             assert_eq!((got.as_slice(), last), (&b"abcdefg"[..], Read::End(mark.clone())), "cut at {cut}");
             let (_, last) = read_all(&sent[..sent.len() - 1], cut).unwrap();
-            assert_eq!(last, Read::Wanting, "without its last byte it has no end (cut at {cut})");
+            assert_eq!(last, Read::NeedMore, "without its last byte it has no end (cut at {cut})");
         }
     }
 
     #[test]
-    fn a_failure_is_told_and_cut_to_a_bearable_length() {
+    fn failure_reason_is_truncated() {
         let (_, last) = read_all(&failed("the disk is gone"), 3).unwrap();
         assert_eq!(last, Read::Failed("the disk is gone".to_owned()));
         let Read::Failed(reason) = read_all(&failed(&"ä".repeat(9000)), 4096).unwrap().1 else {
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_stream_is_refused() {
+    fn rejects_invalid_frames() {
         let too_long = u32::try_from(MAX_PIECE_BYTES + 1).unwrap().to_be_bytes();
         for garbage in [
             b"HTTP/1.1 200 OK".to_vec(),

@@ -1,4 +1,4 @@
-//! What a server hands to its owner, and what it gets back.
+//! The request handler interface: requests, responses and the authenticated peer.
 
 use crate::names::{self, CLI_NAME, Naming};
 use crate::outflow::StreamedAnswer;
@@ -41,7 +41,7 @@ where
 /// One request.
 #[derive(Debug, Clone)]
 pub struct Incoming {
-    /// Who sent it.
+    /// The sender.
     pub peer: Peer,
     /// The path, without a query: `/raft/vote`.
     pub path: String,
@@ -49,10 +49,10 @@ pub struct Incoming {
     pub body: Bytes,
 }
 
-/// What answers a request.
+/// A handler's response.
 #[derive(Debug)]
 pub enum Answer {
-    /// All of it.
+    /// A fully buffered response.
     Whole(Outgoing),
     /// Bytes of unknown length, for a caller that used [`crate::Client::open`].
     Stream(StreamedAnswer),
@@ -89,7 +89,7 @@ impl Outgoing {
         }
     }
 
-    /// Any status with a sentence.
+    /// Builds a plain-text response.
     pub fn text(status: u16, sentence: impl Into<String>) -> Self {
         Self { status, body: sentence.into().into_bytes() }
     }
@@ -101,7 +101,7 @@ pub struct Peer {
     certificate: Arc<CertificateDer<'static>>,
     naming: Naming,
     addr: SocketAddr,
-    /// A name that the certificate was found to have: every message asks for it.
+    /// Caches a verified name, because every message checks it.
     known_as: Arc<OnceLock<String>>,
 }
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Both ends say it, so that a connection meant for another service of a shared CA ends in the handshake.
+/// Both ends send this protocol ID, so a connection meant for another service of a shared CA fails in the handshake.
 const ALPN: &[u8] = b"http/1.1";
 /// 2026-01-01: inside the window of every certificate made from a secret.
 const FIXED_TIME_UNIX_S: u64 = 1_767_225_600;
@@ -111,7 +111,7 @@ impl Identity {
             .map_err(crypto)?;
         client.alpn_protocols = vec![ALPN.to_vec()];
         client.resumption = Resumption::disabled();
-        // An older agent chooses the second.
+        // Offer both protocols. An older agent selects HTTP.
         let mut link = client.clone();
         link.alpn_protocols.clone_from(&server.alpn_protocols);
 
@@ -157,7 +157,7 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// Given to every configuration by hand: a default of the whole process may be set by, or missing for, another crate.
+/// Returns the provider to pass explicitly, because the process-wide default depends on other crates.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
@@ -183,7 +183,7 @@ impl TimeProvider for FixedTime {
     }
 }
 
-/// Why there is no identity. Everything here is found at start, and for the operator to fix.
+/// An error in creating an identity. These occur at startup, and the operator must fix them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// The shared secret has no bytes.
@@ -200,11 +200,11 @@ pub enum IdentityError {
     File {
         /// What the file is for: `CA file`, `certificate file`, `key file`.
         role: &'static str,
-        /// Which file.
+        /// The file's path.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The error message.
         problem: String,
-        /// What to try.
+        /// A suggested remedy.
         hint: String,
     },
     /// Others may read or write the private key.
@@ -213,7 +213,7 @@ pub enum IdentityError {
         path.display(), path.display()
     )]
     KeyExposed {
-        /// Which file.
+        /// The file's path.
         path: PathBuf,
         /// Its permission bits.
         mode: u32,
@@ -221,7 +221,7 @@ pub enum IdentityError {
     /// The cryptographic library refused; not expected with valid input.
     #[error("the TLS library refused this identity: {reason}; please report this")]
     Crypto {
-        /// Its words.
+        /// The library's error message.
         reason: String,
     },
 }

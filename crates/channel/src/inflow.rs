@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-/// What a caller takes of a stream at most.
+/// The receiver's limits for a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamBounds {
     /// Bytes in all; a stream that is longer ends in [`ChannelError::TooLarge`].
@@ -22,10 +22,9 @@ pub struct StreamBounds {
     pub idle: Duration,
 }
 
-/// A stream that is being received. Dropping it closes its connection, and the sender learns that it is not wanted.
+/// A stream that is being received. Dropping it closes the connection, which notifies the sender.
 ///
-/// It has a connection of its own, so that no call or message waits behind it, and what is not read is not sent:
-/// the network's own back-pressure reaches the source.
+/// Each stream has its own connection, so it delays no call or message, and TCP back-pressure reaches the source.
 pub struct Inflow {
     pub(crate) peer: String,
     pub(crate) path: String,
@@ -41,13 +40,13 @@ pub struct Inflow {
 }
 
 impl Inflow {
-    /// The next bytes, or `None` at the end of a stream that is whole: its length and SHA-256 are the sender's.
+    /// Returns the next bytes, or `None` once the stream has ended with the sender's length and SHA-256.
     ///
-    /// Nothing that was read is worth anything before the `None`. May be dropped while it waits and called again.
+    /// The data is unverified until then. This method is cancel safe.
     ///
     /// # Errors
-    /// [`ChannelError::CutOff`] when the connection ended before the stream did, [`ChannelError::SourceFailed`] when
-    /// the sender says why it will never be whole, and the others as their texts say. There is nothing after an error.
+    /// [`ChannelError::CutOff`] if the connection closed early, [`ChannelError::SourceFailed`] if the sender aborted,
+    /// or a timeout, size or protocol error. Every error ends the stream.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ChannelError> {
         if self.end.is_some() {
             return Ok(None);
@@ -60,7 +59,7 @@ impl Inflow {
                         return Err(self.too_large());
                     }
                     self.hash.update(&piece);
-                    // A fast sender must not keep this task busy for ever: others have their heartbeats to read.
+                    // Yield, so that a fast sender cannot starve the tasks that read heartbeats.
                     tokio::task::consume_budget().await;
                     return Ok(Some(piece));
                 }
@@ -79,7 +78,7 @@ impl Inflow {
                     let (peer, path) = (self.peer.clone(), self.path.clone());
                     return Err(ChannelError::SourceFailed { peer, path, reason });
                 }
-                Read::Wanting => self.receive().await?,
+                Read::NeedMore => self.receive().await?,
             }
         }
     }
@@ -109,9 +108,9 @@ impl Inflow {
     async fn receive(&mut self) -> Result<(), ChannelError> {
         match timeout(self.bounds.idle, self.body.frame()).await {
             Ok(Some(Ok(frame))) => {
-                // Trailers, which nobody sends, are none of ours.
+                // Ignore HTTP trailers.
                 if let Ok(bytes) = frame.into_data() {
-                    self.reader.give(bytes);
+                    self.reader.feed(bytes);
                 }
                 Ok(())
             }

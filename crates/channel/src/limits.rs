@@ -6,8 +6,8 @@ use tokio::time::Instant;
 /// The clock cannot count further than this, and no process lives as long.
 const FOREVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-/// The end of a wait that begins at `start`; a wait that the clock cannot express is a very long one.
-pub(crate) fn end_of(start: Instant, wait: Duration) -> Instant {
+/// Returns `start + wait`, capped to avoid overflow.
+pub(crate) fn deadline_after(start: Instant, wait: Duration) -> Instant {
     start.checked_add(wait.min(FOREVER)).unwrap_or(start)
 }
 
@@ -16,8 +16,8 @@ pub(crate) fn end_of(start: Instant, wait: Duration) -> Instant {
 pub struct Limits {
     /// Largest body of a request, in bytes; more is answered with 413.
     pub max_body_bytes: usize,
-    /// All bodies but small ones that are held at once, in bytes; a request beyond is answered with 503. A body counts
-    /// from when its length is known, whether or not it comes.
+    /// The total bytes of large bodies held at once; further requests get 503. A body counts as soon as its length is
+    /// known, even if it never arrives.
     pub max_bodies_bytes: usize,
     /// Bodies up to this size, in bytes, are small: bounded by [`Limits::max_connections`] only. Otherwise a peer that
     /// announces large ones and sends nothing would block all heartbeats.
@@ -26,12 +26,12 @@ pub struct Limits {
     pub max_head_bytes: usize,
     /// Connections with a verified certificate at once; one more is closed after its handshake.
     pub max_connections: usize,
-    /// And so many of them with the same certificate: one peer gone mad leaves room for the others.
+    /// Connections per certificate, so that one faulty peer cannot lock out the others.
     pub max_connections_per_peer: usize,
     /// Streams at once, each on a connection of its own; one more is answered with 503. Far below
     /// [`Limits::max_connections`], so that they leave room for heartbeats.
     pub max_streams: usize,
-    /// And so many of them to owners of the same certificate.
+    /// Concurrent streams per certificate.
     pub max_streams_per_peer: usize,
     /// Connections that have not shown a certificate yet; for one more, the oldest of them is closed.
     pub max_handshakes: usize,
@@ -45,8 +45,8 @@ pub struct Limits {
     pub handler_timeout: Duration,
     /// From the handler's answer to its last byte having been taken by the network.
     pub response_timeout: Duration,
-    /// How long the network may take nothing of a stream: a slow reader is waited for, a silent one is not. Some
-    /// megabytes wait in the sockets' buffers, so that a very slow one looks silent now and then.
+    /// How long the socket of a stream may accept no data. Socket buffers hold several megabytes, so a very slow reader
+    /// can appear stalled.
     pub stream_stall_timeout: Duration,
     /// How long the source of a stream may be silent.
     pub stream_source_timeout: Duration,

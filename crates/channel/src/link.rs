@@ -1,8 +1,8 @@
-//! Messages to one peer, one after the other, without waiting for what becomes of them.
+//! Ordered one-way messages to a peer. The sender does not wait for delivery.
 
 use crate::client::Client;
 use crate::error::ChannelError;
-use crate::limits::end_of;
+use crate::limits::deadline_after;
 use crate::messages::{self, CONFIRM};
 use crate::pool::{Pool, Progress, Tls};
 use hyper::body::Bytes;
@@ -59,7 +59,7 @@ impl Link {
             queue: Mutex::default(),
             wake: Notify::new(),
         });
-        let task = tokio::spawn(Sender { shared: shared.clone(), open: None, is_older: false }.run());
+        let task = tokio::spawn(Sender { shared: shared.clone(), open: None, is_http_only: false }.run());
         Self { shared, task: task.abort_handle() }
     }
 
@@ -69,7 +69,7 @@ impl Link {
         if body.len() > client.options().max_request_bytes {
             return tracing::warn!(peer, bytes = body.len(), "a message is too large to be sent");
         }
-        let until = end_of(Instant::now(), *deadline);
+        let until = deadline_after(Instant::now(), *deadline);
         self.shared.queue().push_back(Message { until, body, was_sent: false });
         self.shared.keep_newest(&mut self.shared.queue());
         self.shared.wake.notify_one();
@@ -108,15 +108,14 @@ impl Shared {
 
 struct Sender {
     shared: Arc<Shared>,
-    open: Option<Open>,
-    /// The peer of the last connection takes messages only as calls.
-    is_older: bool,
+    open: Option<LinkConnection>,
+    /// The peer is an older agent that accepts messages only as HTTP calls.
+    is_http_only: bool,
 }
 
-/// A connection that takes messages.
-struct Open {
+struct LinkConnection {
     stream: Box<Tls>,
-    /// Another pool has a renewed certificate.
+    /// The pool at connection time. Certificate renewal replaces the client's pool.
     pool: Arc<Pool>,
     /// When a confirmation was last asked for, and whether it has come.
     asked: Option<(Instant, bool)>,
@@ -143,14 +142,14 @@ impl Sender {
         let shared = self.shared.clone();
         let pool = shared.client.pool(&shared.peer);
         let pool = pool.inspect_err(|_| shared.queue().clear())?;
-        if let Some(why) = self.open.as_ref().and_then(|open| open.why_unfit(&pool, shared.deadline)) {
+        if let Some(why) = self.open.as_ref().and_then(|open| open.close_reason(&pool, shared.deadline)) {
             self.close(why);
         }
         let Some(message) = shared.queue().pop_front() else { return Ok(()) };
-        if self.open.is_none() && !(self.is_older && pool.has_idle()) {
+        if self.open.is_none() && !(self.is_http_only && pool.has_idle()) {
             // On the heap: the states of connecting and TLS are large.
-            self.open = Box::pin(Open::connect(pool, &shared.path, message.until)).await?;
-            self.is_older = self.open.is_none();
+            self.open = Box::pin(LinkConnection::connect(pool, &shared.path, message.until)).await?;
+            self.is_http_only = self.open.is_none();
         }
         let Some(open) = &mut self.open else {
             let left = message.until.saturating_duration_since(Instant::now());
@@ -174,8 +173,8 @@ impl Sender {
     }
 }
 
-/// Takes the next confirmation in; an error is the end of the connection.
-async fn confirmation(open: Option<&mut Open>) -> io::Result<()> {
+/// Reads the next confirmation. An error ends the connection.
+async fn confirmation(open: Option<&mut LinkConnection>) -> io::Result<()> {
     let Some(open) = open else { return std::future::pending().await };
     open.stream.read_u8().await?;
     let Some((_, has_come @ false)) = &mut open.asked else {
@@ -186,13 +185,13 @@ async fn confirmation(open: Option<&mut Open>) -> io::Result<()> {
     Ok(())
 }
 
-impl Open {
-    /// `None`: the peer is older, and the connection is kept for calls.
+impl LinkConnection {
+    /// Returns `None` if the peer supports only HTTP. The connection then goes to the pool.
     async fn connect(pool: Arc<Pool>, path: &str, until: Instant) -> Result<Option<Self>, ChannelError> {
         let work = async {
-            let mut stream = pool.shake_hands(&pool.tls_for_links, &Progress::new()).await?;
+            let mut stream = pool.connect_tls(&pool.tls_for_links, &Progress::new()).await?;
             if stream.get_ref().1.alpn_protocol() != Some(messages::ALPN) {
-                pool.keep(pool.speak_http(stream).await?);
+                pool.keep(pool.start_http(stream).await?);
                 return Ok(None);
             }
             let written = stream.write_all(&messages::frame(path.as_bytes())).await;
@@ -205,11 +204,11 @@ impl Open {
         Ok(stream.map(|stream| Self { stream, pool, asked: None, unconfirmed: Default::default() }))
     }
 
-    fn why_unfit(&self, pool: &Arc<Pool>, deadline: Duration) -> Option<&'static str> {
+    fn close_reason(&self, pool: &Arc<Pool>, deadline: Duration) -> Option<&'static str> {
         if !Arc::ptr_eq(&self.pool, pool) {
             return Some("this node's certificate is renewed");
         }
-        // Not left to TCP: a peer that hangs acknowledges, and so does a proxy before one that is gone.
+        // TCP cannot detect this: a hung peer still acknowledges, as does a proxy in front of a dead one.
         let is_overdue = self.asked.is_some_and(|(at, has_come)| !has_come && at.elapsed() >= deadline);
         is_overdue.then_some("the peer does not confirm")
     }
@@ -221,7 +220,7 @@ impl Open {
             later.push_back(Message { was_sent: true, ..message });
             shared.keep_newest(later);
         }
-        // Not with each: a confirmation costs both sides as much as a message.
+        // Confirm in batches, because a confirmation costs both sides as much as a message.
         if self.asked.is_none_or(|(at, has_come)| has_come && at.elapsed() >= shared.deadline / 2) {
             bytes.extend(CONFIRM.to_be_bytes());
             self.asked = Some((Instant::now(), false));

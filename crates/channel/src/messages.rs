@@ -1,7 +1,7 @@
-//! A connection of a [`crate::Link`]: its bytes, and the side that receives them.
+//! The wire format and the receiving side of a [`crate::Link`].
 //!
-//! The TLS handshake chooses it by [`ALPN`]. Each frame is four bytes of length, the highest first, and as many bytes. The first
-//! frame is the path and each later one a message to it. Nothing comes back but one byte for each [`CONFIRM`].
+//! The TLS handshake selects this protocol by [`ALPN`]. Each frame is a big-endian 32-bit length and a payload. The
+//! first frame is the path, and later ones are messages. The receiver sends only one byte for each [`CONFIRM`].
 
 use crate::handler::{Answer, Incoming, Outgoing, Peer};
 use crate::phase::{Phase, PhaseClock};
@@ -55,7 +55,8 @@ where
     }
 }
 
-/// What is wrong with the message itself is wrong with the next one too, and keeps its sender out of the cluster.
+/// Logs a refusal. An invalid message gets a warning, because the fault will recur and keep the sender out of the
+/// cluster.
 fn log_refusal(answer: &Outgoing, peer: &Peer, shared: &Shared) {
     let why = || String::from_utf8_lossy(&answer.body);
     if answer.status >= 500 {
@@ -77,7 +78,7 @@ async fn read<'a>(
         return Err(io::Error::other(format!("a frame has {length} bytes; this node takes {limit}")));
     }
     let bodies =
-        shared.room_for(length).ok_or_else(|| io::Error::other("too many large requests at once"))?;
+        shared.reserve_body(length).ok_or_else(|| io::Error::other("too many large requests at once"))?;
     let mut bytes = vec![0; length as usize];
     io.read_exact(&mut bytes).await?;
     Ok((bytes, bodies))

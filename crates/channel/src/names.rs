@@ -16,7 +16,7 @@ const SUFFIX: &str = ".xenon.internal";
 /// Even, so that no byte is split between two labels; with the `n-` of the first one under the limit of 63.
 const LABEL_HEX: usize = 60;
 /// More bytes than this would not fit into the 253 characters of a DNS name.
-const LONGEST_SPELLED_OUT: usize = 112;
+const UNHASHED_BYTES_MAX: usize = 112;
 
 /// Which names the certificates of this cluster carry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl Naming {
 
 /// The DNS name that stands for `endpoint` in a certificate.
 pub(crate) fn encode(endpoint: &str) -> String {
-    if endpoint.len() > LONGEST_SPELLED_OUT {
+    if endpoint.len() > UNHASHED_BYTES_MAX {
         return format!("h-{}{SUFFIX}", labels(&Sha256::digest(endpoint.as_bytes())));
     }
     format!("n-{}{SUFFIX}", labels(endpoint.as_bytes()))
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_survives_the_way_there_and_back() {
+    fn endpoint_encoding_round_trips() {
         for endpoint in ["127.0.1.1:8801", "[::1]:1", "cli", &"h".repeat(112)] {
             let name = encode(endpoint);
             assert!(ServerName::try_from(name.clone()).is_ok(), "{name}");

@@ -11,14 +11,14 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
-/// Pieces that wait for the network; a writer that is faster waits with the next one.
-const PIECES_AHEAD: usize = 8;
+/// The queue capacity. A writer that outpaces the network waits.
+const QUEUED_PIECES_MAX: usize = 8;
 
 /// A stream to be sent as the answer to a request, and its writer.
 ///
 /// The answer goes to the caller at once; what is written follows as the network takes it.
 pub fn stream() -> (Outflow, StreamedAnswer) {
-    let (pieces, waiting) = mpsc::channel(PIECES_AHEAD);
+    let (pieces, waiting) = mpsc::channel(QUEUED_PIECES_MAX);
     (Outflow { pieces, hash: Sha256::new(), bytes: 0 }, StreamedAnswer { waiting })
 }
 
@@ -56,26 +56,26 @@ impl Outflow {
     pub async fn send(&mut self, mut bytes: Bytes) -> Result<(), HungUp> {
         while !bytes.is_empty() {
             let piece = bytes.split_to(bytes.len().min(MAX_PIECE_BYTES));
-            let room = self.pieces.reserve().await.map_err(|_| HungUp)?;
+            let permit = self.pieces.reserve().await.map_err(|_| HungUp)?;
             self.hash.update(&piece);
             self.bytes += piece.len() as u64;
-            room.send(Piece::Bytes(piece));
+            permit.send(Piece::Bytes(piece));
         }
         Ok(())
     }
 
-    /// Ends the stream: it is whole.
+    /// Marks the stream as complete.
     ///
     /// # Errors
-    /// There is nobody left to send to.
+    /// The caller has disconnected.
     pub async fn finish(self) -> Result<(), HungUp> {
         let mark = EndMark { bytes: self.bytes, sha256: self.hash.finalize().into() };
         self.pieces.send(Piece::End(mark)).await.map_err(|_| HungUp)
     }
 
-    /// Ends the stream: it is not whole, for this reason.
+    /// Aborts the stream with an error message.
     pub async fn fail(self, reason: impl Into<String>) {
-        // Whoever has hung up knows already.
+        // A disconnected caller needs no notice.
         let _ = self.pieces.send(Piece::Failed(reason.into())).await;
     }
 
@@ -97,21 +97,21 @@ impl fmt::Debug for Outflow {
 }
 
 /// The body of a streamed answer.
-pub(crate) struct Flowing {
+pub(crate) struct StreamBody {
     waiting: mpsc::Receiver<Piece>,
     clock: PhaseClock,
     ended: bool,
-    breathe: bool,
+    should_yield: bool,
     _slot: Slot,
 }
 
-impl Flowing {
+impl StreamBody {
     pub(crate) fn new(answer: StreamedAnswer, clock: PhaseClock, slot: Slot) -> Self {
-        Self { waiting: answer.waiting, clock, ended: false, breathe: false, _slot: slot }
+        Self { waiting: answer.waiting, clock, ended: false, should_yield: false, _slot: slot }
     }
 }
 
-impl Body for Flowing {
+impl Body for StreamBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -120,19 +120,19 @@ impl Body for Flowing {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         if self.ended {
-            // From here on it is an answer like any other: its last bytes have to leave in time.
+            // The normal response timeout applies to the remaining bytes.
             self.clock.enter(Phase::Responding);
             return Poll::Ready(None);
         }
-        if std::mem::take(&mut self.breathe) {
-            // A fast source and a fast network would keep this task busy for ever; heartbeats have theirs.
+        if std::mem::take(&mut self.should_yield) {
+            // Yield, so that a fast stream cannot starve the heartbeat tasks.
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
         let piece = ready!(self.waiting.poll_recv(cx));
         let frame = match piece {
             Some(Piece::Bytes(bytes)) => {
-                self.breathe = true;
+                self.should_yield = true;
                 return Poll::Ready(Some(Ok(Frame::data(frames::piece(&bytes)))));
             }
             Some(Piece::End(mark)) => frames::end(&mark),

@@ -21,7 +21,7 @@ const CERT: &str = "certificate file";
 const KEY: &str = "key file";
 
 /// A chain of certificates has a few kilobytes; more is a mistaken path, such as a device or a log.
-const LONGEST_FILE_BYTES: u64 = 1 << 20;
+const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The permission bits that let users outside owner and group read or write.
 const OTHERS: u32 = 0o006;
 
@@ -65,7 +65,7 @@ fn certificates(role: &'static str, path: &Path) -> Result<Vec<CertificateDer<'s
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, IdentityError> {
     let opened = open(KEY, path)?;
-    // Asked of the open file, not of the path, so that what was checked is what is read.
+    // Check the open file, because the path could be replaced before the read.
     let metadata = opened.metadata().map_err(|error| file(KEY, path, error, "check the path"))?;
     let mode = metadata.permissions().mode() & 0o7777;
     if mode & OTHERS != 0 {
@@ -85,16 +85,16 @@ fn open(role: &'static str, path: &Path) -> Result<File, IdentityError> {
 fn contents(role: &'static str, path: &Path, opened: File) -> Result<Vec<u8>, IdentityError> {
     let mut bytes = Vec::new();
     opened
-        .take(LONGEST_FILE_BYTES + 1)
+        .take(FILE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| file(role, path, error, "check that it is a plain file"))?;
-    if bytes.len() as u64 > LONGEST_FILE_BYTES {
+    if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(file(role, path, "it is larger than 1 MiB", "give a PEM file"));
     }
     Ok(bytes)
 }
 
-/// Asks now what every peer will ask in the handshake: a wrong certificate is found at start, not in a failover.
+/// Verifies the certificate as peers will, so that a mistake shows at startup instead of during a failover.
 fn check_accepted(
     roots: &RootCertStore,
     chain: &[CertificateDer<'static>],

@@ -1,9 +1,9 @@
-//! Where a server's connection stands, and until when it may stand there.
+//! Tracks the phase of a server connection and the deadline of that phase.
 //!
-//! One alarm a connection, armed again only when a nearer deadline appears: an idle connection costs no wake-ups, and
-//! a client that sends a byte now and then cannot stretch a request beyond its limit.
+//! Each connection has one timer, which is reset only for an earlier deadline. An idle connection causes no wake-ups,
+//! and a client that trickles bytes cannot extend a request beyond its limit.
 
-use crate::limits::{Limits, end_of};
+use crate::limits::{Limits, deadline_after};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -45,7 +45,7 @@ impl Phase {
     }
 }
 
-/// The phase of one connection and when it began; shared by the parts that see its ends.
+/// The phase of a connection and its start time, shared by the socket wrapper and the request code.
 #[derive(Debug, Clone)]
 pub(crate) struct PhaseClock {
     state: Arc<Mutex<(Phase, Instant)>>,
@@ -63,7 +63,7 @@ impl PhaseClock {
     /// When the present phase has lasted too long.
     pub(crate) fn deadline(&self, limits: &Limits) -> Instant {
         let (phase, since) = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        end_of(since, phase.limit(limits))
+        deadline_after(since, phase.limit(limits))
     }
 
     pub(crate) fn enter(&self, next: Phase) {
@@ -76,7 +76,7 @@ impl PhaseClock {
         *state = (next, since);
     }
 
-    /// The network took some bytes, or none: of a stream, only the time in which it takes none is limited.
+    /// Records the result of a write. A stream has a stall timeout but no overall deadline.
     fn wrote(&self, polled: &Poll<io::Result<usize>>) {
         match (polled, self.phase()) {
             (Poll::Ready(Ok(_)), Phase::Streaming | Phase::Stalled) => self.enter(Phase::Streaming),
@@ -93,12 +93,12 @@ impl PhaseClock {
 }
 
 /// A stream that sets its clock when a request begins to arrive and when an answer has left.
-pub(crate) struct Observed<IO> {
+pub(crate) struct PhaseTrackingIo<IO> {
     pub(crate) io: IO,
     pub(crate) clock: PhaseClock,
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for Observed<IO> {
+impl<IO: AsyncRead + Unpin> AsyncRead for PhaseTrackingIo<IO> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -113,7 +113,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for Observed<IO> {
     }
 }
 
-impl<IO: AsyncWrite + Unpin> AsyncWrite for Observed<IO> {
+impl<IO: AsyncWrite + Unpin> AsyncWrite for PhaseTrackingIo<IO> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.io).poll_write(cx, buf);
         self.clock.wrote(&polled);
@@ -128,7 +128,7 @@ impl<IO: AsyncWrite + Unpin> AsyncWrite for Observed<IO> {
         if let Poll::Ready(Ok(())) = polled {
             // An answer is queued as a whole before it is flushed, so the first flush after it is its end.
             self.clock.enter_from(Phase::Responding, Phase::Idle);
-            // What the source gave has left: from here on it is waited for, and not the network.
+            // All data is flushed, so the stream now waits for its source.
             self.clock.enter_from(Phase::Stalled, Phase::Streaming);
         }
         polled

@@ -2,7 +2,7 @@
 
 use crate::error::ChannelError;
 use crate::identity::Identity;
-use crate::limits::{ClientOptions, end_of};
+use crate::limits::{ClientOptions, deadline_after};
 use crate::names::{self, Naming};
 use crate::resolve::Resolver;
 use crate::sockets::{self, TcpStream};
@@ -27,7 +27,7 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 
 pub(crate) type Tls = tokio_rustls::client::TlsStream<TcpStream>;
 
-/// One peer: how to reach it, how to know it, and the connections kept to it.
+/// The resolver, TLS settings and idle connections for one peer.
 pub(crate) struct Pool {
     pub(crate) endpoint: String,
     pub(crate) naming: Naming,
@@ -93,8 +93,8 @@ impl Pool {
         }
     }
 
-    /// Closes all kept connections: what made one of them fail has most likely befallen the others too.
-    pub(crate) fn forget_idle(&self) {
+    /// Closes all idle connections. If one has failed, the others are probably dead too.
+    pub(crate) fn close_idle(&self) {
         self.lock_idle().clear();
     }
 
@@ -108,10 +108,10 @@ impl Pool {
 
     /// A new connection to the peer, whose certificate names it; the caller bounds its time.
     pub(crate) async fn connect(&self, progress: &Progress) -> Result<Connection, ChannelError> {
-        self.speak_http(self.shake_hands(&self.tls, progress).await?).await
+        self.start_http(self.connect_tls(&self.tls, progress).await?).await
     }
 
-    pub(crate) async fn shake_hands(
+    pub(crate) async fn connect_tls(
         &self,
         tls: &TlsConnector,
         progress: &Progress,
@@ -126,13 +126,13 @@ impl Pool {
         tls.connect(self.name.clone(), stream).await.map_err(broken)
     }
 
-    pub(crate) async fn speak_http(&self, stream: Tls) -> Result<Connection, ChannelError> {
+    pub(crate) async fn start_http(&self, stream: Tls) -> Result<Connection, ChannelError> {
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_HEAD_BYTES)
             .handshake(TokioIo::new(stream))
             .await
             .map_err(|error| ChannelError::from_http(&self.endpoint, self.naming, &error))?;
-        // Its errors reach the call in progress; without one, the sender knows that it is closed.
+        // Connection errors reach the call in progress. An idle sender reports itself as closed.
         let task = tokio::spawn(async move {
             let _ = connection.await;
         });
@@ -141,7 +141,7 @@ impl Pool {
 
     /// Tries the addresses in turn; one that swallows packets leaves time for the next.
     async fn connect_tcp(&self, addresses: &[SocketAddr]) -> Result<TcpStream, ChannelError> {
-        let until = end_of(Instant::now(), self.connect_timeout);
+        let until = deadline_after(Instant::now(), self.connect_timeout);
         let mut last = "it has no address".to_owned();
         for (tried, address) in addresses.iter().enumerate() {
             let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
@@ -185,7 +185,7 @@ impl Drop for Connection {
     }
 }
 
-/// What a call is waiting for, so that a passed deadline can say so.
+/// The stage of a call, for timeout messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Stage {

@@ -1,4 +1,4 @@
-//! From an endpoint to addresses, without letting a sick name service hurt the channel.
+//! Resolves an endpoint, and falls back to cached addresses when DNS is slow or fails.
 
 use crate::sockets;
 use std::net::{IpAddr, SocketAddr};
@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// With addresses of an earlier lookup at hand, a name service gets this long before those are used.
-const PATIENCE: Duration = Duration::from_millis(250);
+/// How long a lookup may take before cached addresses are used.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
 
 type Answer = Option<Result<Arc<[SocketAddr]>, String>>;
 
@@ -46,7 +46,7 @@ impl Resolver {
             }
         };
         let Some(known) = known else { return answer.await };
-        match timeout(PATIENCE, answer).await {
+        match timeout(REFRESH_TIMEOUT, answer).await {
             Ok(Ok(found)) => Ok(found),
             Ok(Err(_)) | Err(_) => Ok(known),
         }

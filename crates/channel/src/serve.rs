@@ -1,12 +1,12 @@
-//! One connection of the server, from its verified certificate to its end.
+//! Serves one authenticated connection, within the size and time limits.
 
 use crate::frames::STREAM_TYPE;
 use crate::handler::{Answer, Handler, Incoming, Outgoing, Peer};
 use crate::limits::Limits;
+use crate::log_throttle::LogThrottle;
 use crate::messages;
-use crate::outflow::Flowing;
-use crate::phase::{Observed, Phase, PhaseClock};
-use crate::quiet::Quiet;
+use crate::outflow::StreamBody;
+use crate::phase::{Phase, PhaseClock, PhaseTrackingIo};
 use crate::slots::Slots;
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::{Body, Bytes, Incoming as HttpBody};
@@ -28,21 +28,21 @@ use tokio::time::{Instant, sleep_until};
 /// would reset the connection, and the caller might lose the answer with the reason.
 const DRAIN_FACTOR: u64 = 4;
 
-/// What all connections of a server share.
+/// State shared by all connections of a server.
 pub(crate) struct Shared {
     pub(crate) limits: Limits,
     pub(crate) handler: Arc<dyn Handler>,
     /// One permit a byte of [`Limits::max_bodies_bytes`].
     pub(crate) bodies: Semaphore,
-    /// One a stream in progress.
+    /// One slot per stream in progress.
     pub(crate) streams: Arc<Slots>,
-    /// For messages that the handler refuses: their sender hears nothing of it.
-    pub(crate) refusals: Quiet,
+    /// Throttles the logging of refused link messages, whose sender gets no reply.
+    pub(crate) refusals: LogThrottle,
 }
 
 impl Shared {
     /// Counts a body of this length until the permit is dropped; `None` when too many large ones are held.
-    pub(crate) fn room_for(&self, length: u32) -> Option<SemaphorePermit<'_>> {
+    pub(crate) fn reserve_body(&self, length: u32) -> Option<SemaphorePermit<'_>> {
         let is_small = length as usize <= self.limits.small_body_bytes;
         self.bodies.try_acquire_many(if is_small { 0 } else { length }).ok()
     }
@@ -58,7 +58,7 @@ where
         let (shared, peer, clock) = (shared.clone(), peer.clone(), clock.clone());
         async move { Ok::<_, Infallible>(answer(request, peer, &shared, &clock).await) }
     });
-    let io = TokioIo::new(Observed { io, clock: clock.clone() });
+    let io = TokioIo::new(PhaseTrackingIo { io, clock: clock.clone() });
     let mut connection = pin!(
         hyper::server::conn::http1::Builder::new()
             .header_read_timeout(None)
@@ -68,15 +68,15 @@ where
     );
 
     let mut stopping = pin!(stopped(stop));
-    let mut told = false;
+    let mut shutdown_started = false;
     let served = poll_fn(|cx| {
-        if !told && stopping.as_mut().poll(cx).is_ready() {
-            told = true;
+        if !shutdown_started && stopping.as_mut().poll(cx).is_ready() {
+            shutdown_started = true;
             connection.as_mut().graceful_shutdown();
         }
         connection.as_mut().poll(cx)
     });
-    in_time(served, &peer, &clock, &shared.limits).await;
+    run_with_deadlines(served, &peer, &clock, &shared.limits).await;
 }
 
 /// Takes the messages of a link until it closes, breaks a limit, or `stop` turns true.
@@ -92,7 +92,7 @@ where
             () = stopped(stop) => Ok(()),
         }
     };
-    in_time(served, &peer, &clock, &shared.limits).await;
+    run_with_deadlines(served, &peer, &clock, &shared.limits).await;
 }
 
 async fn stopped(mut stop: watch::Receiver<bool>) {
@@ -100,8 +100,8 @@ async fn stopped(mut stop: watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
-/// Waits for the end of a connection, or of the time that its phase may take.
-async fn in_time<E: Display>(
+/// Runs a connection until it ends or its current phase times out.
+async fn run_with_deadlines<E: Display>(
     served: impl Future<Output = Result<(), E>>,
     peer: &Peer,
     clock: &PhaseClock,
@@ -142,7 +142,7 @@ async fn answer(
     peer: Peer,
     shared: &Shared,
     clock: &PhaseClock,
-) -> Response<Either<Full<Bytes>, Flowing>> {
+) -> Response<Either<Full<Bytes>, StreamBody>> {
     clock.enter(Phase::Body);
     let certificate = peer.certificate().clone();
     let answer = match receive(request, peer, shared).await {
@@ -157,7 +157,7 @@ async fn answer(
         Answer::Stream(stream) => match shared.streams.take(&certificate) {
             Ok(slot) => {
                 clock.enter(Phase::Streaming);
-                let mut response = Response::new(Either::Right(Flowing::new(stream, clock.clone(), slot)));
+                let mut response = Response::new(Either::Right(StreamBody::new(stream, clock.clone(), slot)));
                 let kind = HeaderValue::from_static(STREAM_TYPE);
                 response.headers_mut().insert(CONTENT_TYPE, kind);
                 return response;
@@ -194,7 +194,7 @@ async fn receive<'a>(
             return Err(Outgoing::text(413, sentence));
         }
     };
-    let Some(bodies) = shared.room_for(length) else {
+    let Some(bodies) = shared.reserve_body(length) else {
         return Err(Outgoing::text(503, "too many large requests at once; try again"));
     };
     let body = body

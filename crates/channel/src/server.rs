@@ -1,4 +1,4 @@
-//! The listening side, as its owner sees it.
+//! The public handle of a listening server.
 
 use crate::accept::{Acceptor, accept};
 use crate::handler::Handler;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-/// A listening server. Dropping it closes the port and all connections at once; [`Server::shutdown`] is the polite way.
+/// A listening server. Dropping it closes the port and all connections at once; [`Server::shutdown`] is graceful.
 #[derive(Debug)]
 pub struct Server {
     local_addr: SocketAddr,
@@ -57,7 +57,7 @@ impl Server {
         self.acceptor.renew(identity);
     }
 
-    /// How it is doing now.
+    /// Returns the connection counters.
     pub fn state(&self) -> ServerState {
         self.acceptor.state()
     }
@@ -77,7 +77,7 @@ impl Drop for Server {
     }
 }
 
-/// How a server is doing, for status displays and metrics.
+/// Connection counters for status displays and metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerState {
     /// Connections with a verified certificate that are open now.
@@ -120,7 +120,7 @@ pub enum BindError {
     Other {
         /// The address asked for.
         addr: SocketAddr,
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
     /// A mistake in the program.

@@ -1,5 +1,5 @@
-//! Connections with a verified certificate, and streams: how many in all, and how many of each certificate, so that
-//! one peer gone mad cannot keep the others out.
+//! Limits authenticated connections and streams, in total and per certificate, so that one faulty peer cannot lock out
+//! the others.
 
 use rustls::pki_types::CertificateDer;
 use std::collections::HashMap;
@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// All connection slots of a server.
 #[derive(Debug)]
 pub(crate) struct Slots {
-    in_all: usize,
-    of_each: usize,
-    /// By certificate; none is 0, so this grows no larger than `in_all`.
+    total_max: usize,
+    per_peer_max: usize,
+    /// Slots in use per certificate. Zero counts are removed, which bounds the map.
     taken: Mutex<HashMap<Arc<CertificateDer<'static>>, usize>>,
 }
 
-/// One of them, until it is dropped.
+/// A slot that is released on drop.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,
@@ -22,17 +22,17 @@ pub(crate) struct Slot {
 }
 
 impl Slots {
-    pub(crate) fn new(in_all: usize, of_each: usize) -> Arc<Self> {
-        Arc::new(Self { in_all, of_each, taken: Mutex::default() })
+    pub(crate) fn new(total_max: usize, per_peer_max: usize) -> Arc<Self> {
+        Arc::new(Self { total_max, per_peer_max, taken: Mutex::default() })
     }
 
-    /// One for the owner of this certificate, or why there is none.
+    /// Acquires a slot for this certificate, or names the limit that was reached.
     pub(crate) fn take(self: &Arc<Self>, of: &Arc<CertificateDer<'static>>) -> Result<Slot, &'static str> {
         let mut taken = self.taken();
-        if taken.values().sum::<usize>() >= self.in_all {
+        if taken.values().sum::<usize>() >= self.total_max {
             return Err("too many connections");
         }
-        if taken.get(of).is_some_and(|own| *own >= self.of_each) {
+        if taken.get(of).is_some_and(|own| *own >= self.per_peer_max) {
             return Err("too many connections of one peer");
         }
         *taken.entry(of.clone()).or_default() += 1;

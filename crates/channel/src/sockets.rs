@@ -1,4 +1,4 @@
-//! What is asked of the system for a socket.
+//! TCP socket options, listening and DNS lookups.
 
 use rustix::net::sockopt;
 use std::io;
@@ -19,7 +19,7 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_PROBES: u32 = 3;
 
-/// Small messages leave at once, and the kernel notices a dead peer.
+/// Disables Nagle's algorithm and enables the detection of dead peers.
 pub(crate) fn tune(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     sockopt::set_tcp_user_timeout(stream, UNACKNOWLEDGED_MS)?;
@@ -39,8 +39,8 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Asks the name service, on a thread of its own: one that hangs cannot be ended, and the runtime's threads for such work may be
-/// few and needed. There is one lookup for a peer at a time.
+/// Resolves a host on a dedicated thread, because a hung lookup cannot be cancelled and would occupy one of the
+/// runtime's few blocking threads. Each peer has one lookup at a time.
 ///
 /// # Errors
 /// The name has no address, or no name server answers.

@@ -1,4 +1,4 @@
-//! Log lines that a non-member can cause: at most one in a while, with a count of what was left out.
+//! Rate-limits the log messages that a non-member can cause, and counts the suppressed ones.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -8,7 +8,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Decides whether one kind of message may be logged now.
 #[derive(Debug, Default)]
-pub(crate) struct Quiet {
+pub(crate) struct LogThrottle {
     state: Mutex<State>,
 }
 
@@ -19,7 +19,7 @@ struct State {
     total: u64,
 }
 
-impl Quiet {
+impl LogThrottle {
     /// The number of messages left out since the last one, if this one may be logged.
     pub(crate) fn allow(&self) -> Option<u64> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -33,7 +33,7 @@ impl Quiet {
         Some(std::mem::take(&mut state.left_out))
     }
 
-    /// How often there was something to say, whether or not it was said.
+    /// Returns the number of messages, including suppressed ones.
     pub(crate) fn total(&self) -> u64 {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).total
     }
@@ -45,7 +45,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_message_in_a_while_with_the_number_left_out() {
-        let quiet = Quiet::default();
+        let quiet = LogThrottle::default();
         assert_eq!(quiet.allow(), Some(0));
         assert_eq!(quiet.allow(), None);
         assert_eq!(quiet.allow(), None);
