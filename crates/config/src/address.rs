@@ -8,17 +8,17 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
-/// Why a text is no address, and what to write instead.
+/// An invalid address, with a suggested correction.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what}; {hint}")]
 pub struct AddressError {
-    /// What is wrong with it.
+    /// The error message.
     pub what: String,
-    /// What to write instead.
+    /// A suggested correction.
     pub hint: String,
 }
 
-fn refuse<T>(what: impl Into<String>, hint: impl Into<String>) -> Result<T, AddressError> {
+fn invalid<T>(what: impl Into<String>, hint: impl Into<String>) -> Result<T, AddressError> {
     Err(AddressError { what: what.into(), hint: hint.into() })
 }
 
@@ -79,13 +79,13 @@ impl FromStr for Endpoint {
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let (host, port) = split(text)?;
         let Some(host) = host else {
-            return refuse(
+            return invalid(
                 format!("{} has no host, and the endpoint is the node's name for the others", quoted(text)),
                 format!("write this host's address before it, like \"192.168.0.11:{port}\""),
             );
         };
         if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
-            return refuse(
+            return invalid(
                 format!(
                     "{} is every address of this host, and the endpoint is the node's name for the others",
                     quoted(text)
@@ -115,12 +115,12 @@ impl ListenAddress {
         self.port
     }
 
-    /// Nobody else can reach it.
+    /// Whether the address is reachable only from this host.
     pub fn is_loopback(&self) -> bool {
         self.host.as_deref().is_some_and(is_loopback)
     }
 
-    /// Both cannot listen at the same time on one host.
+    /// Whether this address and `endpoint` would conflict on one host.
     pub(crate) fn collides(&self, endpoint: &Endpoint) -> bool {
         let everywhere = match &self.host {
             None => true,
@@ -159,16 +159,16 @@ impl FromStr for ListenAddress {
 fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
     let example = "write it like \"192.168.0.11:8801\"";
     if text.is_empty() {
-        return refuse("is empty", example);
+        return invalid("is empty", example);
     }
     if text.contains("://") {
-        return refuse(format!("{} is a URL", quoted(text)), example);
+        return invalid(format!("{} is a URL", quoted(text)), example);
     }
     let (host, port) = match text.strip_prefix('[') {
         Some(rest) => match rest.split_once(']') {
             Some((host, port)) => (host, port.strip_prefix(':')),
             None => {
-                return refuse(
+                return invalid(
                     format!("{} has no closing bracket", quoted(text)),
                     "write it like \"[fd00::11]:8801\"",
                 );
@@ -176,7 +176,7 @@ fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
         },
         None => match text.rsplit_once(':') {
             Some((host, _)) if host.contains(':') => {
-                return refuse(
+                return invalid(
                     format!("{} is an IPv6 address without brackets", quoted(text)),
                     "write it like \"[fd00::11]:8801\"",
                 );
@@ -186,11 +186,11 @@ fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
         },
     };
     let Some(port) = port else {
-        return refuse(format!("{} has no port", quoted(text)), example);
+        return invalid(format!("{} has no port", quoted(text)), example);
     };
     let port = match port.parse::<u16>() {
         Ok(number) if number > 0 && port.bytes().all(|b| b.is_ascii_digit()) => number,
-        _ => return refuse(format!("{} is no port", quoted(port)), "give a port from 1 to 65535"),
+        _ => return invalid(format!("{} is no port", quoted(port)), "give a port from 1 to 65535"),
     };
     if host.is_empty() {
         return Ok((None, port));
@@ -202,7 +202,7 @@ fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
 /// Checks a host without port, an IPv6 address without brackets; it must be one host that others can reach.
 pub(crate) fn check_lone_host(host: &str) -> Result<(), AddressError> {
     if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
-        return refuse(
+        return invalid(
             format!("{} is every address of this host", quoted(host)),
             "write the host's own address",
         );
@@ -210,13 +210,13 @@ pub(crate) fn check_lone_host(host: &str) -> Result<(), AddressError> {
     check_host(host, host.matches(':').count() > 1)
 }
 
-/// An address, or a name that a resolver could know.
+/// Checks that `host` is an IP address or a valid host name.
 fn check_host(host: &str, in_brackets: bool) -> Result<(), AddressError> {
     if in_brackets {
         return match host.parse::<Ipv6Addr>() {
             Ok(_) => Ok(()),
             Err(_) => {
-                refuse(format!("{} is no IPv6 address", quoted(host)), "write it like \"[fd00::11]:8801\"")
+                invalid(format!("{} is no IPv6 address", quoted(host)), "write it like \"[fd00::11]:8801\"")
             }
         };
     }
@@ -224,20 +224,20 @@ fn check_host(host: &str, in_brackets: bool) -> Result<(), AddressError> {
         return Ok(());
     }
     if host.bytes().all(|b| b.is_ascii_digit() || b == b'.') {
-        return refuse(format!("{} is no IPv4 address", quoted(host)), "correct the address");
+        return invalid(format!("{} is no IPv4 address", quoted(host)), "correct the address");
     }
-    // With one dot at the end, as full names may have.
+    // A fully qualified name may end with a dot.
     let labels = host.strip_suffix('.').unwrap_or(host).split('.');
-    let fits = |label: &str| {
+    let is_valid = |label: &str| {
         (1..=63).contains(&label.len())
             && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
             && !label.starts_with('-')
             && !label.ends_with('-')
     };
-    if host.len() <= 253 && labels.into_iter().all(fits) {
+    if host.len() <= 253 && labels.into_iter().all(is_valid) {
         return Ok(());
     }
-    refuse(
+    invalid(
         format!("{} is neither an address nor a host name", quoted(host)),
         "use an address, or a name of letters, digits, - and .",
     )

@@ -1,13 +1,13 @@
-//! What must hold between values: timeouts that can work, ports that do not collide, accounts that are not empty.
+//! Validates ranges and the relations between keys: timeouts, port conflicts, accounts and secrets.
 
 use crate::address::{check_lone_host, is_loopback};
 use crate::config::Config;
 use crate::finding::{Finding, Findings, Place, Severity};
+use crate::keywords::Hook;
 use crate::name::Name;
 use crate::read::GivenKeys;
 use crate::secret::Secret;
 use crate::sysvars::SysVars;
-use crate::words::Hook;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
@@ -23,14 +23,13 @@ const INTERVAL_MAX_MS: u64 = 31 * TIME_MAX_MS;
 const DRAIN_MAX_MS: u64 = 5000;
 /// Replicas do not measure their backlog precisely enough for a lower target.
 const FLOW_TARGET_MIN_MS: u64 = 500;
-/// The most addresses that follow the primary.
-const SERVICE_ADDRESSES: usize = 8;
+const SERVICE_ADDRESSES_MAX: usize = 8;
 /// A shorter shared secret could be guessed offline.
 const SECRET_MIN_BYTES: usize = 16;
 
 /// Completes defaults that depend on other keys, then checks the whole.
 pub(crate) fn check(config: &mut Config, given: &GivenKeys, findings: &mut Findings) {
-    empty_paths(config);
+    default_empty_paths(config);
     let mut check = Check { given, findings };
     check.names(config);
     check.server(config);
@@ -58,30 +57,31 @@ impl Check<'_> {
         self.given.contains_key(key)
     }
 
-    fn value_of(&self, key: &str) -> Option<Place> {
+    fn value_place(&self, key: &str) -> Option<Place> {
         self.given.get(key)?.value
     }
 
-    /// The value of a key is one, or absent; otherwise that was reported already, and its default takes its place.
-    fn fits(&self, key: &str) -> bool {
-        self.given.get(key).is_none_or(|given| given.fits)
+    /// Whether the key is absent or was parsed. An unparsable value has already been reported and replaced by its
+    /// default.
+    fn is_valid(&self, key: &str) -> bool {
+        self.given.get(key).is_none_or(|given| given.is_valid)
     }
 
     /// Adds a finding about the value of a key.
-    fn tell(&mut self, severity: Severity, key: &str, what: impl Into<String>, hint: impl Into<String>) {
-        if !self.fits(key) {
+    fn report(&mut self, severity: Severity, key: &str, what: impl Into<String>, hint: impl Into<String>) {
+        if !self.is_valid(key) {
             return;
         }
-        let place = self.value_of(key);
+        let place = self.value_place(key);
         self.findings.push(Finding::new(severity, place, key, what, hint));
     }
 
     fn error(&mut self, key: &str, what: impl Into<String>, hint: impl Into<String>) {
-        self.tell(Severity::Error, key, what, hint);
+        self.report(Severity::Error, key, what, hint);
     }
 
     fn warn(&mut self, key: &str, what: impl Into<String>, hint: impl Into<String>) {
-        self.tell(Severity::Warning, key, what, hint);
+        self.report(Severity::Warning, key, what, hint);
     }
 
     /// An operator who asks for TLS gets no clear text by default.
@@ -101,32 +101,32 @@ impl Check<'_> {
                 format!("not given, so this node is {}, which no other host can reach", server.endpoint);
             self.warn("server.endpoint", what, "write this host's address, like \"192.168.0.11:8801\"");
         }
-        if self.fits("server.endpoint") && server.peer_address.collides(&server.endpoint) {
+        if self.is_valid("server.endpoint") && server.peer_address.collides(&server.endpoint) {
             let port = server.endpoint.port();
             let what = format!("port {port} is the port of server.endpoint too");
             let severity = if server.enable_apis { Severity::Error } else { Severity::Warning };
-            self.tell(severity, "server.peer-address", what, "give the HTTP API a port of its own");
+            self.report(severity, "server.peer-address", what, "give the HTTP API a port of its own");
         }
         if server.endpoint.port() == config.mysql.port
             && self.gives("server.endpoint")
-            && self.fits("mysql.port")
+            && self.is_valid("mysql.port")
         {
             let what = format!("port {} is the port of mysqld (mysql.port) too", server.endpoint.port());
             self.warn("server.endpoint", what, "give the agent a port of its own");
         }
         self.certificates(config);
         match (&server.api_tls_cert, &server.api_tls_key) {
-            (Some(_), None) if self.fits("server.api-tls-key") => {
+            (Some(_), None) if self.is_valid("server.api-tls-key") => {
                 self.error("server.api-tls-cert", "given without server.api-tls-key", "give both, or none");
             }
-            (None, Some(_)) if self.fits("server.api-tls-cert") => {
+            (None, Some(_)) if self.is_valid("server.api-tls-cert") => {
                 self.error("server.api-tls-key", "given without server.api-tls-cert", "give both, or none");
             }
             _ => {}
         }
     }
 
-    /// Nothing depends on the short names, so a bad one is left out, and keeps no agent from starting.
+    /// Drops invalid short names with a warning. Nothing depends on them, so they must not prevent a start.
     fn names(&mut self, config: &mut Config) {
         let server = &mut config.server;
         for (key, name) in
@@ -143,7 +143,7 @@ impl Check<'_> {
         }
     }
 
-    /// All three files, or none.
+    /// Requires all three TLS files or none.
     fn certificates(&mut self, config: &Config) {
         let server = &config.server;
         let files = [
@@ -152,7 +152,7 @@ impl Check<'_> {
             ("server.tls-key", server.tls_key.is_some()),
         ];
         let absent: Vec<&str> =
-            files.iter().filter(|(key, given)| !given && self.fits(key)).map(|(key, _)| *key).collect();
+            files.iter().filter(|(key, given)| !given && self.is_valid(key)).map(|(key, _)| *key).collect();
         let Some((present, _)) = files.iter().find(|(_, given)| *given) else { return };
         if !absent.is_empty() {
             let what = format!("given without {}", absent.join(" and "));
@@ -174,8 +174,8 @@ impl Check<'_> {
             self.error("server.secret-file", "given together with server.secret", "keep one of them");
         }
         if let Some(secret) = &server.secret {
-            let place = self.value_of("server.secret");
-            self.findings.list_weak(secret, "server.secret", place);
+            let place = self.value_place("server.secret");
+            self.findings.warn_if_weak(secret, "server.secret", place);
         } else if self.gives("server.secret") && config.server.secret_file.is_none() {
             self.error("server.secret", "is empty", "give a random text of 32 characters, or remove the key");
         }
@@ -191,7 +191,7 @@ impl Check<'_> {
             (false, true) => raft.heartbeat_timeout_ms = (raft.election_timeout_ms / 5).clamp(1, 200),
             _ => {}
         }
-        if !self.fits(HEARTBEAT) || !self.fits(ELECTION) {
+        if !self.is_valid(HEARTBEAT) || !self.is_valid(ELECTION) {
             return;
         }
         let (heartbeat, election) = (raft.heartbeat_timeout_ms, raft.election_timeout_ms);
@@ -270,18 +270,18 @@ impl Check<'_> {
         if self.gives("raft.admit-defeat-hearbeat-count") {
             let what =
                 "not used: a leader steps down when its lease of 80 % of the election timeout has expired";
-            self.tell(Severity::Note, "raft.admit-defeat-hearbeat-count", what, "it can be removed");
+            self.report(Severity::Note, "raft.admit-defeat-hearbeat-count", what, "it can be removed");
         }
         if self.gives("raft.candidate-wait-for-2nodes") {
             let what = "not used: a node whose mysqld is down votes by the position in its files";
-            self.tell(Severity::Note, "raft.candidate-wait-for-2nodes", what, "it can be removed");
+            self.report(Severity::Note, "raft.candidate-wait-for-2nodes", what, "it can be removed");
         }
     }
 
     fn address(&mut self, config: &Config) {
         const KEY: &str = "address.service-address";
         let vips = &config.address.service_address;
-        if vips.len() > SERVICE_ADDRESSES {
+        if vips.len() > SERVICE_ADDRESSES_MAX {
             self.error(KEY, format!("{} addresses are too many", vips.len()), "give at most 8");
         }
         let own = [config.server.endpoint.host(), config.replication_host()]
@@ -358,8 +358,8 @@ impl Check<'_> {
         self.sysvars("mysql.slave-sysvars", &mut mysql.slave_sysvars, Role::Replica);
     }
 
-    /// Takes out the variables by which the agent opens and closes a server: set at another moment than the protocol's
-    /// they would open it too early, or open a replica (rules L2 and D1).
+    /// Removes `read_only` and `super_read_only`, which the agent manages. Setting them outside the protocol could make
+    /// a primary writable too early, or make a replica writable (rules L2 and D1).
     fn sysvars(&mut self, key: &str, variables: &mut SysVars, role: Role) {
         for metadata in std::mem::take(&mut variables.remarks) {
             self.warn(key, metadata.what, metadata.hint);
@@ -424,17 +424,17 @@ impl Check<'_> {
             self.warn("backup.ssh-passwd", what, "remove it");
         }
         let ssh = ["ssh-host", "ssh-user", "ssh-port"].map(|key| format!("backup.{key}"));
-        let present = ssh.iter().filter(|key| self.gives(key)).min_by_key(|key| self.value_of(key));
+        let present = ssh.iter().filter(|key| self.gives(key)).min_by_key(|key| self.value_place(key));
         if let Some(key) = present.cloned() {
             let what = "not used: agents talk to each other, without SSH";
-            self.tell(Severity::Note, &key, what, "the keys beginning with ssh- can be removed");
+            self.report(Severity::Note, &key, what, "the keys beginning with ssh- can be removed");
         }
-        if let Some(folder) = &backup.backupdir
-            && !folder.is_absolute()
+        if let Some(directory) = &backup.backupdir
+            && !directory.is_absolute()
         {
             let what = format!(
                 "{} is relative, and it names the server's data folder",
-                crate::node::quoted(&folder.to_string_lossy())
+                crate::node::quoted(&directory.to_string_lossy())
             );
             self.warn("backup.backupdir", what, "give the data folder's full path");
         }
@@ -467,7 +467,7 @@ impl Check<'_> {
             self.error("client.drain", what, format!("give at most {DRAIN_MAX_MS}"));
         }
         if client.listen.is_none() && client.read_listen.is_none() {
-            if self.gives("client") && self.fits("client.listen") && self.fits("client.read-listen") {
+            if self.gives("client") && self.is_valid("client.listen") && self.is_valid("client.read-listen") {
                 self.warn(
                     "client",
                     "listens nowhere without client.listen",
@@ -479,7 +479,7 @@ impl Check<'_> {
         for (key, address) in [("client.listen", &client.listen), ("client.read-listen", &client.read_listen)]
         {
             let Some(address) = address else { continue };
-            // With a host of its own it may share the port: mysqld at 127.0.0.1, clients at the host's address.
+            // A listener on a specific host may share a port: mysqld at 127.0.0.1, clients at the host's address.
             let everywhere = address.host().is_none();
             let taken = match address.port() {
                 _ if client.listen == client.read_listen => "the other port for clients",
@@ -525,7 +525,7 @@ impl Check<'_> {
     fn webhook(&mut self, config: &Config) {
         let webhook = &config.webhook;
         let Some(url) = &webhook.url else {
-            if self.gives("webhook") && self.fits("webhook.url") {
+            if self.gives("webhook") && self.is_valid("webhook.url") {
                 self.warn("webhook", "sends nothing without webhook.url", "give it, or remove the section");
             }
             return;
@@ -559,7 +559,7 @@ impl Check<'_> {
         }
     }
 
-    /// Neither zero nor a mistake of units.
+    /// Rejects a duration that is zero, or so long that its unit must be wrong.
     fn time(&mut self, key: &str, milliseconds: u64) {
         if milliseconds == 0 {
             self.error(key, "is 0", "give milliseconds, like 1000");
@@ -569,9 +569,9 @@ impl Check<'_> {
     }
 }
 
-/// Files that tools wrote name every key. An empty folder of the installation is the system's own: the Go tool put
-/// `/bin/…` behind it.
-fn empty_paths(config: &mut Config) {
+/// Replaces empty paths, which generated files contain, with defaults. An empty `basedir` means `/`, because the Go
+/// tool appended `/bin/…` to it.
+fn default_empty_paths(config: &mut Config) {
     let default = Config::default();
     for (path, instead) in [
         (&mut config.raft.meta_datadir, default.raft.meta_datadir),
@@ -585,7 +585,7 @@ fn empty_paths(config: &mut Config) {
     }
 }
 
-/// A command names an address, and not only one that begins or ends like it.
+/// Whether the command contains exactly this address, not as part of a longer one.
 fn names(command: &str, ip: IpAddr) -> bool {
     command
         .split(|letter: char| !letter.is_ascii_hexdigit() && letter != '.' && letter != ':')
@@ -600,7 +600,7 @@ enum Role {
 
 impl Findings {
     /// Adds a finding about a shared secret that could be guessed.
-    pub(crate) fn list_weak(&mut self, secret: &Secret, key: &str, place: Option<Place>) {
+    pub(crate) fn warn_if_weak(&mut self, secret: &Secret, key: &str, place: Option<Place>) {
         let text = secret.expose();
         let mut letters: Vec<char> = text.chars().collect();
         letters.sort_unstable();

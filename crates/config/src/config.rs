@@ -1,13 +1,13 @@
 //! The typed configuration: every key, its unit and its default.
 
 use crate::address::{Endpoint, ListenAddress};
+use crate::keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 use crate::secret::{self, ClusterSecret, ClusterSecretSource, Secret, SecretNotRead};
 use crate::section::{Section, section};
 use crate::sysvars::SysVars;
 use crate::tokens::ApiToken;
 use crate::vip::Vip;
 use crate::webhook::{WebhookBody, WebhookEvent, WebhookUrl};
-use crate::words::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 use std::path::PathBuf;
 
 section! {
@@ -346,13 +346,13 @@ pub struct Config {
     pub failover: Failover,
     /// Scripts written for MHA, which are called with MHA's arguments.
     pub mha: Mha,
-    /// What stood in `server.secret-file`.
+    /// The contents of `server.secret-file`.
     #[schemars(skip)]
     pub(crate) file_secret: Option<Secret>,
-    /// What stood in `server.api-tokens-file`.
+    /// The tokens from `server.api-tokens-file`.
     #[schemars(skip)]
     pub api_tokens: Vec<ApiToken>,
-    /// What stood in `webhook.token-file`.
+    /// The contents of `webhook.token-file`.
     #[schemars(skip)]
     pub webhook_token: Option<Secret>,
 }
@@ -393,7 +393,7 @@ impl Config {
             None => ["mysqld", "mariadbd"]
                 .iter()
                 .flat_map(|name| {
-                    ["bin", "sbin", "libexec"].map(|folder| self.mysql.basedir.join(folder).join(name))
+                    ["bin", "sbin", "libexec"].map(|directory| self.mysql.basedir.join(directory).join(name))
                 })
                 .collect(),
         }

@@ -86,10 +86,10 @@ pub fn schema() -> Value {
     schema
 }
 
-/// What holds for the file as a whole and for each section alike.
+/// Applies the schema adjustments that the root and all sections share.
 fn finish(object: &mut serde_json::Map<String, Value>) {
     object.remove("required");
-    // Keys that are comments, see the reader.
+    // Allow keys that serve as comments.
     object.insert("patternProperties".to_owned(), json!({"^([_#$]|//)": true}));
     let properties = object.get_mut("properties").and_then(Value::as_object_mut);
     for property in properties.into_iter().flat_map(|properties| properties.values_mut()) {

@@ -1,11 +1,11 @@
-//! How one value of the file becomes one typed field, and back into text.
+//! Converts JSON values to typed fields, and back for display.
 
 use crate::node::{Node, Value, quoted};
 use crate::secret::Secret;
 use serde_json::json;
 use std::path::PathBuf;
 
-/// Why a value does not fit its key.
+/// The reason why a value is invalid for its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Mismatch {
     pub(crate) what: String,
@@ -30,7 +30,7 @@ pub(crate) trait Field: Sized {
 /// The text of a value.
 pub(crate) fn text(node: &Node) -> Result<&str, Vec<Mismatch>> {
     match &node.value {
-        // What a file in another coding leaves behind; see `load`.
+        // `load` decodes invalid UTF-8 to this character.
         Value::Text(text) if text.contains(char::REPLACEMENT_CHARACTER) => {
             Err(Mismatch::new("holds characters that are not UTF-8", "save the file as UTF-8"))
         }
@@ -57,7 +57,7 @@ fn whole(node: &Node) -> Result<u64, Vec<Mismatch>> {
     match &node.value {
         Value::Whole(number) => Ok(*number),
         Value::Text(text) if text.trim().parse::<u64>().is_ok() => Err(Mismatch::new(
-            format!("expected a whole number, found the text {}", node.told()),
+            format!("expected a whole number, found the text {}", node.describe()),
             format!("write {} without quotes", text.trim()),
         )),
         Value::Number(number) => {
@@ -114,7 +114,7 @@ impl Field for bool {
             Value::Bool(value) => Ok(*value),
             Value::Text(text) if matches!(text.to_ascii_lowercase().as_str(), "true" | "false") => {
                 Err(Mismatch::new(
-                    format!("expected true or false, found the text {}", node.told()),
+                    format!("expected true or false, found the text {}", node.describe()),
                     format!("write {} without quotes", text.to_ascii_lowercase()),
                 ))
             }
@@ -191,7 +191,7 @@ impl<T: Field> Field for Option<T> {
     }
 }
 
-/// One word of a closed list, in any case; `T` is what it stands for.
+/// Looks the value up in a list of keywords, ignoring case.
 pub(crate) fn choice<T: Copy>(node: &Node, words: &[(&str, T)]) -> Result<T, Vec<Mismatch>> {
     let text = text(node)?;
     let found = words.iter().find(|(word, _)| word.eq_ignore_ascii_case(text.trim()));

@@ -1,4 +1,4 @@
-//! The file itself: reading it, and who else can.
+//! Reads xenon.json and the secret files that it names, and checks their permissions.
 
 use crate::finding::{Finding, Findings, Place, Severity};
 use crate::parse::{Loaded, TEXT_LIMIT_BYTES, parse, too_large};
@@ -38,7 +38,7 @@ pub fn load(path: &Path) -> Result<Loaded, Findings> {
         }
     };
     remark.into_iter().for_each(|remark| loaded.warnings.push(remark));
-    open_to_others(&metadata, &mut loaded);
+    check_permissions(&metadata, &mut loaded);
     read_secret(&mut loaded);
     read_passwords(&mut loaded);
     read_tokens(&mut loaded);
@@ -56,9 +56,8 @@ pub fn read_text(path: &Path) -> Result<String, String> {
     Ok(decoded(bytes).0)
 }
 
-/// The text of a configuration as editors save it: with a mark of its coding (UTF-8 or UTF-16), or without one. Notes
-/// in another coding, such as GBK, were no matter for the Go tool, and are none here; a value in use is one
-/// ([`crate::field::text`]).
+/// Decodes UTF-8, or UTF-16 with a byte order mark. Comments in another encoding, such as GBK, are tolerated as in the
+/// Go tool. [`crate::field::text`] rejects such bytes in values that are used.
 fn decoded(bytes: Vec<u8>) -> (String, Option<Finding>) {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let units = bytes.get(2..).unwrap_or_default().chunks(2);
@@ -131,7 +130,7 @@ fn not_utf8(severity: Severity, bytes: &[u8], valid: usize) -> Finding {
     Finding::new(severity, Some(place), "", "not UTF-8 from here on", "save it as UTF-8")
 }
 
-/// `user mysql (uid 27)`: who this process is to the file system.
+/// Describes the effective user, as in `user mysql (uid 27)`.
 fn user_name() -> String {
     let uid = rustix::process::geteuid().as_raw();
     let names = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
@@ -146,8 +145,8 @@ fn user_name() -> String {
     }
 }
 
-/// Who besides the owner can read secrets in the file, or change what the agent runs.
-fn open_to_others(metadata: &Metadata, loaded: &mut Loaded) {
+/// Warns if other users can read the file's secrets or change the commands that the agent runs.
+fn check_permissions(metadata: &Metadata, loaded: &mut Loaded) {
     let mode = metadata.permissions().mode() & 0o777;
     let config = &loaded.config;
     let secrets = [
@@ -181,7 +180,7 @@ fn open_to_others(metadata: &Metadata, loaded: &mut Loaded) {
     }
 }
 
-/// Everybody is a warning; a group may be meant, so it is a note.
+/// Rates a file mode: world-readable is a warning; group-readable may be intended and is only a note.
 fn readable(mode: u32) -> Option<(Severity, String)> {
     if mode & 0o004 != 0 {
         Some((Severity::Warning, format!("everybody on this host can read (mode {mode:04o})")))
@@ -196,8 +195,10 @@ fn readable(mode: u32) -> Option<(Severity, String)> {
 fn read_secret(loaded: &mut Loaded) {
     const KEY: &str = "server.secret-file";
     let Some(path) = loaded.config.server.secret_file.clone() else { return };
-    let Some(secret) = secret_of(&path, KEY, "write a random text of 32 characters", loaded) else { return };
-    loaded.warnings.list_weak(&secret, KEY, loaded.source.place(KEY));
+    let Some(secret) = read_secret_file(&path, KEY, "write a random text of 32 characters", loaded) else {
+        return;
+    };
+    loaded.warnings.warn_if_weak(&secret, KEY, loaded.source.place(KEY));
     loaded.config.file_secret = Some(secret);
 }
 
@@ -205,22 +206,23 @@ fn read_secret(loaded: &mut Loaded) {
 fn read_passwords(loaded: &mut Loaded) {
     const IF_EMPTY: &str = "write the password into it";
     if let Some(path) = loaded.config.mysql.passwd_file.clone()
-        && let Some(password) = secret_of(&path, "mysql.passwd-file", IF_EMPTY, loaded)
+        && let Some(password) = read_secret_file(&path, "mysql.passwd-file", IF_EMPTY, loaded)
     {
         loaded.config.mysql.passwd = password;
     }
     if let Some(path) = loaded.config.replication.passwd_file.clone()
-        && let Some(password) = secret_of(&path, "replication.passwd-file", IF_EMPTY, loaded)
+        && let Some(password) = read_secret_file(&path, "replication.passwd-file", IF_EMPTY, loaded)
     {
         loaded.config.replication.passwd = password;
     }
 }
 
-/// Fills in the token of the receiver of messages from its file.
 fn read_webhook_token(loaded: &mut Loaded) {
     const KEY: &str = "webhook.token-file";
     let Some(path) = loaded.config.webhook.token_file.clone() else { return };
-    let Some(token) = secret_of(&path, KEY, "write the receiver's token into it", loaded) else { return };
+    let Some(token) = read_secret_file(&path, KEY, "write the receiver's token into it", loaded) else {
+        return;
+    };
     if token.expose().bytes().all(|byte| byte.is_ascii_graphic()) {
         loaded.config.webhook_token = Some(token);
         return;
@@ -230,11 +232,11 @@ fn read_webhook_token(loaded: &mut Loaded) {
     loaded.warnings.push(Finding::new(Severity::Error, loaded.source.place(KEY), KEY, what, hint));
 }
 
-/// A secret from a file that holds nothing else; `None` when a finding says why there is none.
-fn secret_of(path: &Path, key: &str, if_empty: &str, loaded: &mut Loaded) -> Option<Secret> {
+/// Reads a file that holds one secret. On failure, adds a finding and returns `None`.
+fn read_secret_file(path: &Path, key: &str, if_empty: &str, loaded: &mut Loaded) -> Option<Secret> {
     let place = loaded.source.place(key);
     let name = path.display();
-    let mut tell = |severity, what: String, hint: String| {
+    let mut report = |severity, what: String, hint: String| {
         loaded.warnings.push(Finding::new(severity, place, key, what, hint));
     };
     let (text, metadata) = match read(path, SECRET_LIMIT_BYTES) {
@@ -245,24 +247,24 @@ fn secret_of(path: &Path, key: &str, if_empty: &str, loaded: &mut Loaded) -> Opt
             } else {
                 problem.hint
             };
-            tell(Severity::Error, format!("{name}: {}", problem.what), hint);
+            report(Severity::Error, format!("{name}: {}", problem.what), hint);
             return None;
         }
     };
-    // Editors and `echo` end a line; the secret is the same as when it stands in server.secret.
+    // Strip the newline that editors and `echo` add, so that the secret equals its inline form.
     let secret = Secret::from(text.trim_end_matches(['\n', '\r']));
     if secret.is_empty() {
-        tell(Severity::Error, format!("{name}: is empty"), if_empty.to_owned());
+        report(Severity::Error, format!("{name}: is empty"), if_empty.to_owned());
         return None;
     }
     if let Some((severity, what)) = readable(metadata.permissions().mode() & 0o777) {
-        tell(severity, format!("{name}: a file that {what}"), format!("chmod 600 {name}"));
+        report(severity, format!("{name}: a file that {what}"), format!("chmod 600 {name}"));
     }
     Some(secret)
 }
 
-/// Fills in the tokens of the HTTP API from their file. Whoever reads that file may operate the cluster, so unlike the
-/// file of the secret, which others of the group may share, it is refused when anybody but its owner can.
+/// Loads the HTTP API's tokens. They allow operating the cluster, so the file must be readable by its owner only. The
+/// secret file, in contrast, may be shared with a group.
 fn read_tokens(loaded: &mut Loaded) {
     const KEY: &str = "server.api-tokens-file";
     let Some(path) = loaded.config.server.api_tokens_file.clone() else { return };
@@ -288,7 +290,7 @@ fn read_tokens(loaded: &mut Loaded) {
 }
 
 impl Loaded {
-    /// Where a key stands, for a message about it: `xenon.json:12:9`, or the file alone when a default is meant.
+    /// Formats a key's location as `xenon.json:12:9`, or only the file name if the key is not set.
     pub fn place_of(&self, key: &str) -> String {
         match self.source.place(key) {
             Some(Place { line, column }) => format!("{}:{line}:{column}", self.source.path.display()),
@@ -302,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn why_a_file_cannot_be_read_and_as_which_user() {
+    fn read_error_names_cause_and_user() {
         let table = [
             (ErrorKind::NotFound, "no such file; name the file with -c, or make one with xenoncli init"),
             (

@@ -39,9 +39,9 @@ pub struct Finding {
     pub column: Option<usize>,
     /// The key, as `section.key`; empty when the file as a whole is meant.
     pub key: String,
-    /// What is wrong. Never holds a secret's value.
+    /// The message. Never contains a secret.
     pub what: String,
-    /// What to do about it; empty when `what` says it.
+    /// A suggested remedy; empty if the message implies it.
     pub hint: String,
     /// Whether the file loads nevertheless.
     pub severity: Severity,
@@ -110,22 +110,22 @@ impl Findings {
         self.list.push(finding);
     }
 
-    /// By line; what has no line comes first. Equal places keep the order in which they were found.
+    /// Sorts stably by position. Findings without a position come first.
     pub(crate) fn sort(&mut self) {
         self.list.sort_by_key(Finding::place);
     }
 
-    /// One of them keeps the file from loading.
+    /// Whether any finding prevents the file from loading.
     pub fn has_errors(&self) -> bool {
         self.list.iter().any(|finding| finding.severity == Severity::Error)
     }
 
-    /// Those of one severity.
+    /// Returns the findings of one severity.
     pub fn of(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
         self.list.iter().filter(move |finding| finding.severity == severity)
     }
 
-    /// The line that a person reads for one of the findings: file, line and column, then the finding.
+    /// Formats a finding with its file, line and column.
     pub fn line_of(&self, finding: &Finding) -> String {
         match finding.place() {
             Some(Place { line, column }) => format!("{}:{line}:{column}: {finding}", self.file.display()),

@@ -1,10 +1,10 @@
-//! What files for the Go tool hold beside the keys that count: keys without use, notes, and keys that it ignored. Such files load.
+//! Compatibility with files written for the Go tool: obsolete keys, ignored keys, and keys that serve as comments.
 
 /// A key that is accepted and not used.
 pub(crate) struct LegacyKey {
     pub(crate) section: &'static str,
     pub(crate) key: &'static str,
-    /// Said once as a note; empty when there is nothing to say.
+    /// The note to report; empty for none.
     pub(crate) why: &'static str,
 }
 
@@ -95,13 +95,13 @@ const GO_KEYS: &[(&str, &[&str])] = &[
     ("log", &["level"]),
 ];
 
-/// The Go tool does not know this key, so no file that was written for it means it. Secrets and certificates are among them: one that is
-/// mistyped must not be ignored.
+/// Whether the key is unknown to the Go tool, so that no legacy file uses it. Such keys include secrets and
+/// certificates, where a typo must not be ignored.
 pub(crate) fn is_new(section: &str, key: &str) -> bool {
     !GO_KEYS.iter().any(|(name, keys)| *name == section && keys.contains(&key))
 }
 
-/// Keys whose value decides nothing, so that none can be wrong.
+/// Whether the key has no effect, so that any value is accepted.
 pub(crate) fn is_unused(name: &str) -> bool {
     matches!(
         name,
@@ -120,7 +120,7 @@ pub(crate) fn is_unused(name: &str) -> bool {
     )
 }
 
-/// Words by which a key says that it is a note.
+/// Words that mark a key as a comment.
 const NOTE_WORDS: &[&str] = &[
     "comment",
     "comments",
@@ -135,8 +135,8 @@ const NOTE_WORDS: &[&str] = &[
     "todo",
 ];
 
-/// JSON has no comments, so people say things in keys of their own: `"_why"`, `"//"`, `"#"`, `"comment"`, `"port-note"`, or a
-/// sentence in their language. An editor may want `"$schema"`.
+/// Whether a key serves as a comment, which JSON lacks: `"_why"`, `"//"`, `"#"`, `"comment"`, `"port-note"`, or text
+/// with non-ASCII letters. Also accepts the `"$schema"` of editors.
 pub(crate) fn is_note(key: &str) -> bool {
     let marked = key.starts_with(['_', '#', '$']) || key.starts_with("//") || key.trim().is_empty();
     let foreign = || key.chars().any(|c| !c.is_ascii() && c.is_alphabetic());
@@ -147,7 +147,7 @@ pub(crate) fn is_note(key: &str) -> bool {
     marked || foreign() || named()
 }
 
-/// A note as well, unless it is a known key with a blank or a typographic dash in it: the caller looks for that first.
+/// Whether a key looks like free text. The caller first rules out a known key with a stray space or typographic dash.
 pub(crate) fn is_sentence(key: &str) -> bool {
     !key.is_ascii() || key.contains(char::is_whitespace)
 }

@@ -5,12 +5,12 @@ use crate::node::{Node, Value};
 use crate::parse::TEXT_LIMIT_BYTES;
 use crate::places::places;
 
-/// What the Go tool remembered of a cluster.
+/// The cluster membership that the Go tool stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LegacyPeers {
-    /// Its term; 0 when absent.
+    /// The term; 0 when absent.
     pub view_id: u64,
-    /// Its version of the member list; 0 when absent.
+    /// The version of the member list; 0 when absent.
     pub epoch_id: u64,
     /// Members that vote, this node included, each once.
     pub peers: Vec<Endpoint>,
@@ -18,26 +18,26 @@ pub struct LegacyPeers {
     pub idle_peers: Vec<Endpoint>,
 }
 
-/// Why a `peers.json` cannot be taken over.
+/// An error in importing a `peers.json`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LegacyPeersError {
     /// Not a JSON object.
     #[error("not a peers.json: {0}")]
     Syntax(String),
-    /// A key holds something else than it should.
+    /// A value has the wrong type.
     #[error("{key}: expected {expected}")]
     Type {
         /// The key, as the Go tool spells it.
         key: &'static str,
-        /// What it should hold.
+        /// The expected type.
         expected: &'static str,
     },
-    /// A member is no address.
+    /// A member's address is invalid.
     #[error("{key}: {error}")]
     Address {
         /// The key, as the Go tool spells it.
         key: &'static str,
-        /// Why.
+        /// The parse error.
         error: AddressError,
     },
 }

@@ -1,4 +1,4 @@
-//! Which file is the configuration.
+//! Finds the configuration file.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -12,13 +12,13 @@ pub const DEFAULT_PATH: &str = "/etc/xenon/xenon.json";
 /// The environment variable that names the file.
 pub const ENVIRONMENT: &str = "XENON_CONFIG";
 
-/// The file whose one line names the configuration, in the current folder or beside the binary.
+/// A file in the working directory or beside the binary that contains the configuration's path.
 pub const POINTER: &str = "config.path";
 
-/// Nothing names a configuration, and the default one is not there.
+/// No configuration file was specified, and the default one does not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocateError {
-    /// What was tried, in order, and why it was of no use.
+    /// Each location tried, in order, with the reason why it was not used.
     pub tried: Vec<(String, String)>,
 }
 
@@ -37,14 +37,14 @@ impl fmt::Display for LocateError {
 
 impl std::error::Error for LocateError {}
 
-/// Finds the configuration file: `-c`, then `XENON_CONFIG`, then the file named by `config.path` in the current folder,
-/// else beside the binary, last /etc/xenon/xenon.json.
+/// Finds the configuration file. The order is `-c`, `XENON_CONFIG`, `config.path` in the working directory,
+/// `config.path` beside the binary, and /etc/xenon/xenon.json.
 ///
-/// Whatever names a file wins, even when that file is not there: falling through to another configuration would be worse
-/// than the error that [`crate::load`] then gives.
+/// The first specified path wins even if the file is missing: using another configuration would be worse than the error
+/// from [`crate::load`].
 ///
 /// # Errors
-/// Nothing names a file and the last one does not exist. Lists what was tried.
+/// No path is specified and the default file does not exist. The error lists the locations tried.
 pub fn locate(
     explicit: Option<&Path>,
     env: Option<&OsStr>,
@@ -71,11 +71,11 @@ fn locate_or(
         Some(_) => tried.push((ENVIRONMENT.to_owned(), "empty".to_owned())),
         None => tried.push((ENVIRONMENT.to_owned(), "not set".to_owned())),
     }
-    let folders = if cwd == exe_dir { vec![cwd] } else { vec![cwd, exe_dir] };
-    for folder in folders {
-        let pointer = folder.join(POINTER);
+    let directories = if cwd == exe_dir { vec![cwd] } else { vec![cwd, exe_dir] };
+    for directory in directories {
+        let pointer = directory.join(POINTER);
         match first_line(&pointer) {
-            Ok(line) => return Ok(named(&line, cwd, folder)),
+            Ok(line) => return Ok(named(&line, cwd, directory)),
             Err(why) => tried.push((pointer.display().to_string(), why)),
         }
     }
@@ -86,17 +86,17 @@ fn locate_or(
     Err(LocateError { tried })
 }
 
-/// A relative path is meant from the current folder, as with the Go tool; from the pointer's folder when only that exists.
-fn named(line: &str, cwd: &Path, folder: &Path) -> PathBuf {
+/// Resolves a path against the working directory, as the Go tool did, unless the file exists only beside the pointer.
+fn named(line: &str, cwd: &Path, directory: &Path) -> PathBuf {
     let here = cwd.join(line);
-    let beside = folder.join(line);
+    let beside = directory.join(line);
     if !here.exists() && beside.exists() { beside } else { here }
 }
 
 fn first_line(pointer: &Path) -> Result<String, String> {
     match std::fs::metadata(pointer) {
         Ok(metadata) if !metadata.is_file() => return Err("no regular file".to_owned()),
-        // In a folder that all can write to, somebody else's would lead passwords to an agent of theirs.
+        // In a world-writable directory, another user's pointer could direct passwords to that user's agent.
         Ok(metadata) if !is_trusted(&metadata) => {
             return Err("not followed: it belongs to another user, or everybody can write it".to_owned());
         }
@@ -112,7 +112,7 @@ fn first_line(pointer: &Path) -> Result<String, String> {
 }
 
 fn is_trusted(file: &std::fs::Metadata) -> bool {
-    // Whose process this is, without a library.
+    // The owner of /proc/self is this process's user.
     let own = std::fs::metadata("/proc/self").map(|own| own.uid());
     let owner = file.uid() == 0 || own.is_ok_and(|own| own == file.uid());
     owner && file.mode() & 0o002 == 0

@@ -7,9 +7,9 @@ use std::str::FromStr;
 /// The longest name, characters.
 const LENGTH_MAX: usize = 40;
 
-/// A short name, such as `db1`: ASCII letters and digits, and behind the first of them `-`, `_` and `.`, too.
+/// A short name, such as `db1`: an ASCII letter or digit, followed by letters, digits, `-`, `_` and `.`.
 ///
-/// It can stand on a command line and in the name of a file as it is, and is no address.
+/// A name needs no quoting on a command line or in a file name, and is never an address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(String);
 
@@ -26,13 +26,13 @@ impl fmt::Display for Name {
     }
 }
 
-/// A text is no short name.
+/// An invalid short name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{what}; {hint}")]
 pub struct NameError {
-    /// What is wrong with it, as the end of a sentence.
+    /// The problem, phrased to follow the name in a sentence.
     pub what: &'static str,
-    /// What to write instead.
+    /// A suggested correction.
     pub hint: &'static str,
 }
 

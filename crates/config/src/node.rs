@@ -12,7 +12,7 @@ pub(crate) struct Node {
     pub(crate) place: Option<Place>,
 }
 
-/// What a value is. Objects keep their order and keys given twice.
+/// A JSON5 value. Objects preserve key order and duplicate keys.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Value {
     Null,
@@ -70,7 +70,7 @@ impl Node {
     }
 
     /// The value itself, shortened, for a message; not for secrets.
-    pub(crate) fn told(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match &self.value {
             Value::Bool(value) => value.to_string(),
             Value::Whole(value) => value.to_string(),

@@ -1,4 +1,4 @@
-//! Text in, checked configuration or every problem out. Reads no file.
+//! Parses and validates the text of a configuration, and collects all findings. Reads no file.
 
 use crate::check;
 use crate::config::Config;
@@ -15,18 +15,18 @@ pub const TEXT_LIMIT_BYTES: usize = 1 << 20;
 /// The deepest nesting that is read; a configuration has three.
 const DEPTH_LIMIT: usize = 32;
 
-/// A configuration that loaded, with what is to be said about it.
+/// A valid configuration with its warnings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Loaded {
-    /// The configuration; its paths of secrets and certificates are joined to the file's folder.
+    /// The configuration. Paths of secrets and certificates are resolved against the file's directory.
     pub config: Config,
     /// Warnings and notes, in the order of the lines; no errors.
     pub warnings: Findings,
-    /// What the file itself says.
+    /// The file's path and its explicitly set keys.
     pub source: Source,
 }
 
-/// What a file says itself, in contrast to defaults.
+/// The keys that a file sets explicitly.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Source {
     /// The file, as it was named.
@@ -35,7 +35,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// The file gives this key (`section.key`) or section itself.
+    /// Whether the file sets this key (`section.key`) or section.
     pub fn gives(&self, key: &str) -> bool {
         self.given.contains_key(key)
     }
@@ -80,7 +80,7 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
     };
 
     let (mut config, given) = read(&root, &mut findings);
-    // Of a text that is no object at all, this is all there is to say.
+    // If the root is not an object, further findings would be noise.
     if matches!(root.value, Value::Object(_)) {
         check::check(&mut config, &given, &mut findings);
     }
@@ -88,7 +88,7 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
     if findings.has_errors() {
         return Err(findings);
     }
-    let folder = path.parent().unwrap_or(Path::new(""));
+    let directory = path.parent().unwrap_or(Path::new(""));
     let (server, client, webhook) = (&mut config.server, &mut config.client, &mut config.webhook);
     for file in [
         &mut server.secret_file,
@@ -107,7 +107,7 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
     .into_iter()
     .flatten()
     {
-        *file = folder.join(&*file);
+        *file = directory.join(&*file);
     }
     Ok(Loaded { config, warnings: findings, source: Source { path: path.to_owned(), given } })
 }

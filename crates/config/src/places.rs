@@ -1,7 +1,7 @@
-//! Where the keys and values of a JSON5 text begin.
+//! Finds the line and column of each key and value in a JSON5 text.
 //!
-//! The parser (json5) tells places only of mistakes. This walk finds strings, comments and brackets, and nothing more:
-//! on a text that the parser accepts it yields the place of every key and every value, in the order of the text.
+//! The json5 parser reports positions only for errors. This scanner recognizes just strings, comments and brackets. For
+//! valid input, it yields every key and value position in text order.
 
 use crate::finding::Place;
 use json5::char::{is_json5_line_terminator, is_json5_whitespace};
@@ -24,7 +24,7 @@ pub(crate) struct Places {
 
 /// Walks the text once; never fails, whatever the text.
 pub(crate) fn places(text: &str) -> Places {
-    let mut walk = Walk { rest: text.chars().peekable(), at: Place::default() };
+    let mut walk = Scanner { rest: text.chars().peekable(), at: Place::default() };
     let mut found = Places::default();
     let mut open = Vec::new();
     let mut pending: Option<Place> = None;
@@ -77,17 +77,17 @@ pub(crate) fn places(text: &str) -> Places {
 
 /// Just behind the last character of a text.
 pub(crate) fn places_end(text: &str) -> Place {
-    let mut walk = Walk { rest: text.chars().peekable(), at: Place::default() };
+    let mut walk = Scanner { rest: text.chars().peekable(), at: Place::default() };
     while walk.next().is_some() {}
     walk.at
 }
 
-struct Walk<'a> {
+struct Scanner<'a> {
     rest: std::iter::Peekable<std::str::Chars<'a>>,
     at: Place,
 }
 
-impl Walk<'_> {
+impl Scanner<'_> {
     fn peek(&mut self) -> Option<char> {
         self.rest.peek().copied()
     }
@@ -152,7 +152,7 @@ impl Walk<'_> {
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> String {
+    fn describe(text: &str) -> String {
         let found = places(text);
         let list = |places: &[Place]| {
             places.iter().map(|p| format!("{}:{}", p.line, p.column)).collect::<Vec<_>>().join(" ")
@@ -172,7 +172,7 @@ mod tests {
             ("", "keys ; values ; depth 0"),
         ];
         for (text, wanted) in table {
-            assert_eq!(told(text), wanted, "{text}");
+            assert_eq!(describe(text), wanted, "{text}");
         }
     }
 }

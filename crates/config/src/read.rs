@@ -1,20 +1,20 @@
-//! From the tree to the typed configuration: known and unknown keys, keys given twice, values that do not fit.
+//! Converts the JSON tree to a `Config`, and reports unknown keys, duplicate keys and invalid values.
 
 use crate::config::Config;
 use crate::finding::{Finding, Findings, Place, Severity};
 use crate::legacy::{is_new, is_note, is_sentence, is_unused, legacy_key};
-use crate::near::nearest;
 use crate::node::{Member, Node, Value, quoted};
 use crate::section::Section;
+use crate::suggest::nearest;
 use std::collections::BTreeMap;
 
-/// Where the file gives a key.
+/// The position and validity of a key that the file sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Given {
     pub(crate) key: Option<Place>,
     pub(crate) value: Option<Place>,
-    /// Its value fits the key; otherwise that is a finding, and the default takes its place.
-    pub(crate) fits: bool,
+    /// The value was parsed. Otherwise the default applies.
+    pub(crate) is_valid: bool,
 }
 
 /// Every `section` and `section.key` that the file gives, with a value other than `null`.
@@ -50,7 +50,7 @@ pub(crate) fn sections() -> [KeyList; 13] {
     ]
 }
 
-/// Reads the tree; what does not fit is in `findings` and keeps its default.
+/// Reads the tree. Invalid values add a finding and keep their defaults.
 pub(crate) fn read(root: &Node, findings: &mut Findings) -> (Config, GivenKeys) {
     let mut reader = Reader { findings, given: BTreeMap::new() };
     let mut config = Config::default();
@@ -89,9 +89,9 @@ impl Reader<'_> {
         self.findings.push(Finding::new(Severity::Warning, place, key, what, hint));
     }
 
-    /// Notes a key as given. One that is given twice counts as it stands last, as with every reader of JSON.
-    fn give(&mut self, name: &str, member: &Member) {
-        let given = Given { key: member.place, value: member.node.place, fits: true };
+    /// Records that a key is set. For duplicates the last one wins, as is usual in JSON.
+    fn record_key(&mut self, name: &str, member: &Member) {
+        let given = Given { key: member.place, value: member.node.place, is_valid: true };
         if let Some(before) = self.given.insert(name.to_owned(), given) {
             let line = before.key.map_or(String::new(), |place| format!(", first on line {}", place.line));
             let what = format!("given twice{line}; this one counts");
@@ -145,8 +145,8 @@ impl Reader<'_> {
                 return self.error(member.node.place, S::NAME, what, hint);
             }
         };
-        self.give(S::NAME, member);
-        // Of a section that is given twice nothing is left but what the last one says, as with the Go tool.
+        self.record_key(S::NAME, member);
+        // A duplicate section replaces the earlier one completely, as in the Go tool.
         *section = S::default();
         let keys = format!("{}.", S::NAME);
         self.given.retain(|name, _| !name.starts_with(&keys));
@@ -159,7 +159,7 @@ impl Reader<'_> {
         if is_note(&member.key) {
             return;
         }
-        // Before the known keys in any case: the Go tool wrote "Passwd" beside "ssh-passwd".
+        // Check legacy keys before the case-insensitive match: the Go tool wrote "Passwd" beside "ssh-passwd".
         let exact = S::KEYS.contains(&member.key.as_str());
         if let (false, Some(legacy)) = (exact, legacy_key(S::NAME, &member.key)) {
             if !legacy.why.is_empty() {
@@ -181,12 +181,12 @@ impl Reader<'_> {
         if member.node.value == Value::Null {
             return;
         }
-        self.give(&name, member);
+        self.record_key(&name, member);
         let Err(problems) = section.set(key, &member.node) else { return };
         for problem in problems {
             match name.as_str() {
                 unused if is_unused(unused) => {}
-                // For its log no agent stays away.
+                // An invalid log level must not prevent a start.
                 "log.level" => {
                     let what = format!("{}, so it is ignored", problem.what);
                     self.warn(member.node.place, &name, what, problem.hint);
@@ -195,13 +195,12 @@ impl Reader<'_> {
             }
         }
         if let Some(given) = self.given.get_mut(&name) {
-            given.fits = false;
+            given.is_valid = false;
         }
     }
 
-    /// The Go tool ignored what it did not know, and files rely on it: so does this reader, and says so. What was
-    /// probably meant for a key that the Go tool never had is an error: a secret or a certificate that is left out
-    /// would go unnoticed.
+    /// Reports an unknown key. This is a warning, because the Go tool ignored unknown keys and files rely on that. A
+    /// likely typo of a newer key is an error, because a missing secret or certificate would go unnoticed.
     fn unknown(&mut self, member: &Member, name: String, kind: &str, hint: String, is_new: bool) {
         match is_new {
             true => self.error(member.place, name, format!("unknown {kind}"), hint),
@@ -211,7 +210,7 @@ impl Reader<'_> {
 
     fn unknown_section(&mut self, member: &Member, names: &[&'static str]) {
         let near = nearest(&member.key, names.iter().copied());
-        let homes = homes_of(&member.key, "");
+        let homes = sections_with_key(&member.key, "");
         let hint = match near {
             Some(name) => format!("did you mean \"{name}\"?"),
             None if !homes.is_empty() => format!("it belongs into the section {}", listed(&homes)),
@@ -233,13 +232,13 @@ impl Reader<'_> {
     fn unknown_key(&mut self, member: &Member, section: &str, keys: &[&'static str]) {
         let elsewhere = sections().into_iter().filter(|(name, _)| *name != section);
         let all = elsewhere.flat_map(|(_, keys)| keys.iter().copied());
-        let homes = homes_of(&member.key, section);
+        let homes = sections_with_key(&member.key, section);
         let (hint, is_new) = if !homes.is_empty() {
             (format!("it belongs into the section {}", listed(&homes)), is_new_in(&homes, &member.key))
         } else if let Some(near) = nearest(&member.key, keys.iter().copied()) {
             (format!("did you mean \"{near}\"?"), is_new(section, near))
         } else if let Some(near) = nearest(&member.key, all) {
-            let home = listed(&homes_of(near, section));
+            let home = listed(&sections_with_key(near, section));
             (format!("did you mean \"{near}\" of the section {home}?"), false)
         } else if is_sentence(&member.key) {
             return;
@@ -264,7 +263,7 @@ fn shortened(key: &str) -> String {
 }
 
 /// The sections, other than this one, that know the key.
-fn homes_of(key: &str, section: &str) -> Vec<&'static str> {
+fn sections_with_key(key: &str, section: &str) -> Vec<&'static str> {
     let knows = |(name, keys): &KeyList| *name != section && keys.contains(&key);
     sections().into_iter().filter(knows).map(|(name, _)| name).collect()
 }

@@ -9,7 +9,7 @@ use std::fmt;
 pub struct Secret(String);
 
 impl Secret {
-    /// The text itself. Give it only to the one that needs it; never to a log, an argument or an error.
+    /// Returns the plain text. Never put it in a log, a command-line argument or an error.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -58,7 +58,7 @@ impl JsonSchema for Secret {
     }
 }
 
-/// What all agents of a cluster know and nobody else: the key of its certificates comes from it.
+/// The secret that the agents of a cluster share. The key of their CA is derived from it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClusterSecret {
     /// The secret's bytes. Not a key yet: derive one (HKDF).

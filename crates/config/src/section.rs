@@ -3,7 +3,7 @@
 use crate::field::Mismatch;
 use crate::node::Node;
 
-/// What the reader needs of a section.
+/// Generic access to the keys of a section.
 pub(crate) trait Section: Default {
     /// The section's name in the file.
     const NAME: &'static str;

@@ -1,4 +1,4 @@
-//! What is wrong with a text that is no JSON5, in words.
+//! Turns JSON5 syntax errors into findings with hints.
 
 use crate::finding::{Finding, Place, Severity};
 use crate::places::Places;
@@ -11,7 +11,7 @@ pub(crate) fn finding(error: &json5::Error, places: &Places) -> Finding {
     let Some(code) = error.code() else {
         return at(place, error.to_string(), "correct it");
     };
-    let (what, hint) = words(code);
+    let (what, hint) = message_and_hint(code);
     if !what.starts_with("the file ends") {
         return at(place, what.to_owned(), hint);
     }
@@ -24,7 +24,7 @@ pub(crate) fn finding(error: &json5::Error, places: &Places) -> Finding {
     }
 }
 
-fn words(code: ErrorCode) -> (&'static str, &'static str) {
+fn message_and_hint(code: ErrorCode) -> (&'static str, &'static str) {
     use ErrorCode as E;
     match code {
         E::EofParsingObject => ("the file ends inside an object", "add the missing }"),

@@ -1,6 +1,6 @@
-//! `master-sysvars` and `slave-sysvars`: `name=value;name=value`, each to become `SET GLOBAL name = value`.
+//! Parses `master-sysvars` and `slave-sysvars`. Each entry of `name=value;name=value` becomes a `SET GLOBAL`.
 //!
-//! The value goes into an SQL statement as it stands, so only what cannot be anything but one value passes.
+//! Values go into SQL verbatim, so only a single number, keyword or quoted string is accepted.
 
 use crate::field::{Field, Mismatch, text};
 use crate::node::{Node, quoted};
@@ -34,7 +34,7 @@ impl fmt::Display for SysVar {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SysVars {
     pub(crate) list: Vec<SysVar>,
-    /// What was left out, and why, until the check has said so.
+    /// Warnings about skipped entries, held until validation reports them.
     pub(crate) remarks: Vec<Mismatch>,
 }
 
@@ -59,7 +59,7 @@ impl fmt::Display for SysVars {
 }
 
 impl Field for SysVars {
-    /// What is no variable with one plain value is left out: the server would refuse it, and for that no agent stays away.
+    /// Skips malformed entries with a warning: the server would reject them, and they must not prevent a start.
     fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
         let mut variables = SysVars::default();
         for item in items(text(node)?) {

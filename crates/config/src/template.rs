@@ -5,7 +5,7 @@ use crate::secret::Secret;
 use crate::vip::Vip;
 use std::path::PathBuf;
 
-/// What a fresh configuration says; the default values are those of a server from a distribution's package.
+/// The values for a new configuration. The defaults suit a server from a distribution's package.
 #[derive(Debug, Clone, PartialEq)]
 pub struct InitOptions {
     /// This host's address or name, an IPv6 address without brackets.
@@ -22,7 +22,7 @@ pub struct InitOptions {
     pub vip_interface: Option<String>,
     /// Account that the agent works with.
     pub admin: String,
-    /// Its password.
+    /// The password of `admin`.
     pub admin_password: Secret,
     /// Unix socket of mysqld.
     pub socket: Option<PathBuf>,
@@ -32,15 +32,15 @@ pub struct InitOptions {
     pub basedir: PathBuf,
     /// The server's option file.
     pub defaults_file: PathBuf,
-    /// The server's data folder; `None` leaves it to the server's own answer.
+    /// The server's data directory; with `None`, the server is asked.
     pub datadir: Option<PathBuf>,
     /// Account that replicas connect with.
     pub repl_user: String,
-    /// Its password.
+    /// The password of `repl_user`.
     pub repl_password: Secret,
     /// Random text that all nodes share: the caller makes it once for a cluster. Empty leaves the key out.
     pub secret: Secret,
-    /// Folder of the agent's durable record.
+    /// The directory of the agent's durable record.
     pub meta_datadir: PathBuf,
     /// `raft.priority`, unless the default applies.
     pub priority: Option<u32>,
@@ -74,10 +74,9 @@ impl Default for InitOptions {
     }
 }
 
-/// The text of a fresh xenon.json. It holds secrets: write it with mode 0600.
+/// Returns the text of a new xenon.json. It contains secrets, so write it with mode 0600.
 ///
-/// With values that fit, [`crate::parse`] finds nothing in it. Values are written as given, so parse the text before
-/// it is written to a file: the findings then say what an operator gave wrongly.
+/// Values are not validated. Run [`crate::parse`] on the text before saving it; valid options produce no findings.
 pub fn template(options: &InitOptions) -> String {
     let endpoint = if options.address.contains(':') {
         format!("[{}]:{}", options.address, options.port)

@@ -4,14 +4,12 @@ use crate::config::Config;
 
 /// How long a probe may take unless `ping-timeout` asks for more, milliseconds.
 const PROBE_DEADLINE_MS: u64 = 1000;
-/// The rarest probes: waiting longer between two only delays the verdict, and a probe costs next to nothing.
+/// A longer interval would only delay failure detection, and probes are cheap.
 const PROBE_INTERVAL_MAX_MS: u64 = 2000;
-/// The most frequent probes.
 const PROBE_INTERVAL_MIN_MS: u64 = 50;
-/// The longest patience with one probe.
 const PROBE_DEADLINE_MAX_MS: u64 = 10_000;
 
-/// Every clock that an agent runs by.
+/// The agent's protocol intervals and timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Timers {
     /// Pause between two heartbeats of the leader, milliseconds.

@@ -7,7 +7,7 @@ pub(crate) const TOKEN_MIN_BYTES: usize = 16;
 /// More tokens than this are a mistake.
 pub(crate) const TOKENS_MAX: usize = 256;
 
-/// What the holder of a login may do over the HTTP API.
+/// The access level of an HTTP API login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ApiRole {
     /// Read.
@@ -19,17 +19,16 @@ pub enum ApiRole {
 /// A line of `server.api-tokens-file`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiToken {
-    /// What its holder may do.
+    /// The access level.
     pub role: ApiRole,
     /// The token.
     pub token: Secret,
-    /// Whose it is, for the event log; `token` when the file does not say.
+    /// The owner's name for the event log; defaults to `token`.
     pub name: String,
 }
 
-/// Reads the lines `role token [name]`; blank ones and those that begin with `#` say nothing.
-///
-/// An error is the number of the line, what is wrong, and a hint; it never repeats the line, which holds a secret.
+/// Parses `role token [name]` lines, and skips blank lines and `#` comments. An error holds the line number, a message
+/// and a hint. It never quotes the line, which contains a secret.
 pub(crate) fn parse_tokens(text: &str) -> Result<Vec<ApiToken>, (usize, String, String)> {
     let mut tokens: Vec<ApiToken> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
@@ -74,14 +73,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_of_roles_tokens_and_names() {
+    fn parses_token_lines() {
         let text =
             "# the dashboard\n\nread 0123456789abcdef0123 dash\n  operate\tfedcba9876543210fedc\nread x\n";
         let (line, what, _) = parse_tokens(text).unwrap_err();
         assert_eq!((line, what.as_str()), (5, "has a token that could be guessed"));
         let tokens = parse_tokens(text.rsplit_once("read").unwrap().0).unwrap();
-        let told: Vec<_> = tokens.iter().map(|token| (token.role, token.name.as_str())).collect();
-        assert_eq!(told, [(ApiRole::Read, "dash"), (ApiRole::Operate, "token")]);
+        let describe: Vec<_> = tokens.iter().map(|token| (token.role, token.name.as_str())).collect();
+        assert_eq!(describe, [(ApiRole::Read, "dash"), (ApiRole::Operate, "token")]);
         for wrong in [
             "admin 0123456789abcdef0123",
             "read",

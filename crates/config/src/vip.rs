@@ -17,7 +17,7 @@ pub struct Vip {
     pub prefix: u8,
 }
 
-/// A text is no virtual IP address.
+/// An invalid virtual IP address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is no IP address; write it like 192.168.0.100 or 192.168.0.100/24")]
 pub struct VipError(pub String);
@@ -60,7 +60,7 @@ impl Field for Vip {
     }
 }
 
-/// One alone may stand without its list.
+/// A single address may be written without a list.
 impl Field for Vec<Vip> {
     fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
         match &node.value {

@@ -1,4 +1,4 @@
-//! Messages about events: where they go, which events they are about, and what the receiver wants to read.
+//! Webhook settings: the URL, the selected events and the body template.
 
 use crate::address::check_lone_host;
 use crate::field::{Field, Mismatch, choice, text};
@@ -9,8 +9,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-/// A URL of http or https. Whoever knows one of a chat service may write there, so `Debug` and `Display` show nothing
-/// behind the host.
+/// An HTTP or HTTPS URL. The path of a chat webhook is a credential, so `Debug` and `Display` omit it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookUrl {
     /// https, not http.
@@ -23,7 +22,7 @@ pub struct WebhookUrl {
 }
 
 impl WebhookUrl {
-    /// Path and query, as a request names them: a secret, as [`crate::Secret::expose`] has it.
+    /// Returns the path and query. Treat them like the result of [`crate::Secret::expose`].
     pub fn expose_path(&self) -> &str {
         &self.path
     }
@@ -31,16 +30,16 @@ impl WebhookUrl {
     /// `host`, with the port where it is not the scheme's own.
     pub fn authority(&self) -> String {
         let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
-        if self.port == own_port(self.is_tls) { host } else { format!("{host}:{}", self.port) }
+        if self.port == default_port(self.is_tls) { host } else { format!("{host}:{}", self.port) }
     }
 
-    /// More than a host: perhaps a secret.
+    /// Whether the URL has a path, which may be a secret.
     pub(crate) fn has_path(&self) -> bool {
         self.path != "/"
     }
 }
 
-fn own_port(is_tls: bool) -> u16 {
+fn default_port(is_tls: bool) -> u16 {
     if is_tls { 443 } else { 80 }
 }
 
@@ -56,7 +55,7 @@ impl fmt::Debug for WebhookUrl {
     }
 }
 
-/// A text is no URL that messages can go to. Holds nothing of the text.
+/// An invalid webhook URL. The error contains no part of the URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{what}; {hint}")]
 pub struct WebhookUrlError {
@@ -75,7 +74,7 @@ impl FromStr for WebhookUrl {
         if !is_tls && !scheme.eq_ignore_ascii_case("http") {
             return refuse("is no URL of http or https", example);
         }
-        // What follows # is never sent.
+        // The fragment is never sent.
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') {
@@ -88,7 +87,7 @@ impl FromStr for WebhookUrl {
             None => (authority, None),
         };
         let port = match port.map(str::parse) {
-            None => own_port(is_tls),
+            None => default_port(is_tls),
             Some(Ok(port)) if port > 0 => port,
             Some(_) => return refuse("has a port that is none", "give a port from 1 to 65535, or none"),
         };
@@ -133,16 +132,16 @@ impl JsonSchema for WebhookUrl {
     }
 }
 
-/// What a message may be about: a kind of event, or [`WebhookEvent::PRIMARY`].
+/// A notification topic: an event kind, or [`WebhookEvent::PRIMARY`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WebhookEvent(&'static str);
 
 impl WebhookEvent {
     /// A node has become the primary.
     pub const PRIMARY: WebhookEvent = WebhookEvent("primary");
-    /// Warnings, and that they are over.
+    /// A warning was raised or cleared.
     pub const TROUBLE: WebhookEvent = WebhookEvent("trouble");
-    /// All of them; those behind the first one are the kinds of events.
+    /// All topics. All but the first are event kinds.
     pub const ALL: [WebhookEvent; 11] = [
         Self::PRIMARY,
         WebhookEvent("election"),
@@ -194,7 +193,7 @@ impl JsonSchema for WebhookEvent {
     }
 }
 
-/// JSON of the receiver's own form, with names of fields in braces where an event's belong.
+/// A JSON template for the request body, with `{field}` placeholders for the event's fields.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WebhookBody(pub serde_json::Value);
 

@@ -1,8 +1,10 @@
+//! Tests of the search for the configuration file.
+
 use super::*;
 use std::fs;
 
 #[test]
-fn the_order_in_which_the_file_is_looked_for() {
+fn follows_search_order() {
     let root = tempfile::tempdir().unwrap();
     let at = |name: &str| root.path().join(name);
     let (cwd, exe, last) = (at("cwd"), at("exe"), at("last.json"));
@@ -64,18 +66,18 @@ fn a_relative_name_beside_the_binary() {
 }
 
 #[test]
-fn pointers_that_point_nowhere() {
+fn handles_unusable_pointers() {
     let root = tempfile::tempdir().unwrap();
     let pointer = root.path().join(POINTER);
-    let told = || match locate_or(None, None, root.path(), root.path(), Path::new("/no")) {
+    let describe = || match locate_or(None, None, root.path(), root.path(), Path::new("/no")) {
         Ok(path) => path.display().to_string(),
         Err(error) => error.tried[2].1.clone(),
     };
     fs::create_dir(&pointer).unwrap();
-    assert_eq!(told(), "no regular file");
+    assert_eq!(describe(), "no regular file");
     fs::remove_dir(&pointer).unwrap();
     fs::write(&pointer, b"\xff\n").unwrap();
-    assert_eq!(told(), "not UTF-8");
+    assert_eq!(describe(), "not UTF-8");
     fs::write(&pointer, b"").unwrap();
-    assert_eq!(told(), "empty");
+    assert_eq!(describe(), "empty");
 }

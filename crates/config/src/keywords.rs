@@ -1,4 +1,4 @@
-//! Values that are one of a few words, and the two hooks.
+//! Settings whose value is a keyword, and hook commands.
 
 use crate::field::{Field, Mismatch, choice, text};
 use crate::node::Node;
@@ -11,14 +11,14 @@ use std::fmt;
 pub enum LogLevel {
     /// Everything.
     Debug,
-    /// What happens in normal work.
+    /// Events of normal operation.
     #[default]
     Info,
-    /// What an operator should check.
+    /// Conditions that an operator should check.
     Warning,
-    /// What failed.
+    /// Failures.
     Error,
-    /// Only what ends the agent.
+    /// Fatal errors only.
     Panic,
 }
 
@@ -165,10 +165,10 @@ word_field!(WebhookService, "WebhookService");
 word_field!(LogLevel, "LogLevel");
 word_field!(LogFormat, "LogFormat");
 
-/// A command that runs when the node becomes or stops being leader.
+/// An optional shell command for a leadership change, fencing or a report.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub enum Hook {
-    /// Nothing runs: the file says `nop`, nothing but blanks, or nothing at all.
+    /// No command: the value is `nop`, blank or absent.
     #[default]
     Nothing,
     /// Run with `bash -c`.

@@ -1,8 +1,8 @@
-//! The known word nearest to a mistyped one.
+//! Suggests the closest known key for a mistyped one.
 
 /// The nearest of the words, when it is near enough that it was probably meant.
 pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    // No known key is that long, and the distance takes time by the product of both lengths.
+    // No known key is this long, and the edit distance takes quadratic time.
     if word.len() > 64 {
         return None;
     }
@@ -16,7 +16,7 @@ pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) 
         .map(|(_, k)| k)
 }
 
-/// How many letters to add, remove, change, or swap with their neighbour.
+/// Returns the edit distance: insertions, deletions, substitutions and adjacent transpositions.
 fn distance(a: &str, b: &str) -> usize {
     let a: Vec<char> = a.chars().collect();
     let b: Vec<char> = b.chars().collect();
