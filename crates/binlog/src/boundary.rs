@@ -1,4 +1,4 @@
-//! Where transactions begin and end, event by event.
+//! A state machine that finds transaction boundaries in a sequence of events.
 
 use xenon_gtid::Gtid;
 
@@ -9,15 +9,15 @@ use crate::query::Query;
 use crate::transaction::{Transaction, TransactionKind};
 use crate::{Damage, LogKind};
 
-/// What an event means for the transaction around it.
+/// The role of an event in its transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Piece {
+pub(crate) enum EventClass {
     /// A transaction begins.
     Gtid(GtidEvent),
     Query(Query),
     /// The engine's commit.
     Xid,
-    /// The end of the first half of a distributed transaction; in one phase it is a commit.
+    /// `XA PREPARE`, or with `one_phase`, `XA COMMIT … ONE PHASE`.
     XaPrepare {
         one_phase: bool,
     },
@@ -28,10 +28,10 @@ pub(crate) enum Piece {
     /// Part of a transaction that has begun.
     Part,
     Incident,
-    /// Of the file and not of a transaction.
-    OfFile,
-    /// Of a type that is passed over wherever it stands.
-    Passed,
+    /// An event that describes the file and belongs to no transaction.
+    FileMetadata,
+    /// An event that is skipped wherever it occurs.
+    Skipped,
 }
 
 /// An event, and where it is.
@@ -39,19 +39,19 @@ pub(crate) enum Piece {
 pub(crate) struct Event {
     pub(crate) header: Header,
     pub(crate) start: u64,
-    pub(crate) piece: Piece,
+    pub(crate) class: EventClass,
 }
 
 /// Follows the events of one file.
 #[derive(Debug)]
 pub(crate) struct Boundary {
     log: LogKind,
-    open: Option<Open>,
+    open: Option<OpenTransaction>,
 }
 
 /// A transaction that has begun and not ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Open {
+pub(crate) struct OpenTransaction {
     gtid: GtidEvent,
     pub(crate) start: u64,
     server_id: u32,
@@ -61,20 +61,20 @@ pub(crate) struct Open {
     end_position: u32,
     /// BEGIN or XA START was read.
     begun: bool,
-    /// Something stands between BEGIN and its end.
+    /// At least one event has followed BEGIN.
     has_content: bool,
-    /// It may have changed rows until now.
+    /// An event so far may have changed rows.
     has_changes: bool,
     /// An event of it is compressed.
     compressed: bool,
 }
 
-impl Open {
+impl OpenTransaction {
     pub(crate) fn gtid(&self) -> Option<Gtid> {
         self.gtid.gtid
     }
 
-    /// An event with this header continues it: the source wrote them without a gap.
+    /// Whether an event with this header directly follows the transaction's last event in the source's log.
     pub(crate) fn is_continued_by(&self, header: &Header, mariadb: bool) -> bool {
         let seen_bytes = self.seen_bytes + u64::from(header.event_bytes);
         let source_bytes = header.end_position.wrapping_sub(self.end_position);
@@ -91,59 +91,61 @@ impl Boundary {
         Self { log, open: None }
     }
 
-    /// Goes on with a transaction that began in the file before.
-    pub(crate) fn go_on(&mut self, open: Open) {
-        self.open = Some(Open { start: 0, ..open });
+    /// Resumes a transaction that began in the previous file.
+    pub(crate) fn resume(&mut self, open: OpenTransaction) {
+        self.open = Some(OpenTransaction { start: 0, ..open });
     }
 
     /// The transaction that has begun and not ended.
-    pub(crate) fn open(&self) -> Option<&Open> {
+    pub(crate) fn open(&self) -> Option<&OpenTransaction> {
         self.open.as_ref()
     }
 
-    /// Takes the next event; the transaction that it completes, if it does.
+    /// Processes the next event, and returns the transaction that it completes.
     pub(crate) fn step(&mut self, event: &Event) -> Result<Option<Transaction>, Damage> {
-        if let Piece::Gtid(gtid) = event.piece {
+        if let EventClass::Gtid(gtid) = event.class {
             self.begin(event, gtid)?;
             return Ok(None);
         }
-        if matches!(event.piece, Piece::OfFile | Piece::Passed) {
-            return self.beside(event).map(|()| None);
+        if matches!(event.class, EventClass::FileMetadata | EventClass::Skipped) {
+            return self.skip_event(event).map(|()| None);
         }
         let out_of_place = Err(Damage::OutOfPlace { kind: event.header.kind });
         let Some(mut open) = self.open else { return out_of_place };
         open.seen_bytes += u64::from(event.header.event_bytes);
         open.end_position = event.header.end_position;
-        open.compressed |= event.piece == Piece::Payload || mariadb::is_compressed(event.header.kind);
+        open.compressed |= event.class == EventClass::Payload || mariadb::is_compressed(event.header.kind);
 
-        let ended = match (open.begun, event.piece) {
-            (false, Piece::Query(Query::Begin | Query::XaStart)) => {
+        let ended = match (open.begun, event.class) {
+            (false, EventClass::Query(Query::Begin | Query::XaStart)) => {
                 open.begun = true;
                 None
             }
-            (false, Piece::Query(Query::XaCommit)) => Some(TransactionKind::XaCommit),
-            (_, Piece::Query(Query::XaRollback)) => Some(TransactionKind::XaRollback),
-            (false, Piece::Query(Query::Marker)) => Some(TransactionKind::Empty),
-            (false, Piece::Query(Query::Statement { .. })) => Some(TransactionKind::Ddl),
-            (false, Piece::Payload) => Some(TransactionKind::Dml),
-            (true, Piece::Query(Query::Commit | Query::Rollback)) if !open.has_content => {
+            (false, EventClass::Query(Query::XaCommit)) => Some(TransactionKind::XaCommit),
+            (_, EventClass::Query(Query::XaRollback)) => Some(TransactionKind::XaRollback),
+            (false, EventClass::Query(Query::Marker)) => Some(TransactionKind::Empty),
+            (false, EventClass::Query(Query::Statement { .. })) => Some(TransactionKind::Ddl),
+            (false, EventClass::Payload) => Some(TransactionKind::Dml),
+            (true, EventClass::Query(Query::Commit | Query::Rollback)) if !open.has_content => {
                 Some(TransactionKind::Empty)
             }
-            (true, Piece::Query(Query::Commit | Query::Rollback) | Piece::Xid) => Some(TransactionKind::Dml),
-            (true, Piece::XaPrepare { one_phase: true }) => Some(TransactionKind::Dml),
-            (true, Piece::XaPrepare { one_phase: false }) => Some(TransactionKind::XaPrepare),
-            (true, Piece::Query(Query::Statement { changes_nothing, .. })) => {
+            (true, EventClass::Query(Query::Commit | Query::Rollback) | EventClass::Xid) => {
+                Some(TransactionKind::Dml)
+            }
+            (true, EventClass::XaPrepare { one_phase: true }) => Some(TransactionKind::Dml),
+            (true, EventClass::XaPrepare { one_phase: false }) => Some(TransactionKind::XaPrepare),
+            (true, EventClass::Query(Query::Statement { changes_nothing, .. })) => {
                 open.has_content = true;
                 open.has_changes |= !changes_nothing;
                 None
             }
-            (true, Piece::Part | Piece::BeforeStatement) => {
+            (true, EventClass::Part | EventClass::BeforeStatement) => {
                 open.has_content = true;
-                open.has_changes |= event.piece == Piece::Part;
+                open.has_changes |= event.class == EventClass::Part;
                 None
             }
-            (false, Piece::BeforeStatement) => None,
-            (_, Piece::Incident) => Some(TransactionKind::Incident),
+            (false, EventClass::BeforeStatement) => None,
+            (_, EventClass::Incident) => Some(TransactionKind::Incident),
             _ => return out_of_place,
         };
         match ended {
@@ -156,12 +158,12 @@ impl Boundary {
     }
 
     fn begin(&mut self, event: &Event, gtid: GtidEvent) -> Result<(), Damage> {
-        // A receiver that was cut off in the middle of a transaction gets it once more from its beginning; what it had
-        // of it stays in the relay log. A server never does so in its own binary log.
+        // A receiver that disconnects in mid-transaction fetches the transaction again, and the partial copy stays in
+        // the relay log. This never happens in a binary log.
         if self.open.is_some() && self.log == LogKind::Binlog {
             return Err(Damage::OutOfPlace { kind: event.header.kind });
         }
-        self.open = Some(Open {
+        self.open = Some(OpenTransaction {
             gtid,
             start: event.start,
             server_id: event.header.server_id,
@@ -175,22 +177,27 @@ impl Boundary {
         Ok(())
     }
 
-    /// An event that is not part of the transaction, though it may stand between its events.
-    fn beside(&mut self, event: &Event) -> Result<(), Damage> {
+    /// Handles an event that may occur inside a transaction without being part of it.
+    fn skip_event(&mut self, event: &Event) -> Result<(), Damage> {
         let Some(open) = &mut self.open else { return Ok(()) };
-        match (event.piece, self.log) {
-            (Piece::Passed, _) => {
+        match (event.class, self.log) {
+            (EventClass::Skipped, _) => {
                 open.seen_bytes += u64::from(event.header.event_bytes);
                 open.end_position = event.header.end_position;
                 Ok(())
             }
-            // What the receiver writes when it connects again. What follows is the transaction's beginning once more.
+            // The receiver writes these events when it reconnects. The transaction then starts over.
             (_, LogKind::Relay) => Ok(()),
             (_, LogKind::Binlog) => Err(Damage::OutOfPlace { kind: event.header.kind }),
         }
     }
 
-    fn end(&mut self, event: &Event, open: Open, kind: TransactionKind) -> Result<Transaction, Damage> {
+    fn end(
+        &mut self,
+        event: &Event,
+        open: OpenTransaction,
+        kind: TransactionKind,
+    ) -> Result<Transaction, Damage> {
         let stated_bytes = open.gtid.transaction_bytes;
         if stated_bytes != 0 && stated_bytes != open.seen_bytes {
             return Err(Damage::TransactionLength { stated_bytes, seen_bytes: open.seen_bytes });
@@ -199,10 +206,10 @@ impl Boundary {
         Ok(Transaction {
             gtid: open.gtid.gtid,
             kind,
-            in_two_phases: is_in_two_phases(kind, event.piece, open.gtid.undone),
-            changes_nothing: changes_nothing(kind, event.piece, &open),
+            in_two_phases: is_in_two_phases(kind, event.class, open.gtid.can_roll_back),
+            changes_nothing: changes_nothing(kind, event.class, &open),
             is_of_accounts: kind == TransactionKind::Ddl
-                && matches!(event.piece, Piece::Query(Query::Statement { is_of_accounts: true, .. })),
+                && matches!(event.class, EventClass::Query(Query::Statement { is_of_accounts: true, .. })),
             compressed: open.compressed,
             start: open.start,
             end: event.start + u64::from(event.header.event_bytes),
@@ -213,65 +220,75 @@ impl Boundary {
 }
 
 /// See [`Transaction::changes_nothing`].
-fn changes_nothing(kind: TransactionKind, last: Piece, open: &Open) -> bool {
+fn changes_nothing(kind: TransactionKind, last: EventClass, open: &OpenTransaction) -> bool {
     match kind {
         TransactionKind::Empty => true,
-        TransactionKind::Ddl => matches!(last, Piece::Query(Query::Statement { changes_nothing: true, .. })),
+        TransactionKind::Ddl => {
+            matches!(last, EventClass::Query(Query::Statement { changes_nothing: true, .. }))
+        }
         TransactionKind::Dml => open.has_content && !open.has_changes,
         _ => false,
     }
 }
 
-/// By its last event, and by what its first says: see [`Transaction::in_two_phases`].
-fn is_in_two_phases(kind: TransactionKind, last: Piece, undone: bool) -> bool {
+/// Derives [`Transaction::in_two_phases`] from the last event and the GTID event's flag.
+fn is_in_two_phases(kind: TransactionKind, last: EventClass, can_roll_back: bool) -> bool {
     match kind {
         // Nothing was done in the engine.
         TransactionKind::Empty => true,
-        TransactionKind::Ddl => matches!(last, Piece::Query(Query::Statement { undone: true, .. })),
-        // Without an XID it ends with a COMMIT that means nothing to the engine. The server compresses nothing that tables
-        // without transactions have part in.
-        TransactionKind::Dml => {
-            undone && matches!(last, Piece::Xid | Piece::Payload | Piece::XaPrepare { one_phase: true })
+        TransactionKind::Ddl => {
+            matches!(last, EventClass::Query(Query::Statement { can_roll_back: true, .. }))
         }
-        // The first half is undone as a whole; without the second half the first one stays prepared, as it does where the
-        // second half never came (seen on 9.7.4).
-        TransactionKind::XaPrepare | TransactionKind::XaCommit | TransactionKind::XaRollback => undone,
+        // Without an XID, the engine takes no part in the COMMIT. The server never compresses a transaction that
+        // involves non-transactional tables.
+        TransactionKind::Dml => {
+            can_roll_back
+                && matches!(
+                    last,
+                    EventClass::Xid | EventClass::Payload | EventClass::XaPrepare { one_phase: true }
+                )
+        }
+        // Recovery rolls back XA PREPARE completely. Without its XA COMMIT or ROLLBACK, a transaction stays prepared,
+        // as on a server that never received them (seen on 9.7.4).
+        TransactionKind::XaPrepare | TransactionKind::XaCommit | TransactionKind::XaRollback => can_roll_back,
         TransactionKind::Incident => false,
     }
 }
 
-/// What an event of this type is to the transaction, as far as the type alone tells.
-pub(crate) fn piece_of(kind: EventKind) -> Piece {
+/// Classifies an event by its type alone.
+pub(crate) fn class_of(kind: EventKind) -> EventClass {
     match kind {
         EventKind::STOP
         | EventKind::ROTATE
         | EventKind::FORMAT
         | EventKind::PREVIOUS_GTIDS
-        | EventKind::GTID_LIST => Piece::OfFile,
-        EventKind::INTVAR | EventKind::RAND | EventKind::USER_VAR => Piece::BeforeStatement,
-        EventKind::XID => Piece::Xid,
-        EventKind::PAYLOAD => Piece::Payload,
-        EventKind::INCIDENT => Piece::Incident,
+        | EventKind::GTID_LIST => EventClass::FileMetadata,
+        EventKind::INTVAR | EventKind::RAND | EventKind::USER_VAR => EventClass::BeforeStatement,
+        EventKind::XID => EventClass::Xid,
+        EventKind::PAYLOAD => EventClass::Payload,
+        EventKind::INCIDENT => EventClass::Incident,
         EventKind::APPEND_BLOCK
         | EventKind::BEGIN_LOAD
         | EventKind::EXECUTE_LOAD
         | EventKind::VIEW_CHANGE
-        | EventKind::PARTIAL_UPDATE_ROWS => Piece::Part,
+        | EventKind::PARTIAL_UPDATE_ROWS => EventClass::Part,
         EventKind(code) if (EventKind::TABLE_MAP.0..=EventKind::DELETE_ROWS_OLD.0).contains(&code) => {
-            Piece::Part
+            EventClass::Part
         }
         EventKind(code) if (EventKind::WRITE_ROWS.0..=EventKind::DELETE_ROWS.0).contains(&code) => {
-            Piece::Part
+            EventClass::Part
         }
-        // Which statement it is would have to be unpacked.
-        EventKind::COMPRESSED_QUERY => {
-            Piece::Query(Query::Statement { undone: false, changes_nothing: false, is_of_accounts: false })
-        }
+        // Classifying the statement would require decompression.
+        EventKind::COMPRESSED_QUERY => EventClass::Query(Query::Statement {
+            can_roll_back: false,
+            changes_nothing: false,
+            is_of_accounts: false,
+        }),
         EventKind(code)
             if (EventKind::COMPRESSED_ROWS.0..=EventKind::COMPRESSED_ROWS_LAST.0).contains(&code) =>
         {
-            Piece::Part
+            EventClass::Part
         }
-        _ => Piece::Passed,
+        _ => EventClass::Skipped,
     }
 }

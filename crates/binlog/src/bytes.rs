@@ -1,4 +1,4 @@
-//! Reading along a few bytes. Nothing here can run past the end: what is not there is `None`.
+//! A bounds-checked byte cursor. Reading past the end returns `None`.
 
 /// The bytes that are still to be read.
 #[derive(Debug, Clone, Copy)]
@@ -39,28 +39,28 @@ impl<'a> Bytes<'a> {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// A number of `count` bytes, at most 8, the least first.
+    /// Reads a little-endian integer of `count` bytes, at most 8.
     pub(crate) fn number(&mut self, count: usize) -> Option<u64> {
         let mut wide = [0; 8];
         wide.get_mut(..count)?.copy_from_slice(self.take(count)?);
         Some(u64::from_le_bytes(wide))
     }
 
-    /// A number in the form of the client protocol: one byte up to 250, else a byte that tells how many follow.
+    /// Reads a length-encoded integer of the client protocol.
     pub(crate) fn packed(&mut self) -> Option<u64> {
         match self.u8()? {
             small @ 0..=250 => Some(u64::from(small)),
             252 => self.number(2),
             253 => self.number(3),
             254 => self.number(8),
-            // 251 stands for NULL and 255 for nothing.
+            // 251 means NULL, and 255 is undefined.
             _ => None,
         }
     }
 
-    /// A number in the form of MySQL's serialization library (8.3): the ones at the low end of the first byte tell how
-    /// many bytes follow, the bits above them are the lowest of the number.
-    pub(crate) fn varying(&mut self) -> Option<u64> {
+    /// Reads a variable-length integer of MySQL's serialization library (8.3). The trailing one bits of the first byte
+    /// count the bytes that follow, and its high bits are the lowest bits of the value.
+    pub(crate) fn varint(&mut self) -> Option<u64> {
         let first = self.u8()?;
         let more = usize::try_from(first.trailing_ones()).ok()?;
         let rest = self.number(more)?;
@@ -73,9 +73,9 @@ impl<'a> Bytes<'a> {
         Some(low | rest << (7 - more))
     }
 
-    /// A signed number of that form: the sign is its lowest bit, and all others are turned round when it is set.
-    pub(crate) fn varying_signed(&mut self) -> Option<i64> {
-        let raw = self.varying()?;
+    /// Reads a zigzag-encoded variable-length integer.
+    pub(crate) fn signed_varint(&mut self) -> Option<i64> {
+        let raw = self.varint()?;
         Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
     }
 }
@@ -96,17 +96,17 @@ mod tests {
         ];
         for (bytes, number) in table {
             let mut left = Bytes(bytes);
-            assert_eq!(left.varying(), Some(number), "{bytes:x?}");
+            assert_eq!(left.varint(), Some(number), "{bytes:x?}");
             assert!(left.is_empty());
         }
         assert_eq!(
-            Bytes(&[0x7f, 0x11, 0x3a, 0x41, 0x6c, 0xc8, 0x60, 6]).varying(),
+            Bytes(&[0x7f, 0x11, 0x3a, 0x41, 0x6c, 0xc8, 0x60, 6]).varint(),
             Some(0x0006_60c8_6c41_3a11)
         );
-        assert_eq!(Bytes(&[0x61]).varying(), None);
+        assert_eq!(Bytes(&[0x61]).varint(), None);
         let signed = [(0x04, 1), (0x02, -1), (0x00, 0), (0x06, -2)];
         for (byte, number) in signed {
-            assert_eq!(Bytes(&[byte]).varying_signed(), Some(number));
+            assert_eq!(Bytes(&[byte]).signed_varint(), Some(number));
         }
     }
 

@@ -1,4 +1,4 @@
-//! How a file ends.
+//! The possible states of a log file's tail: closed, complete or torn.
 
 use xenon_gtid::Gtid;
 
@@ -9,23 +9,22 @@ pub enum End {
     Closed,
     /// Behind a complete transaction (or before any), as a file does that is in use or whose server was killed.
     Whole,
-    /// In the middle of something.
+    /// Inside an event or a transaction.
     Torn(Tear),
 }
 
 /// A torn tail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tear {
-    /// Where the event begins that is not there in full, bytes from the start of the file; the end of the file when
-    /// only the transaction lacks its end.
+    /// The offset of the incomplete event, or the file's length if only the transaction is incomplete.
     pub at: u64,
-    /// What is missing.
+    /// The kind of truncation.
     pub kind: TearKind,
     /// The transaction that had begun and is not complete, if it is known and has a GTID.
     pub incomplete: Option<Gtid>,
 }
 
-/// What is missing at the end of a torn file.
+/// The kind of truncation at the end of a torn file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TearKind {
     /// The file ends inside an event.

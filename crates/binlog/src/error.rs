@@ -1,15 +1,15 @@
-//! Why the bytes do not show what is in the file.
+//! Errors for log files that are corrupt, encrypted or changed while being read.
 
 use std::fmt;
 
 use crate::header::EventKind;
 
-/// A file that cannot be relied upon. The caller knows its name and says it.
+/// A log file cannot be trusted. The caller adds the file's name to the message.
 ///
-/// A file that merely ends too early is no error: see [`Tear`](crate::Tear).
+/// A truncated file is not an error: see [`Tear`](crate::Tear).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ScanError {
-    /// The first bytes are those of something else.
+    /// The file lacks the binlog magic number.
     #[error(
         "it is no binary log (it begins with {found:02x?}); is the path that of a binlog or relay log file?"
     )]
@@ -23,7 +23,7 @@ pub enum ScanError {
          server, or rebuild this node"
     )]
     Encrypted,
-    /// Bytes in the middle are not what the server wrote, or not what this crate knows.
+    /// The file is corrupt before its tail, or uses an unknown format.
     #[error(
         "damaged at offset {offset}: {damage}; keep the file, compare with mysqlbinlog --verify-binlog-checksum, and \
          rebuild this node from another if it says so too"
@@ -31,30 +31,30 @@ pub enum ScanError {
     Corrupt {
         /// Where the event that is damaged or out of place begins, bytes from the start of the file.
         offset: u64,
-        /// What is wrong with it.
+        /// The kind of corruption.
         damage: Damage,
     },
-    /// The file did not have as many bytes as it was said to have.
+    /// The file is longer than its initial length.
     #[error(
         "it changed from {promised_bytes} to at least {seen_bytes} bytes while it was read; does a mysqld run?"
     )]
     Grew {
         /// The length it had at first, bytes.
         promised_bytes: u64,
-        /// What came, bytes.
+        /// The number of bytes read.
         seen_bytes: u64,
     },
-    /// The file ended before the length it was said to have.
+    /// The file is shorter than its initial length.
     #[error("it changed from {promised_bytes} to {seen_bytes} bytes while it was read; does a mysqld run?")]
     Shrank {
         /// The length it had at first, bytes.
         promised_bytes: u64,
-        /// What came, bytes.
+        /// The number of bytes read.
         seen_bytes: u64,
     },
 }
 
-/// What is wrong with an event.
+/// The kind of corruption in an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Damage {
@@ -63,14 +63,14 @@ pub enum Damage {
         /// The length, bytes.
         event_bytes: u32,
     },
-    /// The header's two statements on where the event ends contradict each other.
+    /// The header's length and end position disagree.
     EndPosition {
-        /// By its length, lower 32 bits.
+        /// The end position computed from the length, lower 32 bits.
         by_length: u32,
-        /// As the header has it.
+        /// The end position in the header.
         stated: u32,
     },
-    /// The checksum is not that of the bytes.
+    /// The checksum does not match.
     Checksum {
         /// Type of the event.
         kind: EventKind,
@@ -80,7 +80,7 @@ pub enum Damage {
         /// Type of the event.
         kind: EventKind,
     },
-    /// The event's body is longer than what is read of its type.
+    /// The event exceeds the size limit for its type.
     TooLong {
         /// Type of the event.
         kind: EventKind,
@@ -94,7 +94,7 @@ pub enum Damage {
     },
     /// The format has another version, header length or checksum than the ones known.
     UnknownFormat,
-    /// An event of this type cannot stand here.
+    /// An event of this type is not allowed here.
     OutOfPlace {
         /// Type of the event.
         kind: EventKind,

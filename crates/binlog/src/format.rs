@@ -11,23 +11,23 @@ const BINLOG_VERSION: u16 = 4;
 
 const SERVER_VERSION_BYTES: usize = 50;
 
-/// How many types of events the format tells the length of: MySQL has about 40, and those of MariaDB begin at 160.
+/// The event lists a post-header length for each event type. MySQL has about 40 types; MariaDB's begin at 160.
 const MARIADB_TYPES_MIN: usize = 160;
 
-/// What is read of it.
+/// The fields of the event that the scanner needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Format {
     /// Events behind it end in a CRC32 of themselves.
     pub(crate) checksummed: bool,
-    /// Its server is one of MariaDB.
+    /// MariaDB wrote the event.
     pub(crate) mariadb: bool,
     /// Version of the server that made it, as it prints it.
     pub(crate) server_version: String,
 }
 
 impl Format {
-    /// That server undoes a distributed transaction that it finds prepared and not in the log: since MySQL 8.0.30, by the
-    /// manual's restrictions on XA transactions.
+    /// Whether crash recovery rolls back a prepared XA transaction that is missing from the log. True since MySQL
+    /// 8.0.30, according to the manual's restrictions on XA transactions.
     pub(crate) fn recovers_xa(&self) -> bool {
         let mut numbers = self.server_version.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
         let mut number = || numbers.next().unwrap_or(0);

@@ -1,4 +1,4 @@
-//! One event after the other out of pieces of any size: header, as much of the body as is read, checksum.
+//! Assembles events from chunks of any size: the header, the needed part of the body, and the checksum.
 
 use crate::header::{HEADER_BYTES, Header};
 
@@ -13,7 +13,7 @@ pub(crate) struct HeaderBytes {
 }
 
 impl HeaderBytes {
-    /// Takes from the front of `bytes` what is missing; the header, when it is complete.
+    /// Consumes missing bytes from the front of `bytes`. Returns the header once it is complete.
     pub(crate) fn fill(&mut self, bytes: &mut &[u8]) -> Option<[u8; HEADER_BYTES]> {
         let missing = self.raw.get_mut(self.filled..).unwrap_or_default();
         let (taken, rest) = bytes.split_at(missing.len().min(bytes.len()));
@@ -35,9 +35,9 @@ impl HeaderBytes {
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) header: Header,
-    /// Where it begins in the file.
+    /// The event's offset in the file.
     pub(crate) start: u64,
-    /// Of the body and the checksum.
+    /// The bytes of body and checksum that are still to come.
     missing_bytes: u32,
     checksummed: bool,
     crc: crc32fast::Hasher,
@@ -106,7 +106,7 @@ impl Frame {
         self.missing_bytes == 0
     }
 
-    /// The bytes are those that the checksum was made of. Of a complete frame.
+    /// Whether the checksum matches. The frame must be complete.
     pub(crate) fn is_intact(&self) -> bool {
         !self.checksummed || self.crc.clone().finalize() == u32::from_le_bytes(self.checksum)
     }

@@ -1,13 +1,13 @@
-//! The three events with which a transaction begins.
+//! Parses the events that start a MySQL transaction: Gtid, Anonymous_gtid and Gtid_tagged.
 
 use xenon_gtid::{Gtid, NUMBER_MAX, TAG_CHARS_MAX, Tag, Uuid};
 
 use crate::bytes::Bytes;
 
-/// The longest of them that is read, bytes: they have less than 200, and room for later fields is left.
+/// The size limit for these events. They have under 200 bytes; the margin allows for future fields.
 pub(crate) const GTID_BYTES_MAX: u32 = 16 * 1024;
 
-/// What is read of such an event.
+/// The fields of a GTID event that the scanner needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct GtidEvent {
     /// `None` when the transaction has none (`gtid_mode=OFF`).
@@ -16,16 +16,16 @@ pub(crate) struct GtidEvent {
     pub(crate) original_commit_us: u64,
     /// All events of the transaction together, this one included, bytes; 0 if unknown.
     pub(crate) transaction_bytes: u64,
-    /// It stands for BEGIN, too.
+    /// The event also implies BEGIN (MariaDB).
     pub(crate) begun: bool,
-    /// The server's recovery can undo it, as far as this event tells.
-    pub(crate) undone: bool,
+    /// Nothing in this event rules out a rollback by crash recovery.
+    pub(crate) can_roll_back: bool,
 }
 
 /// Set in the first of two commit times when the second follows.
-const TWO_TIMES: u64 = 1 << 55;
+const HAS_ORIGINAL_COMMIT_TIME: u64 = 1 << 55;
 
-/// The value of the type of the logical clock since 5.7; without it nothing follows it.
+/// The type code of the logical clock (since 5.7). Without it, no further fields follow.
 const LOGICAL_CLOCK: u8 = 2;
 
 /// Reads the body of a Gtid event, or of an Anonymous_gtid event. `None` when it is malformed.
@@ -38,7 +38,8 @@ pub(crate) fn read(body: &[u8], anonymous: bool) -> Option<GtidEvent> {
         true => None,
         false => Some(Gtid::untagged(uuid, in_range(number)?)),
     };
-    let unknown = GtidEvent { gtid, original_commit_us: 0, transaction_bytes: 0, begun: false, undone: true };
+    let unknown =
+        GtidEvent { gtid, original_commit_us: 0, transaction_bytes: 0, begun: false, can_roll_back: true };
     if bytes.is_empty() || bytes.u8()? != LOGICAL_CLOCK {
         return Some(unknown);
     }
@@ -47,7 +48,7 @@ pub(crate) fn read(body: &[u8], anonymous: bool) -> Option<GtidEvent> {
         return Some(unknown);
     }
     let time = bytes.number(7)?;
-    let original_commit_us = if time & TWO_TIMES == 0 { time } else { bytes.number(7)? };
+    let original_commit_us = if time & HAS_ORIGINAL_COMMIT_TIME == 0 { time } else { bytes.number(7)? };
     let transaction_bytes = if bytes.is_empty() { 0 } else { bytes.packed()? };
     Some(GtidEvent { original_commit_us, transaction_bytes, ..unknown })
 }
@@ -72,28 +73,28 @@ const SERIALIZATION_VERSION: u64 = 1;
 /// malformed, or when it has a field that may not be passed over and that is not known here.
 pub(crate) fn read_tagged(body: &[u8]) -> Option<GtidEvent> {
     let mut bytes = Bytes(body);
-    if bytes.varying()? != SERIALIZATION_VERSION || bytes.varying()? != u64::try_from(body.len()).ok()? {
+    if bytes.varint()? != SERIALIZATION_VERSION || bytes.varint()? != u64::try_from(body.len()).ok()? {
         return None;
     }
-    let _last_that_must_be_known = bytes.varying()?;
+    let _last_that_must_be_known = bytes.varint()?;
     let (mut uuid, mut number, mut tag) = (None, None, None);
     let (mut immediate_us, mut original_us, mut transaction_bytes) = (0, None, 0);
     let mut least = 0;
     while !bytes.is_empty() {
-        let id = bytes.varying()?;
+        let id = bytes.varint()?;
         if id < least {
             return None;
         }
         least = id + 1;
         match id {
-            field::FLAGS => drop(bytes.varying()?),
-            field::UUID => uuid = Some(varying_uuid(&mut bytes)?),
-            field::NUMBER => number = Some(u64::try_from(bytes.varying_signed()?).ok()?),
+            field::FLAGS => drop(bytes.varint()?),
+            field::UUID => uuid = Some(varint_uuid(&mut bytes)?),
+            field::NUMBER => number = Some(u64::try_from(bytes.signed_varint()?).ok()?),
             field::TAG => tag = Some(read_tag(&mut bytes)?),
-            field::LAST_COMMITTED | field::SEQUENCE_NUMBER => drop(bytes.varying_signed()?),
-            field::IMMEDIATE_COMMIT => immediate_us = bytes.varying()?,
-            field::ORIGINAL_COMMIT => original_us = Some(bytes.varying()?),
-            field::TRANSACTION_BYTES => transaction_bytes = bytes.varying()?,
+            field::LAST_COMMITTED | field::SEQUENCE_NUMBER => drop(bytes.signed_varint()?),
+            field::IMMEDIATE_COMMIT => immediate_us = bytes.varint()?,
+            field::ORIGINAL_COMMIT => original_us = Some(bytes.varint()?),
+            field::TRANSACTION_BYTES => transaction_bytes = bytes.varint()?,
             // Versions and the ticket of the commit group follow, and whatever later servers add; lengths of fields
             // are not written, so what follows an unknown one cannot be read, and is not needed.
             _ => break,
@@ -105,22 +106,22 @@ pub(crate) fn read_tagged(body: &[u8]) -> Option<GtidEvent> {
         original_commit_us: original_us.unwrap_or(immediate_us),
         transaction_bytes,
         begun: false,
-        undone: true,
+        can_roll_back: true,
     })
 }
 
-/// Each byte is a number by itself there.
-fn varying_uuid(bytes: &mut Bytes<'_>) -> Option<Uuid> {
+/// Reads a UUID whose bytes are each encoded as a variable-length integer.
+fn varint_uuid(bytes: &mut Bytes<'_>) -> Option<Uuid> {
     let mut uuid = [0; 16];
     for byte in &mut uuid {
-        *byte = u8::try_from(bytes.varying()?).ok()?;
+        *byte = u8::try_from(bytes.varint()?).ok()?;
     }
     Some(Uuid::from_bytes(uuid))
 }
 
 /// A tag with its length in front. Length 0 is a GTID without one.
 pub(crate) fn read_tag(bytes: &mut Bytes<'_>) -> Option<Option<Tag>> {
-    let count = usize::try_from(bytes.varying()?).ok()?;
+    let count = usize::try_from(bytes.varint()?).ok()?;
     if count == 0 {
         return Some(None);
     }
@@ -129,7 +130,7 @@ pub(crate) fn read_tag(bytes: &mut Bytes<'_>) -> Option<Option<Tag>> {
     }
     let text = std::str::from_utf8(bytes.take(count)?).ok()?;
     let tag: Tag = text.parse().ok()?;
-    // What is read as text may have spaces and capitals; what a server writes has not.
+    // The text parser accepts spaces and capitals, which a server never writes.
     (tag.as_str() == text).then_some(Some(tag))
 }
 

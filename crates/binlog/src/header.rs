@@ -10,7 +10,7 @@ pub(crate) const HEADER_BYTES: usize = 19;
 /// Flag of the format description event: the server has the file open, or died with it open.
 pub(crate) const FLAG_IN_USE: u16 = 0x1;
 
-/// Flag of an event that may be passed over by who does not know what to do with it.
+/// Marks an event that a reader may skip if it does not know the type.
 pub(crate) const FLAG_IGNORABLE: u16 = 0x80;
 
 /// The header of an event.
@@ -19,9 +19,9 @@ pub(crate) struct Header {
     /// When the event was made, by its server's clock, seconds since 1970.
     pub(crate) written_s: u32,
     pub(crate) kind: EventKind,
-    /// Of the server that made the event.
+    /// The ID of the originating server.
     pub(crate) server_id: u32,
-    /// Of the whole event with header and checksum, bytes.
+    /// The event's length, including header and checksum.
     pub(crate) event_bytes: u32,
     /// Offset of the end of the event in the file for which it was made, its lower 32 bits: in a relay log that is
     /// the source's file. 0 in events that are in no file of the source, and since MariaDB 11.4 in those between the
@@ -74,7 +74,7 @@ impl EventKind {
     pub(crate) const PAYLOAD: Self = Self(40);
     pub(crate) const TAGGED_GTID: Self = Self(42);
 
-    // Those of MariaDB.
+    // MariaDB's event types.
     pub(crate) const CHECKPOINT: Self = Self(161);
     pub(crate) const MARIADB_GTID: Self = Self(162);
     pub(crate) const GTID_LIST: Self = Self(163);

@@ -6,7 +6,7 @@
 use xenon_gtid::mariadb::{Position, set_of, uuid_of};
 use xenon_gtid::{Gtid, GtidSet};
 
-use crate::boundary::{Boundary, Event, Piece};
+use crate::boundary::{Boundary, Event, EventClass};
 use crate::gtid_event::GtidEvent;
 use crate::header::{EventKind, Header};
 use crate::{Damage, LogKind, ScanError, Transaction, Unfinished, query};
@@ -37,25 +37,26 @@ impl ListedEvent {
         }
     }
 
-    fn piece(&self) -> Option<(EventKind, Piece)> {
+    fn class(&self) -> Option<(EventKind, EventClass)> {
         Some(match self.kind.as_str() {
             "Gtid" | "Gtid_tagged_log_event" | "Anonymous_Gtid" => {
-                (EventKind::GTID, Piece::Gtid(gtid_event(&self.info)?))
+                (EventKind::GTID, EventClass::Gtid(gtid_event(&self.info)?))
             }
-            "Query" | "Query_compressed" => {
-                (EventKind::QUERY, Piece::Query(query::of_statement(statement(&self.info).as_bytes(), &[])))
-            }
-            "Xid" => (EventKind::XID, Piece::Xid),
+            "Query" | "Query_compressed" => (
+                EventKind::QUERY,
+                EventClass::Query(query::of_statement(statement(&self.info).as_bytes(), &[])),
+            ),
+            "Xid" => (EventKind::XID, EventClass::Xid),
             "XA_prepare" => {
-                (EventKind::XA_PREPARE, Piece::XaPrepare { one_phase: self.info.ends_with("ONE PHASE") })
+                (EventKind::XA_PREPARE, EventClass::XaPrepare { one_phase: self.info.ends_with("ONE PHASE") })
             }
-            "Transaction_payload" => (EventKind::PAYLOAD, Piece::Payload),
-            "Incident" => (EventKind::INCIDENT, Piece::Incident),
-            "Intvar" | "RAND" | "User var" => (EventKind::INTVAR, Piece::BeforeStatement),
+            "Transaction_payload" => (EventKind::PAYLOAD, EventClass::Payload),
+            "Incident" => (EventKind::INCIDENT, EventClass::Incident),
+            "Intvar" | "RAND" | "User var" => (EventKind::INTVAR, EventClass::BeforeStatement),
             "Format_desc" | "Start_encryption" | "Previous_gtids" | "Gtid_list" | "Binlog_checkpoint"
-            | "Rotate" | "Stop" => (EventKind::FORMAT, Piece::OfFile),
+            | "Rotate" | "Stop" => (EventKind::FORMAT, EventClass::FileMetadata),
             // Every other type, including an unknown one, counts as a change of rows.
-            _ => (EventKind::TABLE_MAP, Piece::Part),
+            _ => (EventKind::TABLE_MAP, EventClass::Part),
         })
     }
 }
@@ -72,7 +73,7 @@ impl Listing {
     pub fn new(log: LogKind, unfinished: Option<Unfinished>) -> Self {
         let mut boundary = Boundary::new(log);
         if let Some(Unfinished(open)) = unfinished {
-            boundary.go_on(open);
+            boundary.resume(open);
         }
         Self { boundary }
     }
@@ -83,8 +84,8 @@ impl Listing {
     /// A GTID cannot be parsed, or the event is out of place.
     pub fn step(&mut self, event: &ListedEvent) -> Result<Option<Transaction>, ScanError> {
         let corrupt = |damage| ScanError::Corrupt { offset: event.start, damage };
-        let (kind, piece) = event.piece().ok_or(corrupt(Damage::Malformed { kind: EventKind::GTID }))?;
-        if self.boundary.open().is_none() && !matches!(piece, Piece::Gtid(_)) {
+        let (kind, class) = event.class().ok_or(corrupt(Damage::Malformed { kind: EventKind::GTID }))?;
+        if self.boundary.open().is_none() && !matches!(class, EventClass::Gtid(_)) {
             // The event belongs to the file, to a transaction that began before the listing, or to a compressed one,
             // whose contents MySQL lists after the payload event.
             return Ok(None);
@@ -92,7 +93,7 @@ impl Listing {
         let event_bytes = u32::try_from(event.end.saturating_sub(event.start)).unwrap_or(0);
         let header =
             Header { written_s: 0, kind, server_id: event.server_id, event_bytes, end_position: 0, flags: 0 };
-        self.boundary.step(&Event { header, start: event.start, piece }).map_err(corrupt)
+        self.boundary.step(&Event { header, start: event.start, class }).map_err(corrupt)
     }
 
     /// Returns the transaction that has begun and not ended.
@@ -114,7 +115,7 @@ fn gtid_event(info: &str) -> Option<GtidEvent> {
         let Position { domain, server_id, number } = Position::parse(rest.split(' ').next()?)?;
         (Some(Gtid::untagged(uuid_of(domain, server_id), number)), !opening.is_empty())
     };
-    Some(GtidEvent { gtid, original_commit_us: 0, transaction_bytes: 0, begun, undone: false })
+    Some(GtidEvent { gtid, original_commit_us: 0, transaction_bytes: 0, begun, can_roll_back: false })
 }
 
 /// Removes the default database and MariaDB's session flags, which the server prints before a statement.

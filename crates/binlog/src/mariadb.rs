@@ -16,7 +16,7 @@ mod flag {
     /// All of it can be rolled back.
     pub(super) const TRANSACTIONAL: u8 = 4;
     pub(super) const DDL: u8 = 32;
-    /// The halves of a distributed transaction.
+    /// The prepare and completion phases of an XA transaction.
     pub(super) const XA: u8 = 64 | 128;
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn read_gtid(header: &Header, body: &[u8]) -> Option<GtidEvent> {
     let mut bytes = Bytes(body);
     let number = Some(bytes.u64()?).filter(|number| (1..=NUMBER_MAX).contains(number))?;
     let domain = bytes.u32()?;
-    // What follows the flags is told by them, and not needed.
+    // The optional fields after the flags are not needed.
     let flags = bytes.u8()?;
     let has = |flag: u8| flags & flag != 0;
     Some(GtidEvent {
@@ -36,12 +36,12 @@ pub(crate) fn read_gtid(header: &Header, body: &[u8]) -> Option<GtidEvent> {
         original_commit_us: u64::from(header.written_s) * 1_000_000,
         transaction_bytes: 0,
         begun: !has(flag::STANDALONE),
-        undone: has(flag::TRANSACTIONAL) && !has(flag::DDL | flag::XA),
+        can_roll_back: has(flag::TRANSACTIONAL) && !has(flag::DDL | flag::XA),
     })
 }
 
-/// Reads the body of a GTID list: the last number of each server in each domain. One that does not count is empty.
-/// `None` when it is malformed.
+/// Parses a Gtid_list body: the last sequence number of each server in each domain. Returns an empty set if any of
+/// [`LIST_FLAGS`] is set, and `None` if the body is malformed.
 pub(crate) fn read_list(body: &[u8]) -> Option<GtidSet> {
     let mut bytes = Bytes(body);
     let head = bytes.u32()?;
@@ -56,7 +56,7 @@ pub(crate) fn read_list(body: &[u8]) -> Option<GtidSet> {
     Some(if head & LIST_FLAGS == 0 { set } else { GtidSet::new() })
 }
 
-/// Adds a transaction that a server has. With one of MariaDB it has all that the same server wrote before.
+/// Adds a GTID to the set. A MariaDB GTID implies all earlier ones of the same server.
 pub fn add_received(set: &mut GtidSet, gtid: Gtid) {
     match server_of(&gtid.uuid) {
         Some((domain, server_id)) => insert(set, Position { domain, server_id, number: gtid.number }),
@@ -91,12 +91,12 @@ mod tests {
         };
         let event = read(9, 4 | 8).unwrap();
         assert_eq!(event.gtid, Some(Gtid::untagged(uuid_of(2, 3), 9)));
-        assert_eq!((event.begun, event.undone, event.original_commit_us), (true, true, 7_000_000));
-        for (flags, begun, undone) in
+        assert_eq!((event.begun, event.can_roll_back, event.original_commit_us), (true, true, 7_000_000));
+        for (flags, begun, can_roll_back) in
             [(1 | 32, false, false), (4 | 32, true, false), (0, true, false), (4 | 64, true, false)]
         {
             let event = read(9, flags).unwrap();
-            assert_eq!((event.begun, event.undone), (begun, undone), "{flags}");
+            assert_eq!((event.begun, event.can_roll_back), (begun, can_roll_back), "{flags}");
         }
         assert_eq!(read(0, 0), None);
         assert_eq!(read(u64::MAX, 0), None);

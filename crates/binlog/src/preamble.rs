@@ -1,9 +1,9 @@
-//! What stands at the beginning of every log file, in front of the first transaction.
+//! Reads the events that precede the first transaction of a log file.
 
 use crate::header::{EventKind, HEADER_BYTES, Header};
 use crate::scan::MAGIC;
 
-/// Behind the first four bytes of a file.
+/// The offset after the magic number.
 const FIRST_EVENT: u64 = 4;
 
 /// How much of a file's beginning [`written_by`] wants, bytes.
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn it_ends_behind_the_second_event() {
+    fn preamble_ends_after_second_event() {
         let events = [(4, header(15, 122)), (126, header(35, 71))];
         let read = |at| events.iter().find(|(offset, _)| *offset == at).map(|(_, header)| *header);
         assert_eq!(preamble_end(read), Some(197));

@@ -1,18 +1,18 @@
-//! From bytes to transactions.
+//! The streaming scanner: validates the events of a log file, reports its transactions and detects a torn tail.
 
 use xenon_gtid::GtidSet;
 
 use crate::LogKind;
-use crate::boundary::{Boundary, Event, Open, Piece, piece_of};
+use crate::boundary::{Boundary, Event, EventClass, OpenTransaction, class_of};
 use crate::end::{End, Tear, TearKind};
 use crate::error::{Damage, ScanError};
 use crate::format::{self, FORMAT_BYTES_MAX, Format};
 use crate::frame::{CHECKSUM_BYTES, Frame, HeaderBytes, trailing_zeros};
 use crate::gtid_event::{self, GTID_BYTES_MAX};
 use crate::header::{EventKind, FLAG_IGNORABLE, FLAG_IN_USE, HEADER_BYTES, Header};
-use crate::later::Later;
+use crate::lookahead::Lookahead;
 use crate::mariadb::{self, add_received};
-use crate::previous::{self, PREVIOUS_BYTES_MAX};
+use crate::previous_gtids::{self, PREVIOUS_BYTES_MAX};
 use crate::query;
 use crate::transaction::{Transaction, TransactionKind};
 
@@ -22,17 +22,17 @@ pub(crate) const MAGIC: [u8; 4] = [0xfe, b'b', b'i', b'n'];
 /// The first bytes of an encrypted one.
 const MAGIC_ENCRYPTED: [u8; 4] = [0xfd, b'b', b'i', b'n'];
 
-/// What a disk writes or does not write as a whole, bytes: the smallest sector there is.
+/// The smallest unit that a disk writes atomically.
 const SECTOR_BYTES: u64 = 512;
 
-/// The longest event that may stand outside of a transaction at a torn end of a relay log, bytes: Rotate has the name
-/// of a file, the others less. Small, since a damaged length that points past the end of the file looks like a tear.
+/// The size limit for a torn relay log event outside a transaction. The largest is Rotate, with a file name. The limit
+/// is tight because a corrupt length that points past the end of the file looks like a tear.
 const SMALL_EVENT_BYTES_MAX: u32 = 640;
 
-/// Reads one file, in pieces of any size.
+/// Scans one file, in chunks of any size.
 ///
-/// Memory is bounded: what is kept is the sets, and at most one event of the few types whose bodies are read (the
-/// largest, Previous_gtids, up to 32 MiB, and never more than has come).
+/// Memory is bounded by the GTID sets and one buffered event. The largest is Previous_gtids, with up to 32 MiB, and the
+/// buffer grows only as data arrives.
 #[derive(Debug)]
 pub struct Scan {
     log: LogKind,
@@ -61,32 +61,32 @@ enum State {
     Body(Box<Frame>),
     /// The tail is torn at the event that begins here; what follows does not matter.
     Torn(u64),
-    /// The same, unless a later event shows that only the length of this one is wrong.
-    TornUnless(Later),
-    /// This is damage if a byte follows that is not zero, else the zeros of a torn tail.
+    /// The tail is torn, unless a later event proves that this event's length is corrupt.
+    TornUnless(Lookahead),
+    /// A zero-filled torn tail, which becomes corruption if a non-zero byte follows.
     Zeros(u64, Damage),
 }
 
-/// What a file holds.
+/// The result of scanning a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// All GTIDs of the files before it; `None` when the file ends before it says so (it had just been created). A relay
-    /// log of MariaDB need not say so, and tells what its source had before.
+    /// The GTIDs of all earlier files; `None` if a newly created file ends before that event. In a MariaDB relay log,
+    /// the event is optional and describes the source's earlier files.
     pub previous: Option<GtidSet>,
     /// The GTIDs of its complete transactions.
     pub complete: GtidSet,
     /// The number of its complete transactions, with and without GTID.
     pub transactions: u64,
-    /// The server has it open, or died with it open (`LOG_EVENT_BINLOG_IN_USE_F`). Relay logs never say so.
+    /// The server has the file open, or died with it open (`LOG_EVENT_BINLOG_IN_USE_F`). Never set in relay logs.
     pub in_use: bool,
-    /// Version of the server that wrote it; `None` when the file ends before it says so.
+    /// The version of the server that wrote the file; `None` if the file ends before its format description.
     pub server_version: Option<String>,
-    /// How it ends.
+    /// The state of the file's tail.
     pub end: End,
-    /// End of the last complete transaction, or of the events of the file itself if these come later: where to cut off
-    /// what is torn. Bytes from the start of the file; 0 when not even its first four are there.
+    /// The offset at which to truncate a torn tail: the end of the last complete transaction or later file-level event.
+    /// It is 0 if even the magic number is incomplete.
     pub whole_until: u64,
-    /// It was written by a server of MariaDB.
+    /// MariaDB wrote the file.
     pub mariadb: bool,
     /// The transaction that has begun and not ended: the next relay log file of MariaDB may have its end.
     pub unfinished: Option<Unfinished>,
@@ -94,10 +94,10 @@ pub struct Summary {
 
 /// A transaction without its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unfinished(pub(crate) Open);
+pub struct Unfinished(pub(crate) OpenTransaction);
 
 impl Unfinished {
-    /// Where its first event begins, bytes from the start of the file; 0 when that is in an earlier one.
+    /// Returns the offset of the first event, or 0 if that is in an earlier file.
     #[must_use]
     pub fn start(&self) -> u64 {
         self.0.start
@@ -105,7 +105,7 @@ impl Unfinished {
 }
 
 impl Summary {
-    /// Everything that the log holds up to and with this file.
+    /// Returns the GTIDs of this file and all earlier ones.
     #[must_use]
     pub fn all(&self) -> GtidSet {
         match &self.previous {
@@ -126,7 +126,7 @@ pub fn scan(log: LogKind, bytes: &[u8], each: impl FnMut(&Transaction)) -> Resul
 }
 
 impl Scan {
-    /// Begins with a file of this length. It must be that of the file as a whole: it is what a torn tail is told by.
+    /// Starts a scan. `file_bytes` must be the length of the whole file, because it is used to detect a torn tail.
     #[must_use]
     pub fn new(log: LogKind, file_bytes: u64) -> Self {
         Self {
@@ -147,12 +147,12 @@ impl Scan {
         }
     }
 
-    /// Begins with what the file before ended with. MariaDB begins a new relay log file wherever it is full, and when
-    /// it connects again: a transaction may begin in one and end in the next.
+    /// Resumes the previous file's unfinished transaction. MariaDB rotates a relay log when it is full or on a
+    /// reconnect, even in mid-transaction.
     #[must_use]
     pub fn goes_on_from(mut self, unfinished: Option<Unfinished>) -> Self {
         if let Some(Unfinished(open)) = unfinished {
-            self.boundary.go_on(open);
+            self.boundary.resume(open);
             self.begun = true;
         }
         self
@@ -164,9 +164,8 @@ impl Scan {
         self.previous.as_ref()
     }
 
-    /// Goes on at this offset, where an event must begin that no transaction has begun before: the next bytes are
-    /// those from there on. Says whether it does, which it can only behind the beginning of the file and between two
-    /// transactions.
+    /// Continues at `offset`, which must be the start of an event with no transaction open. Returns `false` unless the
+    /// scan is past the preamble and between transactions, and `offset` lies in the rest of the file.
     pub fn skip_to(&mut self, offset: u64) -> bool {
         let between = matches!(&self.state, State::Header(partial) if partial.filled() == 0);
         let can = between && self.boundary.open().is_none() && self.previous.is_some();
@@ -193,7 +192,7 @@ impl Scan {
             match &mut self.state {
                 State::Torn(_) => break,
                 State::TornUnless(later) => {
-                    if later.is_in(left) {
+                    if later.finds_event(left) {
                         let damage = Damage::Length { event_bytes: later.event_bytes };
                         return Err(ScanError::Corrupt { offset: later.start, damage });
                     }
@@ -290,7 +289,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Checks a header; what comes next.
+    /// Validates a header and returns the next state.
     fn on_header(&mut self, start: u64, raw: &[u8; HEADER_BYTES]) -> Result<State, ScanError> {
         let header_end = start + HEADER_BYTES as u64;
         let zeros = trailing_zeros(raw);
@@ -324,13 +323,13 @@ impl Scan {
             return suspect(start, header_end, zeros, damage);
         }
         if end > self.file_bytes {
-            // A damaged length in the middle looks like this, too: then the rest of the header does not fit to it.
+            // A corrupt length in mid-file looks the same, but then the rest of the header is inconsistent.
             if self.log == LogKind::Relay && !self.fits_a_torn_relay_log(&header, by_length) {
                 return suspect(start, header_end, zeros, Damage::Length { event_bytes: header.event_bytes });
             }
-            // Without a position only the length says so.
+            // Without an end position, nothing confirms the length.
             return Ok(match self.log == LogKind::Binlog && header.end_position != by_length {
-                true => State::TornUnless(Later::than(&header, start, self.file_bytes)),
+                true => State::TornUnless(Lookahead::after(&header, start, self.file_bytes)),
                 false => State::Torn(start),
             });
         }
@@ -338,20 +337,20 @@ impl Scan {
         Ok(State::Body(Box::new(Frame::new(header, &raw, start, checksummed, kept_max(kind)))))
     }
 
-    /// The header could be that of the event that was being written. Positions in it are those of the source's file,
-    /// but they follow one another without a gap within a transaction.
+    /// Whether the header can belong to the event that was being written. Its positions refer to the source's file, but
+    /// are contiguous within a transaction.
     fn fits_a_torn_relay_log(&self, header: &Header, by_length: u32) -> bool {
         match self.boundary.open() {
             Some(open) if open.is_continued_by(header, self.is_mariadb()) => true,
-            // Part of one whose beginning was not read.
+            // The event belongs to a transaction whose start was not read.
             None if self.is_mariadb() && !self.begun => true,
             _ if header.kind == EventKind::PREVIOUS_GTIDS => header.end_position == by_length,
             _ if header.kind == EventKind::GTID_LIST => true,
-            _ => header.event_bytes <= SMALL_EVENT_BYTES_MAX && piece_begins(header.kind),
+            _ => header.event_bytes <= SMALL_EVENT_BYTES_MAX && may_be_outside_transaction(header.kind),
         }
     }
 
-    /// The frame in hand is complete.
+    /// Processes the frame that has just been completed.
     fn take_frame(&mut self, each: &mut impl FnMut(&Transaction)) -> Result<(), ScanError> {
         let State::Body(frame) = std::mem::replace(&mut self.state, State::Header(HeaderBytes::default()))
         else {
@@ -366,28 +365,29 @@ impl Scan {
         if kind == EventKind::START_ENCRYPTION && frame.header.flags & FLAG_IGNORABLE == 0 {
             return Err(ScanError::Encrypted);
         }
-        let Some(piece) = self.read_body(&frame) else {
+        let Some(class) = self.read_body(&frame) else {
             let damage =
                 if kind == EventKind::FORMAT { Damage::UnknownFormat } else { Damage::Malformed { kind } };
             self.state = wrong(damage)?;
             return Ok(());
         };
         let corrupt = |damage| ScanError::Corrupt { offset: frame.start, damage };
-        if !self.may_stand_here(&frame, piece) {
+        if !self.is_allowed_here(&frame, class) {
             return Err(corrupt(Damage::OutOfPlace { kind }));
         }
-        let event = Event { header: frame.header, start: frame.start, piece };
-        if self.is_of_an_earlier_file(piece) {
+        let event = Event { header: frame.header, start: frame.start, class };
+        if self.is_of_an_earlier_file(class) {
             self.whole_until = frame.end();
             return Ok(());
         }
-        self.begun |= matches!(piece, Piece::Gtid(_));
+        self.begun |= matches!(class, EventClass::Gtid(_));
         if let Some(mut transaction) = self.boundary.step(&event).map_err(corrupt)? {
-            let is_half = matches!(
+            let is_xa_phase = matches!(
                 transaction.kind,
                 TransactionKind::XaPrepare | TransactionKind::XaCommit | TransactionKind::XaRollback
             );
-            transaction.in_two_phases &= !is_half || self.format.as_ref().is_some_and(Format::recovers_xa);
+            transaction.in_two_phases &=
+                !is_xa_phase || self.format.as_ref().is_some_and(Format::recovers_xa);
             if let Some(gtid) = transaction.gtid {
                 add_received(&mut self.complete, gtid);
             }
@@ -403,8 +403,8 @@ impl Scan {
         Ok(())
     }
 
-    /// What the event is, with what it says of the file noted.
-    fn read_body(&mut self, frame: &Frame) -> Option<Piece> {
+    /// Classifies an event and records any file metadata in it.
+    fn read_body(&mut self, frame: &Frame) -> Option<EventClass> {
         let body = frame.kept.as_slice();
         let kind = frame.header.kind;
         match kind {
@@ -414,61 +414,62 @@ impl Scan {
                     self.in_use = frame.header.flags & FLAG_IN_USE != 0;
                     self.format = Some(format);
                 } else if let Some(ours) = &mut self.format {
-                    // The source's, in a relay log: it rules how events are read, and says nothing of this server.
+                    // This is the source's description in a relay log. It governs checksums but does not describe this
+                    // server.
                     ours.checksummed = format.checksummed;
                 }
             }
             // A later one in a relay log would be the source's.
             EventKind::PREVIOUS_GTIDS if self.previous.is_none() => {
-                self.previous = Some(previous::read(body)?)
+                self.previous = Some(previous_gtids::read(body)?)
             }
             EventKind::GTID_LIST => {
                 let list = mariadb::read_list(body)?;
                 self.previous.get_or_insert(list);
             }
-            EventKind::MARIADB_GTID => return mariadb::read_gtid(&frame.header, body).map(Piece::Gtid),
-            EventKind::GTID => return gtid_event::read(body, false).map(Piece::Gtid),
-            EventKind::ANONYMOUS_GTID => return gtid_event::read(body, true).map(Piece::Gtid),
-            EventKind::TAGGED_GTID => return gtid_event::read_tagged(body).map(Piece::Gtid),
-            EventKind::QUERY => return query::read(body).map(Piece::Query),
-            EventKind::XA_PREPARE => return Some(Piece::XaPrepare { one_phase: *body.first()? != 0 }),
+            EventKind::MARIADB_GTID => return mariadb::read_gtid(&frame.header, body).map(EventClass::Gtid),
+            EventKind::GTID => return gtid_event::read(body, false).map(EventClass::Gtid),
+            EventKind::ANONYMOUS_GTID => return gtid_event::read(body, true).map(EventClass::Gtid),
+            EventKind::TAGGED_GTID => return gtid_event::read_tagged(body).map(EventClass::Gtid),
+            EventKind::QUERY => return query::read(body).map(EventClass::Query),
+            EventKind::XA_PREPARE => return Some(EventClass::XaPrepare { one_phase: *body.first()? != 0 }),
             _ => {}
         }
-        Some(piece_of(kind))
+        Some(class_of(kind))
     }
 
     fn is_mariadb(&self) -> bool {
         self.format.as_ref().is_some_and(|format| format.mariadb)
     }
 
-    /// It is part of a transaction of a relay log that began in a file which was not read.
-    fn is_of_an_earlier_file(&self, piece: Piece) -> bool {
-        let is_part = !matches!(piece, Piece::Gtid(_) | Piece::OfFile | Piece::Passed);
+    /// Whether the event belongs to a relay log transaction that began in a file that was not read.
+    fn is_of_an_earlier_file(&self, class: EventClass) -> bool {
+        let is_part = !matches!(class, EventClass::Gtid(_) | EventClass::FileMetadata | EventClass::Skipped);
         let may_be = self.log == LogKind::Relay && self.is_mariadb() && !self.begun;
         is_part && may_be && self.boundary.open().is_none()
     }
 
-    /// The rules for files: the set of what came before stands in front of all transactions; a binary log has one
-    /// description of its format, and one such set.
-    fn may_stand_here(&self, frame: &Frame, piece: Piece) -> bool {
+    /// Checks the event order: the previous GTID set precedes all transactions, and a binary log has one format
+    /// description and one such set.
+    fn is_allowed_here(&self, frame: &Frame, class: EventClass) -> bool {
         let is_first = frame.start == MAGIC.len() as u64;
-        match piece {
-            Piece::OfFile if self.log == LogKind::Relay => true,
-            Piece::OfFile if frame.header.kind == EventKind::FORMAT => is_first,
-            Piece::OfFile
+        match class {
+            EventClass::FileMetadata if self.log == LogKind::Relay => true,
+            EventClass::FileMetadata if frame.header.kind == EventKind::FORMAT => is_first,
+            EventClass::FileMetadata
                 if matches!(frame.header.kind, EventKind::PREVIOUS_GTIDS | EventKind::GTID_LIST) =>
             {
                 self.transactions == 0
             }
-            Piece::OfFile | Piece::Passed => true,
+            EventClass::FileMetadata | EventClass::Skipped => true,
             _ if self.log == LogKind::Relay && self.is_mariadb() => true,
             _ => self.previous.is_some(),
         }
     }
 }
 
-/// Something is wrong with the event at `start`. If it ends (`checked_until`) in zeros that no write left, all depends
-/// on what follows; else it is damage.
+/// Handles an invalid event at `start`. If its bytes up to `checked_until` end in zeros that look like unwritten
+/// sectors, the rest of the file decides. Otherwise the file is corrupt.
 fn suspect(start: u64, checked_until: u64, zeros: u64, damage: Damage) -> Result<State, ScanError> {
     let zeros_from = checked_until.saturating_sub(zeros);
     let unwritten = zeros_from <= start || zeros_from.next_multiple_of(SECTOR_BYTES) < checked_until;
@@ -478,7 +479,7 @@ fn suspect(start: u64, checked_until: u64, zeros: u64, damage: Damage) -> Result
     }
 }
 
-/// The longest event of a type that is taken for one, bytes.
+/// Returns the size limit for an event type.
 fn bytes_max(kind: EventKind) -> u32 {
     match kind {
         EventKind::FORMAT => FORMAT_BYTES_MAX,
@@ -501,8 +502,8 @@ fn kept_max(kind: EventKind) -> usize {
     }
 }
 
-/// An event of this type may stand outside of a transaction in a relay log.
-fn piece_begins(kind: EventKind) -> bool {
+/// Whether this event type may occur outside a transaction in a relay log.
+fn may_be_outside_transaction(kind: EventKind) -> bool {
     matches!(kind, EventKind::GTID | EventKind::ANONYMOUS_GTID | EventKind::TAGGED_GTID | EventKind::ROTATE)
         || matches!(kind, EventKind::FORMAT | EventKind::STOP)
         || matches!(kind, EventKind::MARIADB_GTID | EventKind::CHECKPOINT)

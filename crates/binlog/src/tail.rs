@@ -1,4 +1,5 @@
-//! What of a log lies outside of a set: the tail that a rewind cuts off (W1) or a rescue fetches (W2).
+//! Finds the transactions of a log that a GTID set lacks: the tail that a rewind truncates (W1) or a rescue fetches
+//! (W2).
 
 use xenon_gtid::{Gtid, GtidSet};
 
@@ -28,16 +29,16 @@ pub struct Outside {
 }
 
 impl Outside {
-    /// Begins with nothing seen; `set` is what the others have.
+    /// Starts a comparison with `set`, the GTIDs that the other nodes have.
     #[must_use]
     pub fn of(set: GtidSet) -> Self {
         Outside { set, start: None, gtids: GtidSet::new(), count: 0, inside_after: None }
     }
 
-    /// Takes the next transaction of the log. One without a GTID can be in no set.
+    /// Processes the next transaction. A transaction without a GTID is outside every set.
     pub fn see(&mut self, transaction: &Transaction) {
         let inside = transaction.gtid.filter(|gtid| self.set.contains(gtid));
-        // One that changes no rows goes with those before it, and comes back from whoever has it.
+        // A transaction that changes no rows is truncated with the tail, and is replicated again later.
         let inside = inside.filter(|_| self.start.is_none() || !transaction.changes_nothing);
         if let Some(gtid) = inside {
             if self.start.is_some() && self.inside_after.is_none() {
@@ -69,13 +70,13 @@ impl Outside {
         self.count
     }
 
-    /// The first transaction of the set that stands behind one that is not: cutting before it would lose it here.
+    /// Returns the first transaction of the set that follows one outside it. Truncating the tail would lose it here.
     #[must_use]
     pub fn inside_after(&self) -> Option<Gtid> {
         self.inside_after
     }
 
-    /// There is something outside of the set, and from [`Outside::start`] on everything is.
+    /// Whether a tail exists and everything from [`Outside::start`] on belongs to it.
     #[must_use]
     pub fn is_clean_tail(&self) -> bool {
         self.start.is_some() && self.inside_after.is_none()

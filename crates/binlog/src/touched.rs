@@ -7,11 +7,11 @@ use crate::frame::HeaderBytes;
 use crate::header::{EventKind, HEADER_BYTES, Header};
 use crate::query;
 
-/// Of a table map: its number and flags, and two names of at most 255 bytes, each with its length and a zero.
+/// The needed prefix of a table map: ID, flags, and two names of up to 255 bytes, each with a length and a NUL.
 const TABLE_MAP_BYTES: usize = 6 + 2 + 2 * 257;
-/// Of a compressed transaction: four fields of a type, a length and a value, at most 9 bytes each.
+/// The header of a compressed transaction: four type-length-value fields, with up to 9 bytes per part.
 const PAYLOAD_HEAD_BYTES: usize = 4 * 27;
-/// More tables are counted, but not named.
+/// Further tables only mark the result as incomplete.
 const TABLES_MAX: usize = 1000;
 
 /// A compressed transaction, which its reader has to unpack.
@@ -19,14 +19,15 @@ const TABLES_MAX: usize = 1000;
 pub struct Packed {
     /// Where its compressed bytes begin, counted from the first byte that was fed.
     pub start: u64,
-    /// Where they end.
+    /// The end offset of the compressed bytes.
     pub end: u64,
-    /// By zstd, the one way that servers know; else they are as they were.
+    /// The payload uses zstd, the only supported algorithm. Otherwise it is uncompressed.
     pub zstd: bool,
 }
 
-/// Collects the tables of whole events. Those that foreign keys change as well are in no event. Checksums are not
-/// checked: [`Scan`](crate::Scan) has done that.
+/// Collects the tables that events change. Foreign key cascades appear in no event, so they are missed.
+///
+/// [`Scan`](crate::Scan) has already verified the checksums.
 #[derive(Debug, Default)]
 pub struct Touched {
     header: HeaderBytes,
@@ -58,13 +59,13 @@ impl Event {
 }
 
 impl Touched {
-    /// Takes the next bytes, in pieces of any size. What cannot be events makes the answer incomplete.
+    /// Consumes a chunk of any size. Invalid data marks the result as incomplete.
     pub fn feed(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let before = bytes.len();
             match self.event.take() {
                 None => self.begin(&mut bytes),
-                Some(event) => self.go_on(event, &mut bytes),
+                Some(event) => self.resume(event, &mut bytes),
             }
             self.seen_bytes += (before - bytes.len()) as u64;
         }
@@ -88,7 +89,7 @@ impl Touched {
         }
     }
 
-    fn go_on(&mut self, mut event: Event, bytes: &mut &[u8]) {
+    fn resume(&mut self, mut event: Event, bytes: &mut &[u8]) {
         let (taken, rest) = bytes.split_at(event.missing_bytes.min(bytes.len()));
         let wanted = event.kept_max().saturating_sub(event.kept.len()).min(taken.len());
         event.kept.extend_from_slice(taken.get(..wanted).unwrap_or_default());
@@ -119,13 +120,13 @@ impl Touched {
         }
     }
 
-    /// Schema and name of each.
+    /// Returns the schema and name of each table.
     #[must_use]
     pub fn tables(&self) -> &BTreeSet<(String, String)> {
         &self.tables
     }
 
-    /// What has to be unpacked and fed to a reader of its own: events again, without checksums.
+    /// Returns the payloads to decompress and feed to another collector. They contain events without checksums.
     #[must_use]
     pub fn packed(&self) -> &[Packed] {
         &self.packed
@@ -206,20 +207,20 @@ mod tests {
     }
 
     #[test]
-    fn tables_are_named_once_however_the_bytes_come() {
+    fn lists_tables_once_for_any_chunk_size() {
         let parts =
             [map("app", "a.b"), event(30, &[0; 900]), map("app", "a.b"), event(16, &[0; 8]), map("b", "c")];
         let bytes = parts.concat();
         for size in [1, 7, 600, bytes.len()] {
             let mut touched = Touched::default();
-            bytes.chunks(size).for_each(|piece| touched.feed(piece));
+            bytes.chunks(size).for_each(|class| touched.feed(class));
             assert_eq!(named(&touched), ["app/a.b", "b/c"], "{size} bytes at once");
             assert!(!touched.is_incomplete());
         }
     }
 
     #[test]
-    fn a_compressed_transaction_is_pointed_at() {
+    fn locates_compressed_payload() {
         let body = [1, 3, 252, 44, 1, 2, 1, 0, 3, 1, 99, 0];
         let mut bytes = map("a", "b");
         let before = bytes.len();
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_in_words_may_have_changed_other_tables() {
+    fn sql_statement_makes_result_incomplete() {
         let query = |words: &str| event(2, &[&[0; 13][..], &[0], words.as_bytes()].concat());
         for (words, changes) in [
             ("BEGIN", false),
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_short_or_no_event_is_not_called_complete() {
+    fn truncated_or_invalid_input_is_incomplete() {
         let whole = map("a", "b");
         for bytes in
             [&whole[..whole.len() - 1], &whole[..5], &[0; 40], &event(19, &[1, 2, 3]), &event(40, &[1])]

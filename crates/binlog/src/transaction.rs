@@ -1,20 +1,20 @@
-//! What is known of each complete transaction.
+//! The metadata of a complete transaction.
 
 use xenon_gtid::Gtid;
 
 /// A complete transaction of a binary log or relay log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Transaction {
-    /// Its name; `None` when it has none (`gtid_mode` was not ON).
+    /// The GTID; `None` if `gtid_mode` was not ON.
     pub gtid: Option<Gtid>,
-    /// What it is.
+    /// The kind of transaction.
     pub kind: TransactionKind,
-    /// The engine has prepared it before it was written here, and commits it afterwards: recovery undoes it if it
-    /// finds it prepared and not in the log (W1). Not so what was done to tables without transactions.
+    /// The transaction used two-phase commit, so crash recovery rolls it back if it is prepared but missing from the
+    /// log (W1). False for changes to non-transactional tables.
     pub in_two_phases: bool,
-    /// No row that others see is another one afterwards: FLUSH and the like, or nothing at all.
+    /// The transaction changes no visible rows: it is empty, or a statement such as FLUSH.
     pub changes_nothing: bool,
-    /// One statement about accounts, roles and their rights.
+    /// The transaction is one statement that manages accounts, roles or privileges.
     pub is_of_accounts: bool,
     /// Events of it are compressed (`binlog_transaction_compression`, `log_bin_compress`), so what they do was not read.
     pub compressed: bool,
@@ -29,7 +29,7 @@ pub struct Transaction {
     pub original_commit_us: u64,
 }
 
-/// What a transaction is.
+/// The kind of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransactionKind {
     /// A term marker (L3), or what a replica writes for a transaction that its filters leave out: BEGIN and COMMIT with
@@ -40,11 +40,11 @@ pub enum TransactionKind {
     /// Changes of rows, committed (or, in tables without transactions, rolled back as far as possible). A compressed
     /// `XA PREPARE` shows as this, too.
     Dml,
-    /// The first half of a distributed transaction: its rows are not visible yet.
+    /// `XA PREPARE`: the rows are not visible yet.
     XaPrepare,
-    /// The second half of a distributed transaction.
+    /// `XA COMMIT` of a prepared transaction.
     XaCommit,
-    /// A distributed transaction is rolled back.
+    /// `XA ROLLBACK`.
     XaRollback,
     /// The server says that its log lacks something: replicas stop there.
     Incident,

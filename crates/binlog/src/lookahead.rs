@@ -1,18 +1,19 @@
-//! Whether an event that reaches past the end of a binary log is the last one, or has a damaged length.
+//! Distinguishes a truncated last event from a corrupt length that points past the end of a binary log.
 //!
-//! Most events say where they end, and that shows a damaged length. Since MariaDB 11.4 those within a transaction do not.
+//! The header's end position normally exposes a corrupt length, but since MariaDB 11.4, events within a transaction
+//! have none. A valid later event then proves the corruption.
 
 use crate::header::{EventKind, HEADER_BYTES, Header};
 
 /// The longest event that is looked for, bytes: the first and the last of a transaction have less than 100.
 const EVENT_BYTES_MAX: u32 = 640;
 
-/// Looks for a later event, one that says where it ends.
+/// Searches for a later event with a correct end position.
 #[derive(Debug)]
-pub(crate) struct Later {
-    /// Where the event begins whose length is in doubt.
+pub(crate) struct Lookahead {
+    /// The offset of the suspect event.
     pub(crate) start: u64,
-    /// That length.
+    /// The length that the suspect event declares.
     pub(crate) event_bytes: u32,
     file_bytes: u64,
     /// Offset of the next byte to come.
@@ -21,15 +22,15 @@ pub(crate) struct Later {
     kept: Vec<u8>,
 }
 
-impl Later {
-    /// Of an event with this header that begins at `start`. Its body comes next.
-    pub(crate) fn than(header: &Header, start: u64, file_bytes: u64) -> Self {
+impl Lookahead {
+    /// Starts the search after the header of the event at `start`.
+    pub(crate) fn after(header: &Header, start: u64, file_bytes: u64) -> Self {
         let at = start + HEADER_BYTES as u64;
         Self { start, event_bytes: header.event_bytes, file_bytes, at, kept: Vec::new() }
     }
 
-    /// Takes the next bytes.
-    pub(crate) fn is_in(&mut self, bytes: &[u8]) -> bool {
+    /// Consumes the next bytes, and returns whether they reveal a later event.
+    pub(crate) fn finds_event(&mut self, bytes: &[u8]) -> bool {
         let kept_from = self.at - self.kept.len() as u64;
         self.kept.extend(bytes.iter().take(HEADER_BYTES - 1));
         let found = self.begins_in(&self.kept, kept_from) || self.begins_in(bytes, self.at);

@@ -7,7 +7,7 @@ use xenon_gtid::{GtidSet, Uuid};
 use crate::bytes::Bytes;
 use crate::gtid_event::read_tag;
 
-/// The longest such event that is read, bytes: room for two million intervals.
+/// The size limit for this event, enough for two million intervals.
 pub(crate) const PREVIOUS_BYTES_MAX: u32 = 32 * 1024 * 1024;
 
 /// The highest byte of the count of sources: the form without tags, or (since 8.3) the one with a tag after each UUID.
@@ -22,21 +22,21 @@ pub(crate) fn read(body: &[u8]) -> Option<GtidSet> {
         TAGGED => true,
         _ => return None,
     };
-    // With tags the lowest byte says so once more.
+    // The tagged format repeats its marker in the lowest byte.
     let sources = if tagged { (head << 8) >> 16 } else { head };
     let (mut set, mut seen) = (GtidSet::new(), BTreeSet::new());
     for _ in 0..sources {
         let uuid = Uuid::from_bytes(bytes.array()?);
         let tag = if tagged { read_tag(&mut bytes)? } else { None };
-        // Each is written once; and adding to one again could take quadratic time.
+        // Servers write each source once. Merging duplicates could take quadratic time.
         if !seen.insert((uuid, tag)) {
             return None;
         }
         let mut least = 1;
         for _ in 0..bytes.u64()? {
-            // The end is the first number that is not in it.
+            // The end is exclusive.
             let (first, end) = (bytes.u64()?, bytes.u64()?);
-            // Rising, as servers write them: others would take quadratic time to sort in.
+            // Servers write ascending intervals. Inserting unordered ones would take quadratic time.
             if first < least || end <= first || end > i64::MAX.cast_unsigned() {
                 return None;
             }
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms() {
+    fn reads_tagged_and_untagged_sets() {
         let text = |body: &[u8]| read(body).map(|set| set.to_string());
         assert_eq!(text(&0_u64.to_le_bytes()).as_deref(), Some(""));
         let plain = body(1, b"", &[(1, 6), (8, 9)]);

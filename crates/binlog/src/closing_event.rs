@@ -1,22 +1,22 @@
-//! How a file ends, from its last bytes alone.
+//! Detects a closing Stop or Rotate event from the last bytes of a binary log.
 
 use crate::header::{EventKind, HEADER_BYTES, Header};
 
-/// Bytes at a file's end that hold its last event, where that is one that closes it: a name of 511 bytes, its position and a checksum.
+/// The maximum size of a closing event: header, position, a file name of 511 bytes and checksum.
 pub const LAST_BYTES: usize = HEADER_BYTES + 8 + 511 + 4;
 
-/// What a server has written last into a binary log file.
+/// The event that closed a binary log file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClosedBy {
-    /// It has shut down in order.
+    /// A Stop event: the server shut down cleanly.
     Shutdown,
-    /// It went on in the next file.
+    /// A Rotate event: the server continued in the next file.
     NextFile,
-    /// It was killed, or has the file open.
+    /// No closing event: the server was killed or still has the file open.
     Nothing,
 }
 
-/// What the last event of a file is: `end` are its last bytes, at least [`LAST_BYTES`] of them or the whole file.
+/// Identifies the closing event. `end` holds at least the last [`LAST_BYTES`] of the file, or all of it.
 pub fn closed_by(end: &[u8], file_bytes: u64) -> ClosedBy {
     let is_last = |header: &Header, length: usize| {
         // An event names its own length, and where it ends.
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_tells_how_it_was_closed() {
+    fn detects_closing_event() {
         let commit = event(16, &[1; 8], 100);
         let end = |last: Vec<u8>| [commit.clone(), last].concat();
         let at = 100 + u32::try_from(commit.len()).expect("short");
