@@ -1,4 +1,4 @@
-//! Why a text is no GTID, and where.
+//! Errors from parsing GTIDs and GTID sets.
 
 use std::fmt;
 
@@ -8,33 +8,33 @@ use crate::tag::TAG_CHARS_MAX;
 /// The longest excerpt of a refused text that an error carries, in characters.
 const EXCERPT_CHARS_MAX: usize = 24;
 
-/// A text is not what it should be: which byte, what stands there, and what was expected.
+/// A parse error, with its position, the expected token and the text found.
 ///
-/// The message is one line, fit for a log or an operator.
+/// The message is one line, suitable for a log or an operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ParseError {
     /// Offset, in bytes, of the first byte that does not fit. Equal to the length of the text when the text ends
     /// too early.
     pub position: usize,
-    /// What is wrong there.
+    /// The kind of error.
     pub kind: ParseErrorKind,
     /// The text from `position` on, cut to a few characters; empty at the end of the text.
     pub found: String,
 }
 
-/// What is wrong with a text, as the part of [`ParseError`] to branch on.
+/// The category of a [`ParseError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ParseErrorKind {
-    /// A UUID should stand here, or the one that began ends or goes wrong here.
+    /// A UUID is missing, truncated or malformed.
     ExpectedUuid,
     /// The text is a position of MariaDB (`domain-server-sequence`), which these types cannot hold.
     LooksLikeMariaDb,
     /// A colon was read, and neither a tag nor a number follows.
     ExpectedTagOrNumber,
-    /// A number should stand here: after the dash of an interval, or as the last part of a GTID.
+    /// A number is missing after the dash of an interval, or at the end of a GTID.
     ExpectedNumber,
-    /// A tag should stand here.
+    /// A tag is missing.
     ExpectedTag,
     /// The tag that begins here has more than [`TAG_CHARS_MAX`] characters.
     TagTooLong,
@@ -42,7 +42,7 @@ pub enum ParseErrorKind {
     NumberIsZero,
     /// The number that begins here is greater than [`NUMBER_MAX`].
     NumberTooBig,
-    /// A colon should stand here.
+    /// A colon is missing.
     ExpectedColon,
     /// An item of a set is complete, and something else than a colon, a comma or the end of the text follows.
     ExpectedColonCommaOrEnd,

@@ -37,7 +37,7 @@ pub(crate) fn insert(intervals: &mut Vec<Interval>, new: Interval) {
         Some(last) if new.first < last.first => {}
         _ => return append(intervals, new),
     }
-    // Those that end right before `new`, or later, and begin right after it, or earlier, become one with it.
+    // Merge all intervals that overlap or touch `new`.
     let from = intervals.partition_point(|old| old.last.saturating_add(1) < new.first);
     let to = intervals.partition_point(|old| old.first <= new.last.saturating_add(1));
     let joined = match intervals.get(from..to) {

@@ -1,10 +1,10 @@
-//! MariaDB's positions as sets.
+//! Represents MariaDB GTID positions as GTID sets.
 //!
-//! MariaDB writes a GTID as domain, `server_id`, number. The numbers of a domain only grow, so what a server has of one
-//! other is told by its last number. Here that is `UUID:1-number`, with domain and `server_id` in the UUID's last eight
-//! bytes: sets compare as those of MySQL do.
+//! A MariaDB GTID is `domain-server_id-number`. Numbers only grow within a domain, so a server's last number implies
+//! its earlier ones. This becomes `UUID:1-number`, with domain and `server_id` in the UUID's last eight bytes, and the
+//! sets compare like MySQL's.
 //!
-//! The term of a leader stands in the numbers themselves: those of term 5 begin at 5 · 2⁴⁰ (rule L3).
+//! The numbers also encode the leader's term: term 5 begins at 5 · 2⁴⁰ (rule L3).
 
 use crate::{GtidSet, Uuid};
 
@@ -20,7 +20,7 @@ pub struct Position {
     pub domain: u32,
     /// `server_id` of the server that wrote it.
     pub server_id: u32,
-    /// Its number.
+    /// The sequence number.
     pub number: u64,
 }
 
@@ -79,7 +79,7 @@ pub fn insert(set: &mut GtidSet, position: Position) {
     }
 }
 
-/// The last transaction of each domain in a set, by domain; what is not MariaDB's is left out.
+/// Returns the last transaction of each MariaDB domain in the set, sorted by domain.
 #[must_use]
 pub fn last_of_domains(set: &GtidSet) -> Vec<Position> {
     let mut last: Vec<Position> = Vec::new();
@@ -120,9 +120,9 @@ pub fn last_term(set: &GtidSet) -> Option<u64> {
     last_of_domains(set).into_iter().map(|position| term_of(position.number)).max()
 }
 
-/// What of `received` a server may still apply, or has applied. In strict mode it refuses what comes too late for its binary
-/// log. That is so for good once the log is in a later term, and then it is no part of the cluster's history: who led since
-/// had all that was acknowledged to clients.
+/// Returns the part of `received` that a server has applied or can still apply. Strict mode rejects out-of-order GTIDs,
+/// permanently once the binary log is in a later term. Such transactions are not part of the cluster's history, because
+/// every later leader had all acknowledged transactions.
 #[must_use]
 pub fn applicable(received: &GtidSet, executed: &GtidSet) -> GtidSet {
     let reached = last_of_domains(executed);
@@ -136,7 +136,7 @@ pub fn applicable(received: &GtidSet, executed: &GtidSet) -> GtidSet {
     late.fold(received.clone(), |set, uuid| set.without_uuid(&uuid).union(&executed.only_uuid(&uuid)))
 }
 
-/// The set with its terms' markers, as they stand in sets of MySQL: `markers:1-term`. A set of MySQL stays as it is.
+/// Adds `markers:1-term` to a MariaDB set, in the form that MySQL sets have. A MySQL set is unchanged.
 #[must_use]
 pub fn with_terms(mut set: GtidSet, markers: &Uuid) -> GtidSet {
     if let Some(term) = last_term(&set).filter(|term| *term > 0) {
@@ -145,7 +145,7 @@ pub fn with_terms(mut set: GtidSet, markers: &Uuid) -> GtidSet {
     set
 }
 
-/// The set without what is not MariaDB's: the markers.
+/// Removes all non-MariaDB GTIDs, which are the term markers.
 #[must_use]
 pub fn without_terms(set: &GtidSet) -> GtidSet {
     let others = set.uuids().filter(|uuid| server_of(uuid).is_none());
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_after_a_later_term_is_not_received() {
+    fn late_transactions_of_old_terms_are_not_applicable() {
         let set = |parts: &[(u32, u32, u64)]| {
             let text: Vec<_> =
                 parts.iter().map(|(domain, server, number)| format!("{domain}-{server}-{number}")).collect();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn terms_stand_in_the_numbers() {
+    fn sequence_numbers_encode_terms() {
         let number = first_number(5) + 3;
         assert_eq!(term_of(number), 5);
         let set = with_terms(set_of(&format!("0-1-{number},0-2-17")).expect("positions"), &MARKERS);

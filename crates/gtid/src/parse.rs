@@ -1,4 +1,4 @@
-//! Text to values. The grammar is in the crate's documentation.
+//! Parses GTIDs, sets, UUIDs and tags. The grammar is in the crate's documentation.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -156,7 +156,7 @@ fn item(cursor: &mut Cursor<'_>, set: &mut RawSet) -> Result<(), ParseError> {
         }
         let first = cursor.number(1, ParseErrorKind::ExpectedTagOrNumber)?;
         let last = match cursor.take(b'-') {
-            // 0 is no number of a GTID, but may end an interval, which is then empty: the server says so.
+            // Like the server, accept 0 as the end of an interval, which is then empty.
             true => cursor.number(0, ParseErrorKind::ExpectedNumber)?,
             false => first,
         };

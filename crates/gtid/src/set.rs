@@ -25,16 +25,16 @@ pub(crate) type Source = (Uuid, Option<Tag>);
 /// that see [`GtidSet::contains_set`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct GtidSet {
-    /// Of each source the canonical intervals, never none.
+    /// The canonical intervals of each source. No list is empty.
     sources: Sources,
 }
 
-/// Shared until one of its owners changes it: every heartbeat and observation hands the same sets on. `None` when empty.
+/// A copy-on-write map, because every heartbeat and observation clones the same sets. `None` when empty.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 struct Sources(Option<Arc<BTreeMap<Source, Vec<Interval>>>>);
 
 impl Sources {
-    /// The caller must leave it filled.
+    /// The caller must leave the entry non-empty.
     fn entry(&mut self, source: Source) -> Entry<'_, Source, Vec<Interval>> {
         Arc::make_mut(self.0.get_or_insert_default()).entry(source)
     }
@@ -103,7 +103,7 @@ impl GtidSet {
         })
     }
 
-    /// The number of transactions, where the set tells it: of a MariaDB server only the last one is known.
+    /// Returns the number of transactions, or `None` for MariaDB sets, which record only each server's last one.
     #[must_use]
     pub fn exact_count(&self) -> Option<u64> {
         self.uuids().all(|uuid| mariadb::server_of(&uuid).is_none()).then(|| self.count())
@@ -198,14 +198,14 @@ impl GtidSet {
         true
     }
 
-    /// The greatest number of `uuid` without a tag, or `None` if the set has none: of the UUID of the cluster's
-    /// markers, the term that its holder has seen (the protocol's marker).
+    /// Returns the greatest untagged number of `uuid`, if any. For the cluster's marker UUID, this is the latest term
+    /// that the server has seen (the protocol's marker).
     #[must_use]
     pub fn last_number(&self, uuid: &Uuid) -> Option<u64> {
         self.of(&(*uuid, None)).last().map(|interval| interval.last)
     }
 
-    /// The set without the GTIDs of `uuid`, of whatever tag: with the UUID of the cluster's markers, the protocol's data.
+    /// Returns the set without `uuid`, for all tags. Removing the cluster's marker UUID leaves the protocol's data set.
     #[must_use]
     pub fn without_uuid(&self, uuid: &Uuid) -> GtidSet {
         self.retained(|other| other != uuid)
@@ -236,7 +236,7 @@ impl GtidSet {
         self.sources.get(source).map_or(&[], Vec::as_slice)
     }
 
-    /// The set of what `operation` makes of each source.
+    /// Builds a set by applying `operation` to each source.
     fn combine(&self, operation: impl Fn(&Source, &[Interval]) -> Vec<Interval>) -> GtidSet {
         let sources = self.sources.iter().map(|(source, ours)| (*source, operation(source, ours)));
         GtidSet { sources: sources.filter(|(_, intervals)| !intervals.is_empty()).collect() }

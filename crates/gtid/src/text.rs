@@ -1,4 +1,4 @@
-//! Values to text, and both directions for serde: every type of this crate is a string there.
+//! Formats GTID sets, and serializes the crate's types as strings.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ impl fmt::Display for GtidSet {
             let source = (interval.uuid, interval.tag);
             match previous {
                 Some(previous) if previous == source => {}
-                // Without a tag comes first, so what follows under the same UUID has one.
+                // Untagged intervals sort first, so a further source with the same UUID has a tag.
                 Some((uuid, _)) if uuid == interval.uuid => write_tag(f, interval.tag)?,
                 _ => {
                     if previous.is_some() {

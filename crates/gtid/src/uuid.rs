@@ -11,7 +11,7 @@ use std::fmt;
 pub struct Uuid(pub [u8; 16]);
 
 impl Ord for Uuid {
-    /// As one number: bytes would be compared by a call into the C library, for every step through a set.
+    /// Compares as one integer, which avoids a `memcmp` call at every step through a set.
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
     }
@@ -23,7 +23,7 @@ impl PartialOrd for Uuid {
     }
 }
 
-/// Bytes of the UUID after which its text has a dash.
+/// The indexes of the bytes that a dash precedes in the text form.
 const DASH_BEFORE_BYTE: [usize; 4] = [4, 6, 8, 10];
 
 impl Uuid {
