@@ -213,7 +213,7 @@ mod tests {
         let bytes = parts.concat();
         for size in [1, 7, 600, bytes.len()] {
             let mut touched = Touched::default();
-            bytes.chunks(size).for_each(|class| touched.feed(class));
+            bytes.chunks(size).for_each(|chunk| touched.feed(chunk));
             assert_eq!(named(&touched), ["app/a.b", "b/c"], "{size} bytes at once");
             assert!(!touched.is_incomplete());
         }

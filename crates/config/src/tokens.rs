@@ -79,8 +79,8 @@ mod tests {
         let (line, what, _) = parse_tokens(text).unwrap_err();
         assert_eq!((line, what.as_str()), (5, "has a token that could be guessed"));
         let tokens = parse_tokens(text.rsplit_once("read").unwrap().0).unwrap();
-        let describe: Vec<_> = tokens.iter().map(|token| (token.role, token.name.as_str())).collect();
-        assert_eq!(describe, [(ApiRole::Read, "dash"), (ApiRole::Operate, "token")]);
+        let parsed: Vec<_> = tokens.iter().map(|token| (token.role, token.name.as_str())).collect();
+        assert_eq!(parsed, [(ApiRole::Read, "dash"), (ApiRole::Operate, "token")]);
         for wrong in [
             "admin 0123456789abcdef0123",
             "read",
