@@ -1,7 +1,7 @@
-//! The port at which the other agents and xenoncli reach this one.
+//! The port for other agents and `xenoncli`.
 //!
-//! A host may boot before its name server answers, and its mysqld must not be without an agent for that: the agent
-//! starts all the same, and listens as soon as `server.endpoint` has an address of this host.
+//! A host may boot before DNS is available, but its mysqld still needs an agent. The agent therefore starts anyway, and
+//! listens as soon as `server.endpoint` resolves to a local address.
 
 use crate::storage::events::Events;
 use anyhow::{anyhow, bail};
@@ -17,14 +17,13 @@ use xenon_channel::{BindError, Handler, Identity, Limits, Server};
 use xenon_config::Endpoint;
 use xenon_election::{NodeId, Record};
 
-/// How long the start of the agent waits for the name.
+/// How long startup waits for name resolution.
 const START_TIMEOUT: Duration = Duration::from_millis(500);
-/// Between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Lookups under way at once. A name server that is silent keeps each waiting for long, and none can be ended.
+/// Limit on concurrent lookups, which hang and cannot be cancelled if DNS is unresponsive.
 const LOOKUPS_MAX: usize = 4;
 
-/// What is listened with.
+/// The parameters for opening the port.
 #[derive(Clone)]
 pub(crate) struct Listener {
     pub(crate) endpoint: Endpoint,
@@ -60,41 +59,41 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// What the node's cluster says of its name.
+/// How the configured endpoint relates to the stored member list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Known {
-    /// It is a member under that name, so this was the name of an address here.
+enum Membership {
+    /// The endpoint is a member, so it has resolved to this host before.
     Member,
-    /// It belongs to no cluster.
+    /// The node belongs to no cluster.
     Fresh,
-    /// All members have other names. An agent that starts would take its node for one that was removed.
-    Otherwise,
+    /// The endpoint is not a member. If the agent started, it would conclude that its node was removed.
+    NotListed,
 }
 
-impl Known {
-    fn of(id: &NodeId, record: &Record) -> Known {
+impl Membership {
+    fn of(id: &NodeId, record: &Record) -> Membership {
         match &record.config {
-            Some(config) if config.members.contains_key(id) => Known::Member,
-            Some(config) if !config.members.is_empty() => Known::Otherwise,
-            _ => Known::Fresh,
+            Some(config) if config.members.contains_key(id) => Membership::Member,
+            Some(config) if !config.members.is_empty() => Membership::NotListed,
+            _ => Membership::Fresh,
         }
     }
 
-    /// The obstacle may pass, and the agent can do its work until then.
+    /// Returns whether the obstacle may be temporary and the agent can safely run meanwhile.
     fn may_wait(self, obstacle: &Obstacle) -> bool {
         match obstacle {
-            Obstacle::Name(_) => self != Known::Otherwise,
-            Obstacle::Address(BindError::AddressNotHere { .. }) => self == Known::Member,
+            Obstacle::Name(_) => self != Membership::NotListed,
+            Obstacle::Address(BindError::AddressNotHere { .. }) => self == Membership::Member,
             Obstacle::Address(_) => false,
         }
     }
 }
 
 impl Port {
-    /// Opens the port, or goes on trying it while the agent runs.
+    /// Opens the port, or keeps retrying in the background.
     ///
     /// # Errors
-    /// What stands in the way does not pass by itself.
+    /// Fails if the obstacle is permanent.
     pub(crate) async fn open(
         listener: Listener,
         id: &NodeId,
@@ -115,19 +114,20 @@ impl Port {
                 START_TIMEOUT.as_millis()
             )),
         };
-        let known = Known::of(id, record);
+        let known = Membership::of(id, record);
         if !known.may_wait(&obstacle) {
-            if known == Known::Otherwise {
+            if known == Membership::NotListed {
                 bail!("{obstacle}. No member of this node's cluster is {id}");
             }
             return Err(anyhow!("{obstacle}"));
         }
-        let (told, warning) = watch::channel(None);
-        let server = Listening::Later(tokio::spawn(listener.open_later(obstacle, told, events.clone())));
+        let (warning_tx, warning) = watch::channel(None);
+        let server =
+            Listening::Later(tokio::spawn(listener.open_later(obstacle, warning_tx, events.clone())));
         Ok(Port { server, warning })
     }
 
-    /// Why nobody reaches this agent, as long as that is so.
+    /// Returns a channel that holds the reason while the port is not listening.
     pub(crate) fn warning(&self) -> watch::Receiver<Option<String>> {
         self.warning.clone()
     }
@@ -161,7 +161,7 @@ impl Listener {
         }
     }
 
-    /// At the first of the addresses that this host has.
+    /// Binds the first of the addresses that belongs to this host.
     fn bind(&self, found: &[SocketAddr]) -> Result<Server, Obstacle> {
         let mut first = None;
         for address in found {
@@ -181,7 +181,7 @@ impl Listener {
     async fn open_later(
         self,
         mut obstacle: Obstacle,
-        told: watch::Sender<Option<String>>,
+        warning_tx: watch::Sender<Option<String>>,
         events: Events,
     ) -> Server {
         let mut lookups = JoinSet::new();
@@ -189,12 +189,12 @@ impl Listener {
         let mut logged = None;
         loop {
             let text = format!("no other agent reaches this one, which cannot listen yet: {obstacle}");
-            // Name servers word the same failure in several ways.
+            // Compare by kind, because the text of the same DNS failure varies.
             let kind = std::mem::discriminant(&obstacle);
             if logged.replace(kind) != Some(kind) {
                 events.push(EventKind::Warning, format!("{text}. It is tried every second"));
             }
-            told.send_replace(Some(text));
+            warning_tx.send_replace(Some(text));
             let found = loop {
                 tokio::select! {
                     Some(found) = lookups.join_next() => break found,
@@ -211,7 +211,7 @@ impl Listener {
                         EventKind::Agent,
                         format!("listens at {}: others reach it now", server.local_addr()),
                     );
-                    told.send_replace(None);
+                    warning_tx.send_replace(None);
                     return server;
                 }
                 Err(other) => obstacle = other,
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_by_itself_is_waited_for() {
+    fn waits_only_for_temporary_obstacles() {
         let id = NodeId::new("db1:8801");
         let address: SocketAddr = "192.0.2.1:8801".parse().expect("an address");
         let name = Obstacle::Name("it is unknown".to_owned());
@@ -249,7 +249,7 @@ mod tests {
             (member("db1:8801"), [true, true, false]),
             (member("db2:8801"), [false, false, false]),
         ] {
-            let known = Known::of(&id, &record);
+            let known = Membership::of(&id, &record);
             assert_eq!([&name, &away, &taken].map(|obstacle| known.may_wait(obstacle)), waits, "{known:?}");
         }
     }

@@ -1,24 +1,23 @@
-//! A backup of this node's data. A note in the agent's folder says where one is being made, so that an agent that was
-//! killed in the middle removes what is there of it when it is started again.
+//! Runs backups of this node. A state file records the target directory, so that an agent that was killed mid-backup
+//! can remove the partial backup after its restart.
 
 use super::Context;
-use super::copy::{self, BackupAt, BackupEnd};
+use super::copy::{self, BackupEnd, BackupProgressReport};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use xenon_mysql::{BackupOrigin, StreamSettings};
 use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 
-/// In the agent's own folder.
+/// The state file in `raft.meta-datadir`.
 const NOTE: &str = "backup.running";
-/// The longest note that is read, bytes.
-const NOTE_BYTES: u64 = 8192;
-/// Progress reports of a backup that wait to be passed on.
+const NOTE_BYTES_MAX: u64 = 8192;
+/// Capacity of the progress queue.
 const QUEUE: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Backup {
-    /// Ends the one under way.
+    /// Cancels the running backup.
     cancel: Option<watch::Sender<bool>>,
 }
 
@@ -26,7 +25,7 @@ impl Backup {
     pub(super) fn begin(&mut self, context: Arc<Context>, order: BackupRequest) {
         let (cancel, cancelled) = watch::channel(false);
         self.cancel = Some(cancel);
-        tokio::spawn(make(context, order, cancelled));
+        tokio::spawn(run_backup(context, order, cancelled));
     }
 
     pub(super) fn cancel(&self) {
@@ -36,7 +35,7 @@ impl Backup {
     }
 }
 
-async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Receiver<bool>) {
+async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watch::Receiver<bool>) {
     let BackupRequest { number, to, throttle_mib_per_s, data_dir, cluster, possible_loss } = order;
     let report = |what| context.report(Input::Backup(Box::new(BackupEvent { number, what })));
     let order = xenon_mysql::BackupRequest {
@@ -58,7 +57,7 @@ async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Rec
         },
     };
     let note = context.meta_dir().join(NOTE);
-    // Noted before anything is made. What is there by that name and is not ours is left alone in any case.
+    // Record the target before writing to it. Cleanup never touches files that the agent did not create.
     let checked = match copy::check_backup(&order).await {
         Ok(bytes) => write_note(&note, &order.to).await.map(|()| bytes),
         Err(why) => Err(why),
@@ -73,7 +72,9 @@ async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Rec
     let end = loop {
         tokio::select! {
             end = &mut taking => break end,
-            Some(BackupAt { phase, done, total }) = told.recv() => report(BackupOutcome::At { phase, done, total }).await,
+            Some(BackupProgressReport { phase, done, total }) = told.recv() => {
+                report(BackupOutcome::At { phase, done, total }).await;
+            }
         }
     };
     remove_note(&note).await;
@@ -85,7 +86,7 @@ async fn make(context: Arc<Context>, order: BackupRequest, cancelled: watch::Rec
     .await;
 }
 
-/// Removes what an earlier agent has left of a backup.
+/// Removes the partial backup that an earlier agent left.
 pub(super) async fn remove(context: Arc<Context>, number: u64, to: PathBuf) {
     let why = match copy::clean_up_backup(&context.mysql_client, &to, context.meta_dir()).await {
         Ok(()) => "the agent ended before it was done".to_owned(),
@@ -109,17 +110,17 @@ async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
     }
 }
 
-/// The folder of a backup that an earlier agent was making. Blocking: for the start.
-pub(crate) fn left_in(folder: &Path) -> Option<PathBuf> {
+/// Returns the directory of an interrupted backup. Blocks, so call it only at startup.
+pub(crate) fn interrupted_backup(folder: &Path) -> Option<PathBuf> {
     let note = folder.join(NOTE);
     let meta = std::fs::metadata(&note).ok()?;
-    let text = (meta.len() <= NOTE_BYTES).then(|| std::fs::read_to_string(note).ok())??;
+    let text = (meta.len() <= NOTE_BYTES_MAX).then(|| std::fs::read_to_string(note).ok())??;
     let to = PathBuf::from(text);
     to.is_absolute().then_some(to)
 }
 
 async fn remove_note(note: &Path) {
     let note = note.to_owned();
-    // One that stays only makes the next agent look for what is not there.
+    // A stale state file is harmless: the next agent finds nothing to clean up.
     let _ = tokio::task::spawn_blocking(move || std::fs::remove_file(note)).await;
 }

@@ -1,8 +1,7 @@
-//! Writing to the server's disks as the server would: a small file, made durable, in a thread of its own for each
-//! disk.
+//! Probes each of the server's disks by writing and syncing a small file.
 //!
-//! A disk that stalls keeps its thread in the kernel, where nothing ends it; so there is one thread for a disk and
-//! never a second, and a task reports for how long an attempt has been under way.
+//! A stalled disk blocks the writing thread uninterruptibly. Each disk therefore has exactly one thread, and a separate
+//! task reports probes that take too long.
 
 use super::Context;
 use rustix::fs::{Mode, OFlags, StatVfsMountFlags};
@@ -21,24 +20,23 @@ use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskAttempt, Input, Target}
 use xenon_plan::Folder;
 use xenon_plan::disk::{DiskReport, Written};
 
-/// After an attempt has taken so long, the device's counters are read.
-const LONG: Duration = Duration::from_secs(1);
-/// Between two readings of them.
+/// Once a probe has taken this long, the device's IO counters are polled.
+const SLOW_PROBE_THRESHOLD: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Written in one attempt: one block of most file systems.
 const BLOCK: [u8; 4096] = [0x78; 4096];
-/// Its name where the system makes no file without one.
+/// Fallback file name if O_TMPFILE is unsupported.
 const NAME: &str = "xenon-disk-probe.tmp";
 
-/// When the attempt under way began.
-type Under = Arc<Mutex<Option<Instant>>>;
+/// The start time of the running probe.
+type ProbeStart = Arc<Mutex<Option<Instant>>>;
 
-/// The disks that are written to.
+/// The monitored disks, by probed directory.
 #[derive(Default)]
 pub(super) struct Disks(BTreeMap<PathBuf, Watched>);
 
 struct Watched {
-    /// Closes with it, which ends the thread.
+    /// Dropping this sender stops the thread.
     orders: Sender<Target>,
     checks: AbortHandle,
 }
@@ -50,24 +48,24 @@ impl Drop for Watched {
 }
 
 impl Disks {
-    /// Begins, or goes on with this from the next attempt on.
+    /// Starts probing a directory, or updates its target for the next probe.
     pub(super) fn watch(&mut self, target: Target, context: &Arc<Context>) {
         if let Some(watched) = self.0.get(&target.folder) {
-            // Its thread is gone only together with the loop.
+            // The thread exits only when the event loop does.
             let _ = watched.orders.send(target);
             return;
         }
         let folder = target.folder.clone();
         let (orders, inbox) = channel();
-        let under = Under::default();
-        let (context, of_thread) = (Arc::clone(context), Arc::clone(&under));
+        let probe_start = ProbeStart::default();
+        let (context, of_thread) = (Arc::clone(context), Arc::clone(&probe_start));
         let inputs = context.inputs.clone();
-        let work = move || attempts(target, &inbox, &inputs, &of_thread);
+        let work = move || probe_loop(target, &inbox, &inputs, &of_thread);
         if let Err(error) = std::thread::Builder::new().name("xenon-disk".to_owned()).spawn(work) {
             return tracing::warn!(%error, folder = %folder.display(), "this disk cannot be monitored");
         }
-        let checks =
-            tokio::spawn(watch_device(folder.clone(), counters_of(&folder), under, context)).abort_handle();
+        let checks = tokio::spawn(watch_device(folder.clone(), counters_of(&folder), probe_start, context))
+            .abort_handle();
         self.0.insert(folder, Watched { orders, checks });
     }
 
@@ -76,21 +74,27 @@ impl Disks {
     }
 }
 
-/// Reports, of an attempt that takes long, whether the device does anything at all.
-async fn watch_device(folder: PathBuf, counters: Option<PathBuf>, under: Under, context: Arc<Context>) {
-    let mut pause = LONG;
+/// During a slow probe, reports whether the device is completing any writes.
+async fn watch_device(
+    folder: PathBuf,
+    counters: Option<PathBuf>,
+    probe_start: ProbeStart,
+    context: Arc<Context>,
+) {
+    let mut pause = SLOW_PROBE_THRESHOLD;
     let mut before = None;
     loop {
         tokio::time::sleep(pause).await;
-        let began = *under.lock().unwrap_or_else(PoisonError::into_inner);
-        // No attempt can be long before that, and an idle agent pays for every waking.
-        pause =
-            LONG.saturating_sub(began.map_or(Duration::ZERO, |began| began.elapsed())).max(CHECK_INTERVAL);
+        let began = *probe_start.lock().unwrap_or_else(PoisonError::into_inner);
+        // Sleep until a probe could first count as slow, to save wake-ups in an idle agent.
+        pause = SLOW_PROBE_THRESHOLD
+            .saturating_sub(began.map_or(Duration::ZERO, |began| began.elapsed()))
+            .max(CHECK_INTERVAL);
         match began {
             None => before = None,
-            Some(began) if began.elapsed() >= LONG => {
+            Some(began) if began.elapsed() >= SLOW_PROBE_THRESHOLD => {
                 let finished = counters.as_deref().and_then(finished_writes);
-                // Compared from the first check on; before it nobody knows.
+                // The first reading has nothing to compare with, so it shows no progress.
                 let stands_still = finished.is_some() && (before.is_none() || finished == before);
                 before = finished;
                 context.report(Input::DiskWaits { folder: folder.clone(), stands_still }).await;
@@ -100,25 +104,25 @@ async fn watch_device(folder: PathBuf, counters: Option<PathBuf>, under: Under, 
     }
 }
 
-/// Where the kernel counts what the device has done; `None` when it is no device.
+/// Returns the sysfs statistics file of the directory's block device, if it has one.
 fn counters_of(folder: &Path) -> Option<PathBuf> {
     let device = std::fs::metadata(folder).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
     Some(PathBuf::from(format!("/sys/dev/block/{major}:{minor}/stat"))).filter(|path| path.exists())
 }
 
-/// Writes that the device has finished since boot: the fifth number. Answered by the kernel from memory.
+/// Returns the writes completed since boot (the fifth field). Reading it does not touch the disk.
 fn finished_writes(counters: &Path) -> Option<u64> {
     std::fs::read_to_string(counters).ok()?.split_ascii_whitespace().nth(4)?.parse().ok()
 }
 
-fn attempts(
+fn probe_loop(
     mut target: Target,
     orders: &Receiver<Target>,
     inputs: &tokio::sync::mpsc::Sender<crate::input::Input>,
-    under: &Under,
+    probe_start: &ProbeStart,
 ) {
-    let note = |began| *under.lock().unwrap_or_else(PoisonError::into_inner) = began;
+    let note = |began| *probe_start.lock().unwrap_or_else(PoisonError::into_inner) = began;
     let mut was_bad = false;
     loop {
         note(Some(Instant::now()));
@@ -137,7 +141,7 @@ fn attempts(
         let pause = if is_bad && !was_bad { CONFIRM_INTERVAL } else { ATTEMPT_INTERVAL };
         was_bad = is_bad;
         match orders.recv_timeout(pause) {
-            // At once: it is another process, or another file.
+            // The process or file has changed, so probe again immediately.
             Ok(other) => target = other,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
@@ -148,7 +152,7 @@ fn attempts(
 fn attempt(target: &Target) -> DiskReport {
     let written = match write_block(&target.folder) {
         Ok(()) => Written::Done,
-        Err(error) => of_error(&error),
+        Err(error) => classify_error(&error),
     };
     let Ok(space) = rustix::fs::statvfs(&target.folder) else {
         return DiskReport { written, free_bytes: None, total_bytes: 0, read_only: false };
@@ -156,16 +160,15 @@ fn attempt(target: &Target) -> DiskReport {
     let free = if target.as_root { space.f_bfree } else { space.f_bavail };
     DiskReport {
         written,
-        // Some file systems count nothing.
+        // Some file systems report no sizes.
         free_bytes: (space.f_blocks > 0).then(|| free.saturating_mul(space.f_frsize)),
         total_bytes: space.f_blocks.saturating_mul(space.f_frsize),
         read_only: space.f_flag.contains(StatVfsMountFlags::RDONLY),
     }
 }
 
-/// What an error says of the disk. Most say something of this agent only: its rights, its descriptors, its view of the
-/// files.
-fn of_error(error: &std::io::Error) -> Written {
+/// Classifies a write error. Most errors concern only the agent (permissions, descriptors, mounts), not the disk.
+fn classify_error(error: &std::io::Error) -> Written {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::NOSPC | Errno::DQUOT) => Written::NoSpace,
         Some(Errno::ROFS) => Written::ReadOnly,
@@ -176,7 +179,7 @@ fn of_error(error: &std::io::Error) -> Written {
     }
 }
 
-/// A file without a name leaves nothing behind, whatever becomes of this agent meanwhile.
+/// Prefers an unnamed file, which leaves nothing behind if the agent is killed.
 fn write_block(folder: &Path) -> std::io::Result<()> {
     let mode = Mode::RUSR | Mode::WUSR;
     match rustix::fs::open(folder, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, mode) {
@@ -215,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_of_the_disk_is_no_fault_of_it() {
+    fn permission_errors_are_not_disk_faults() {
         let folder = tempfile::tempdir().expect("folder");
         let report = attempt(&target(&folder.path().join("nowhere")));
         assert_eq!(report.written, Written::NotAllowed);
@@ -224,10 +227,10 @@ mod tests {
         watch.on_report(report);
         assert_eq!(watch.verdict(), Disk::Well);
         for errno in [Errno::ACCESS, Errno::MFILE, Errno::NOENT] {
-            assert_eq!(of_error(&errno.into()), Written::NotAllowed);
+            assert_eq!(classify_error(&errno.into()), Written::NotAllowed);
         }
-        assert_eq!(of_error(&Errno::NOSPC.into()), Written::NoSpace);
-        assert_eq!(of_error(&Errno::ROFS.into()), Written::ReadOnly);
-        assert!(matches!(of_error(&Errno::IO.into()), Written::Failed(_)));
+        assert_eq!(classify_error(&Errno::NOSPC.into()), Written::NoSpace);
+        assert_eq!(classify_error(&Errno::ROFS.into()), Written::ReadOnly);
+        assert!(matches!(classify_error(&Errno::IO.into()), Written::Failed(_)));
     }
 }

@@ -1,4 +1,4 @@
-//! The page, its reference and the samples beside it.
+//! Tests the metrics output, its reference page, and the sample alerts and dashboard.
 
 use super::names::ALL;
 use super::page::{Family, Kind};
@@ -10,7 +10,7 @@ use xenon_api::{AgentDown, CopyMethod, GivenCopy, MemberStatus, MysqlStatus, Mys
 use xenon_election::NodeId;
 use xenon_plan::observation::{Replication, SemiSyncSource, ServerState};
 
-/// The reference is written again with this in the environment.
+/// Setting this environment variable regenerates the reference page.
 const WRITE: &str = "XENON_UPDATE";
 
 fn repository() -> PathBuf {
@@ -170,7 +170,7 @@ fn render(measured: &Measured, format: Format) -> String {
     super::render(measured, Some(&Cluster::new(status.id.as_str(), nodes).health()), format)
 }
 
-/// Of a sample: its name and the names of its labels.
+/// Returns a sample's metric name and label names.
 fn shape(sample: &str) -> (String, Vec<String>) {
     let (name, labels) = sample
         .rsplit_once(' ')
@@ -218,7 +218,7 @@ fn names_follow_the_conventions() {
 }
 
 #[test]
-fn values_as_they_are() {
+fn renders_measured_values() {
     let page = render(&full(), Format::OpenMetrics);
     for line in [
         "xenon_node_info{node=\"10.0.0.1:8801\",cluster=\"3e11fa47-71ca-11e1-9e33-c80aa9429562\"} 1",
@@ -242,7 +242,7 @@ fn values_as_they_are() {
         "xenon_last_promotion_seconds 0.015",
         "xenon_last_promotion_phase_seconds{phase=\"elected\"} 0.01",
         "xenon_last_promotion_phase_seconds{phase=\"rescued\"} 0.0025",
-        // Twice among the phases, once here.
+        // This phase occurs twice and is summed.
         "xenon_last_promotion_phase_seconds{phase=\"set-variables\"} 0.0015",
         "xenon_jobs_total{kind=\"rebuild\",outcome=\"done\"} 1",
         "xenon_job_active{kind=\"backup\"} 1",
@@ -260,7 +260,7 @@ fn values_as_they_are() {
 }
 
 #[test]
-fn what_is_not_known_is_absent_and_not_zero() {
+fn omits_unknown_values() {
     let mut measured = full();
     measured.node.server = None;
     (measured.node.status.name, measured.node.status.cluster_name) = (None, None);
@@ -290,7 +290,7 @@ fn what_is_not_known_is_absent_and_not_zero() {
 }
 
 #[test]
-fn a_witness_has_no_server_to_be_missed() {
+fn witness_omits_mysqld_metrics() {
     let mut witness = Measured { witness: true, ..full() };
     witness.node.server = None;
     let page = render(&witness, Format::Prometheus);
@@ -307,7 +307,7 @@ fn lag_falls_back_to_whole_seconds() {
 }
 
 #[test]
-fn causes_are_of_few_sorts() {
+fn maps_causes_to_fixed_labels() {
     for (sentence, sort) in [
         ("no leader is known", "start"),
         ("leader 10.0.0.2:8801 of term 4 is not heard any more", "leader-lost"),
@@ -355,7 +355,7 @@ labels, which stand in braces.
         ALL.iter().partition(|family| family.name.starts_with("process_"));
     for family in ours {
         let name = family.name;
-        // What the top of the page says.
+        // Check the naming rules that the reference page states.
         assert_eq!(name.ends_with("_total"), family.kind == Kind::Counter, "{name}");
         let info = family.help.strip_prefix("Always 1; ");
         assert_eq!(name.ends_with("_info"), info.is_some(), "{name}");
@@ -414,7 +414,7 @@ fn the_samples_name_metrics_and_labels_that_exist() {
 }
 
 #[test]
-fn the_dashboard_is_one() {
+fn sample_dashboard_is_valid() {
     let board: serde_json::Value = serde_json::from_str(&read("docs/samples/grafana.json")).expect("JSON");
     let panels = board["panels"].as_array().expect("panels");
     let ids: BTreeSet<i64> = panels.iter().filter_map(|panel| panel["id"].as_i64()).collect();
@@ -426,7 +426,7 @@ fn the_dashboard_is_one() {
     }
 }
 
-/// Prometheus' own tool, where it is installed (Debian: prometheus).
+/// Runs promtool if it is installed (Debian package: prometheus).
 #[test]
 fn promtool_finds_nothing_to_mend() {
     use std::io::Write as _;

@@ -1,15 +1,15 @@
-//! W4: what a rebuild and a backup do to disks and servers, one phase a call. Decides nothing.
+//! W4: the disk and server operations of rebuilds and backups, one function per phase. The node decides when each runs.
 
 mod clean;
 mod compare;
+mod disk_space;
 mod logical;
-mod room;
 mod stream;
 mod work;
 
 pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
-pub(crate) use room::{note_disk, outside_bytes, room};
+pub(crate) use disk_space::{note_disk, outside_bytes, room};
 pub(crate) use stream::{
     ServeRequest, StreamCopyRequest, describe_for_streams, forget_given, give, no_clone_here, tools,
 };
@@ -27,31 +27,29 @@ use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, OnDisk};
 
 /// How long a donor's server may take to list its tables.
-const ASK: Duration = Duration::from_secs(10);
-/// The copy in its work folder.
-const COPY: &str = "data";
-/// How long it may take to make a scratch server.
-const SCRATCH: Duration = Duration::from_secs(180);
-/// Its memory, MiB: it only receives.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The subdirectory of the work directory that holds the copy.
+const COPY_DIR: &str = "data";
+const SCRATCH_START_TIMEOUT: Duration = Duration::from_secs(180);
+/// A small buffer pool is enough, because the scratch server only receives the copy.
 const SCRATCH_MIB: u32 = 64;
-/// How long ending a copy under way may take.
-const END: Duration = Duration::from_secs(10);
+/// Timeout for killing a running copy.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the donor's agent may take to measure its data.
-const SIZE: Duration = Duration::from_secs(20);
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long this node's own server may take to report what data it has.
-const FACTS: Duration = Duration::from_secs(5);
-/// Between two progress reports of a copy.
-const TELL_EVERY: Duration = Duration::from_millis(200);
+const FACTS_TIMEOUT: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Where a rebuild's folders are; durable as part of its journal.
+/// The directories of a rebuild. Stored in its journal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct CopyPaths {
     swap: Option<Swap>,
-    /// There was a data folder, so there must be old data after the swap.
+    /// A data directory existed, so the swap must leave old data behind.
     #[serde(default)]
     had_data: bool,
-    /// The transactions that the copy has, where its data does not say it all. Agents of earlier versions lack it.
+    /// The copy's GTID set, if its files do not record all of it. Absent in the journals of earlier versions.
     #[serde(default)]
     executed: GtidSet,
     /// The old data's tablespaces outside the data directory.
@@ -59,11 +57,11 @@ pub(crate) struct CopyPaths {
     external: ExternalFiles,
 }
 
-/// What a phase needs to know.
+/// The parameters of a rebuild phase.
 #[derive(Debug, Clone)]
 pub(crate) struct CopyRequest {
     pub(crate) mysqld: MysqldOptions,
-    /// Something else starts mysqld whenever it has ended.
+    /// An external supervisor restarts mysqld whenever it exits.
     pub(crate) started_elsewhere: bool,
     pub(crate) mysql_client: MysqlClient,
     pub(crate) host: String,
@@ -73,15 +71,15 @@ pub(crate) struct CopyRequest {
     pub(crate) tls: PeerTls,
     pub(crate) throttle_mib_s: u32,
     pub(crate) places: CopyPaths,
-    /// Names the old data's folder.
+    /// Part of the name under which the old data is kept.
     pub(crate) stamp: String,
-    /// By a stream through the agents; without it by CLONE.
+    /// Set for a copy that is streamed between agents. `None` means CLONE.
     pub(crate) stream: Option<StreamCopyRequest>,
-    /// W3: how to keep what only the old data has; without it all of that is kept.
+    /// W3: the transactions to quarantine. `None` keeps all of the old data.
     pub(crate) dropped: Option<Dropped>,
 }
 
-pub(crate) type Tell = mpsc::Sender<Told>;
+pub(crate) type ProgressSender = mpsc::Sender<Told>;
 
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, CopyError> + Send + 'static,
@@ -92,8 +90,9 @@ async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Whose owner and mode the copy gets: the old data folder's, or, when that is lost, the one's above it.
-fn model(layout: &Layout) -> (PathBuf, bool) {
+/// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the
+/// data directory is missing.
+fn ownership_source(layout: &Layout) -> (PathBuf, bool) {
     match layout.data.exists() {
         true => (layout.data.clone(), true),
         false => (layout.data.parent().unwrap_or(Path::new("/")).to_owned(), false),
@@ -111,14 +110,14 @@ pub(crate) async fn on_disk(places: &CopyPaths) -> OnDisk {
     }
 }
 
-/// Copies the donor's data into a new folder: through this node's own server when it serves, else through one made for
-/// it.
-pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &Tell) -> Result<(), String> {
+/// Copies the donor's data into the work directory. CLONE runs on the local server if it is usable (`own`), and
+/// otherwise on a scratch server.
+pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &ProgressSender) -> Result<(), String> {
     if let Some(stream) = &order.stream {
         return stream::copy(order, stream, tell).await;
     }
     let (layout, work) = work::open_empty(&order.mysqld).await?;
-    let to = work.path().join(COPY);
+    let to = work.path().join(COPY_DIR);
     if own && !layout.inside {
         return clone(order, &order.mysql_client, to, tell).await;
     }
@@ -126,7 +125,8 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &Tell) -> Result<
     let _ = tell.send(Told::Line(line)).await;
     let options =
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: SCRATCH_MIB };
-    let scratch = Scratch::start_empty(&options, SCRATCH).await.map_err(|error| error.to_string())?;
+    let scratch =
+        Scratch::start_empty(&options, SCRATCH_START_TIMEOUT).await.map_err(|error| error.to_string())?;
     let copied = match scratch.install_plugins_of(&donor_of(order)).await {
         Ok(()) => clone(order, scratch.mysql_client(), to, tell).await,
         Err(error) => Err(error.to_string()),
@@ -151,7 +151,7 @@ async fn clone(
     order: &CopyRequest,
     mysql_client: &MysqlClient,
     to: PathBuf,
-    tell: &Tell,
+    tell: &ProgressSender,
 ) -> Result<(), String> {
     let order = CloneRequest {
         from: CloneFrom::Donor(donor_of(order)),
@@ -182,11 +182,11 @@ async fn clone(
     }
 }
 
-/// The copy is whole, has no other server's identity, the right owner, and is on disk. Plans the swap.
-pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths, String> {
-    // L5: this node's own server is ended next, and something else starts it at once on the old data.
+/// Checks that the copy is complete, strips the donor's identity, sets the owner, syncs it, and plans the swap.
+pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result<CopyPaths, String> {
+    // L5: mysqld is stopped next, and its supervisor will restart it immediately on the old data.
     if order.started_elsewhere
-        && let Err(error) = order.mysql_client.persist_closed_start(ASK).await
+        && let Err(error) = order.mysql_client.persist_closed_start(QUERY_TIMEOUT).await
     {
         tracing::warn!(%error, "super_read_only could not be persisted for this node's next start");
     }
@@ -199,8 +199,8 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &Tell) -> Result<CopyPaths
     let tell = tell.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
-        let (like, had_data) = model(&layout);
-        let copy = work::open(&layout)?.path().join(COPY);
+        let (like, had_data) = ownership_source(&layout);
+        let copy = work::open(&layout)?.path().join(COPY_DIR);
         xenon_mysql::check_complete(&copy)?;
         xenon_mysql::strip_identity(&copy)?;
         xenon_mysql::keep_settings(&layout.data, &copy)?;
@@ -233,7 +233,7 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
     let (scratch, copy) = blocking(move || {
         let layout = Layout::of(&mysqld)?;
         let work = work::open(&layout)?;
-        let copy = work.path().join(COPY);
+        let copy = work.path().join(COPY_DIR);
         if layout.data.exists() {
             xenon_mysql::own_like(&copy, &layout.data)?;
         }
@@ -243,7 +243,7 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
     xenon_mysql::check_keys(&scratch, &copy).await.map_err(|error| error.to_string())
 }
 
-/// The old data aside, the copy in its place.
+/// Moves the old data aside and the copy into its place.
 pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     let Some(swap) = order.places.swap.clone() else { return Err("no swap was planned".to_owned()) };
     let renewed = xenon_mysql::renew_server_id(&order.mysqld, rand::random()).await;
@@ -251,7 +251,7 @@ pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     let order = order.clone();
     blocking(move || {
         let options = &order.mysqld;
-        // An operator has insisted on another disk; that is noted when a server serves there.
+        // An operator has forced the use of another disk, which is recorded once a server runs on it.
         if xenon_mysql::disk_missing(options).is_some()
             && let Err(error) = xenon_mysql::forget_disk(options)
         {
@@ -262,7 +262,7 @@ pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     .await
 }
 
-/// A swap, in a folder in which nothing else starts a server meanwhile.
+/// Runs a swap while preventing an external supervisor from starting mysqld.
 fn replace(
     order: &CopyRequest,
     swap: &Swap,
@@ -275,15 +275,15 @@ fn replace(
     }
 }
 
-/// The copy away, the old data in its place.
+/// Rolls the swap back.
 pub(crate) async fn put_back(order: &CopyRequest) -> Result<(), String> {
     let Some(swap) = order.places.swap.clone() else { return Ok(()) };
     let order = order.clone();
     blocking(move || {
         let had_data = order.places.had_data;
-        // Before it, logs may be aside already.
+        // The `Before` state still needs the undo, because logs may already have been moved aside.
         if had_data && !swap.old().exists() && swap.state() == SwapState::After {
-            // Then what is in the data folder is the old data, or all that is left.
+            // The data directory holds either the old data or the only data that is left.
             return Ok(());
         }
         replace(&order, &swap, || order.places.external.put_back().and_then(|()| swap.undo()))
@@ -291,31 +291,31 @@ pub(crate) async fn put_back(order: &CopyRequest) -> Result<(), String> {
     .await
 }
 
-/// Ends a copy that was given up, and removes what is there of it.
-pub(crate) async fn give_up(order: &CopyRequest) -> Result<(), String> {
-    if let Err(error) = order.mysql_client.kill_abandoned(END).await {
+/// Kills an aborted copy and removes its files.
+pub(crate) async fn abort_copy(order: &CopyRequest) -> Result<(), String> {
+    if let Err(error) = order.mysql_client.kill_abandoned(KILL_TIMEOUT).await {
         tracing::debug!(%error, "the copy's statement ends with mysqld, or at the next change");
     }
     work::remove(&order.mysqld).await
 }
 
-/// How much data a server has, its logs left out.
+/// Returns the size of a data directory without its logs.
 pub(crate) async fn data_bytes(data: &Path) -> Result<u64, String> {
     let data = data.to_owned();
     let sum = blocking(move || {
         let all = xenon_mysql::folder_facts(&data)?.bytes_on_disk;
         Ok(all.saturating_sub(log_bytes(&data)))
     });
-    tokio::time::timeout(SIZE, sum)
-        .await
-        .unwrap_or_else(|_| Err(format!("its data could not be measured within {} s", SIZE.as_secs())))
+    tokio::time::timeout(MEASURE_TIMEOUT, sum).await.unwrap_or_else(|_| {
+        Err(format!("its data could not be measured within {} s", MEASURE_TIMEOUT.as_secs()))
+    })
 }
 
-/// Binary and relay logs, which no copy has: `name.000001`, directly in the data folder.
+/// Sums the binlogs and relay logs (`name.000001`) at the top of the data directory. Copies exclude them.
 fn log_bytes(data: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(data) else { return 0 };
     let is_log = |path: &Path| {
-        // MariaDB's, which a copy has.
+        // Copies do include MariaDB's Aria logs.
         let is_engines = path.file_stem().is_some_and(|name| name == "aria_log");
         let number = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
         !is_engines && number.len() >= 6 && number.bytes().all(|byte| byte.is_ascii_digit())
@@ -324,28 +324,28 @@ fn log_bytes(data: &Path) -> u64 {
     logs.filter_map(|entry| entry.metadata().ok()).map(|meta| meta.len()).sum()
 }
 
-/// As a donor: checks that all can be copied, loads the CLONE plugin, and gives the size of the data.
+/// Prepares a CLONE donor: checks that all tables can be copied, loads the plugin, and returns the data size.
 pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64, String> {
-    if mysql_client.is_mariadb(ASK).await.map_err(|error| error.to_string())? {
+    if mysql_client.is_mariadb(QUERY_TIMEOUT).await.map_err(|error| error.to_string())? {
         return Err("its server is MariaDB, which has no CLONE".to_owned());
     }
-    let obstacle = mysql_client.physical_copy_obstacle(CopyMethod::Clone, ASK).await;
+    let obstacle = mysql_client.physical_copy_obstacle(CopyMethod::Clone, QUERY_TIMEOUT).await;
     obstacle.map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
-    let loaded = async { mysql_client.control(ASK).await?.load_clone_plugin(ASK).await };
+    let loaded = async { mysql_client.control(QUERY_TIMEOUT).await?.load_clone_plugin(QUERY_TIMEOUT).await };
     loaded.await.map_err(|error| format!("its server cannot be a donor: {error}"))?;
     data_bytes(data).await
 }
 
-/// What a backup holds, and what keeps it from being restored here.
+/// The facts that decide whether a backup can be restored here.
 #[derive(Debug)]
 pub(crate) struct BackupFacts {
     pub(crate) data_bytes: u64,
     pub(crate) executed: GtidSet,
     pub(crate) wanted_bytes: u64,
     pub(crate) free_bytes: u64,
-    /// The data of this node, as a sentence; `None` when it has none.
+    /// A description of this node's existing data, if it has any.
     pub(crate) own_data: Option<String>,
-    /// The backup, as a sentence.
+    /// A description of the backup.
     pub(crate) line: String,
 }
 
@@ -384,9 +384,9 @@ pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<B
     })
 }
 
-/// A server that was only initialised has none.
+/// Describes this node's existing data. A freshly initialized server has none.
 async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
-    match mysql_client.facts(FACTS).await {
+    match mysql_client.facts(FACTS_TIMEOUT).await {
         Ok(facts) if facts.executed.is_empty() && facts.tables == 0 => None,
         Ok(facts) => Some(format!(
             "its server has {} table(s) and {} transaction(s)",
@@ -405,12 +405,16 @@ async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
     }
 }
 
-/// Copies a backup into a new folder beside the data folder; each byte is compared with its checksum.
-pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell) -> Result<(), String> {
+/// Copies a backup into the work directory, verifying its checksums.
+pub(crate) async fn copy_backup(
+    order: &CopyRequest,
+    backup: &Path,
+    tell: &ProgressSender,
+) -> Result<(), String> {
     let (_, work) = work::open_empty(&order.mysqld).await?;
     let manifest = xenon_mysql::read_backup(backup).await.map_err(|error| error.to_string())?;
-    let (to, total) = (work.path().join(COPY), manifest.bytes);
-    // Dropped with this future: then the copying ends, too.
+    let (to, total) = (work.path().join(COPY_DIR), manifest.bytes);
+    // Dropping this future drops the sender, which cancels the copy.
     let (_hold, cancel) = watch::channel(false);
     let (count, mut counted) = watch::channel(0_u64);
     let each = move |bytes| count.send_modify(|done| *done += bytes);
@@ -422,12 +426,12 @@ pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell)
                 copied.map_err(|error| error.to_string())?;
                 let _ = tell.send(Told::Bytes { done: total, total }).await;
                 let (backup, to) = (backup.join("data"), to.clone());
-                // Where the data folder is lost, nothing else says whose it was.
+                // If the data directory is lost, only the backup shows the right owner.
                 return blocking(move || xenon_mysql::own_like(&to, &backup)).await;
             }
             Ok(()) = counted.changed() => {
                 let done = *counted.borrow_and_update();
-                if told.elapsed() >= TELL_EVERY {
+                if told.elapsed() >= PROGRESS_INTERVAL {
                     told = tokio::time::Instant::now();
                     let _ = tell.send(Told::Bytes { done, total }).await;
                 }
@@ -436,10 +440,9 @@ pub(crate) async fn copy_backup(order: &CopyRequest, backup: &Path, tell: &Tell)
     }
 }
 
-/// A backup's order, from what the agent knows.
 pub(crate) type BackupRequest = xenon_mysql::BackupRequest;
 
-/// Checks all that can be checked before a backup begins; gives the size of the data.
+/// Checks the preconditions of a backup and returns the data size.
 pub(crate) async fn check_backup(order: &BackupRequest) -> Result<u64, String> {
     let room = xenon_mysql::check_backup_target(order).await.map_err(|error| error.to_string())?;
     Ok(room.data_bytes)
@@ -453,19 +456,19 @@ pub(crate) enum BackupEnd {
     Failed(String),
 }
 
-/// How far a backup is: its phase's word, and bytes of that phase.
+/// The current phase of a backup, and its progress in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BackupAt {
+pub(crate) struct BackupProgressReport {
     pub(crate) phase: &'static str,
     pub(crate) done: u64,
     pub(crate) total: u64,
 }
 
-/// Makes a backup; dropping the future ends it, and leaves the rest to [`clean_up_backup`].
+/// Takes a backup. Dropping the future aborts it and leaves its files for [`clean_up_backup`].
 pub(crate) async fn take_backup(
     order: &BackupRequest,
     cancel: watch::Receiver<bool>,
-    tell: mpsc::Sender<BackupAt>,
+    tell: mpsc::Sender<BackupProgressReport>,
 ) -> BackupEnd {
     let (progress, mut seen) = watch::channel(xenon_mysql::BackupProgress::default());
     let mut taking = std::pin::pin!(xenon_mysql::take_backup(order, &progress, cancel));
@@ -483,8 +486,8 @@ pub(crate) async fn take_backup(
             },
             Ok(()) = seen.changed() => {
                 let now = *seen.borrow_and_update();
-                let at = BackupAt { phase: now.phase.word(), done: now.done_bytes, total: now.total_bytes };
-                if told.1 != at.phase || told.0.elapsed() >= TELL_EVERY {
+                let at = BackupProgressReport { phase: now.phase.word(), done: now.done_bytes, total: now.total_bytes };
+                if told.1 != at.phase || told.0.elapsed() >= PROGRESS_INTERVAL {
                     told = (tokio::time::Instant::now(), at.phase);
                     let _ = tell.send(at).await;
                 }
@@ -493,15 +496,14 @@ pub(crate) async fn take_backup(
     }
 }
 
-/// Removes what an agent that was killed has left of a backup. The statement that it left in the server is ended
-/// first.
+/// Removes a killed agent's partial backup, after killing the statement that the agent left running.
 pub(crate) async fn clean_up_backup(
     mysql_client: &MysqlClient,
     to: &Path,
     meta: &Path,
 ) -> Result<(), String> {
-    // Without a server there is none.
-    if let Err(error) = mysql_client.control(FACTS).await {
+    // Opening a control connection kills such statements. A server that is down has none.
+    if let Err(error) = mysql_client.control(FACTS_TIMEOUT).await {
         tracing::debug!(%error, "statements of an earlier agent were not looked for");
     }
     xenon_mysql::abandon_backup(to, meta).await.map_err(|error| error.to_string())
