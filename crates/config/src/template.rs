@@ -109,7 +109,7 @@ pub fn template(options: &InitOptions) -> String {
         )
     });
     format!(
-        r#"// Configuration of one Xenon node. Comments are welcome; a key that is not known is an error.
+        r#"// Configuration of one Xenon node. Comments are allowed; `xenon --check` reports unknown keys.
 // The file holds secrets: keep it readable by its owner only (chmod 600). Times are in milliseconds.
 {{
   "server": {{
