@@ -70,7 +70,7 @@ mod field {
 const SERIALIZATION_VERSION: u64 = 1;
 
 /// Reads the body of a Gtid_tagged event, which is one message of MySQL's serialization library. `None` when it is
-/// malformed, or when it has a field that may not be passed over and that is not known here.
+/// malformed. Fields after the transaction's length are ignored.
 pub(crate) fn read_tagged(body: &[u8]) -> Option<GtidEvent> {
     let mut bytes = Bytes(body);
     if bytes.varint()? != SERIALIZATION_VERSION || bytes.varint()? != u64::try_from(body.len()).ok()? {
@@ -85,7 +85,7 @@ pub(crate) fn read_tagged(body: &[u8]) -> Option<GtidEvent> {
         if id < least {
             return None;
         }
-        least = id + 1;
+        least = id.saturating_add(1);
         match id {
             field::FLAGS => drop(bytes.varint()?),
             field::UUID => uuid = Some(varint_uuid(&mut bytes)?),
