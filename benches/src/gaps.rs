@@ -197,7 +197,7 @@ pub(crate) async fn once(
     tokio::time::sleep(SETTLES + Duration::from_micros(rand::random_range(0..250_000))).await;
 
     let begun = match system.kind {
-        Kind::Group if fault.is_planned() => set_as_primary(cluster, leader).await?,
+        Kind::Group if fault.is_planned() => set_as_primary(cluster, leader, None).await?,
         _ => strike(fault, cluster, leader).await?,
     };
     let taken_over = async || client.seen(|history| history.takeover(begun));
@@ -257,12 +257,17 @@ pub(crate) async fn heal(cluster: &LocalCluster, killed: usize) -> Result<()> {
 }
 
 /// The switchover of Group Replication; says when it began.
-pub(crate) async fn set_as_primary(cluster: &LocalCluster, primary: usize) -> Result<Instant> {
+pub(crate) async fn set_as_primary(
+    cluster: &LocalCluster,
+    primary: usize,
+    timeout_s: Option<u32>,
+) -> Result<Instant> {
+    let timeout = timeout_s.map(|seconds| format!(", {seconds}")).unwrap_or_default();
     let next = (primary + 1) % cluster.nodes().len();
     let uuid: String = cluster.admin(next).await?.row("SELECT @@server_uuid", STATEMENT).await?;
     let mut sql = cluster.admin(primary).await?;
     let begun = Instant::now();
-    sql.run(&format!("SELECT group_replication_set_as_primary('{uuid}')"), STATEMENT).await?;
+    sql.run(&format!("SELECT group_replication_set_as_primary('{uuid}'{timeout})"), COMES_UP).await?;
     Ok(begun)
 }
 

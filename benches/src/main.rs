@@ -30,8 +30,10 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Base, Bins, Family, Options};
 
 /// What is measured beside the faults, in the order of the page.
-const SECTIONS: [&str; 10] = [
+const SECTIONS: [&str; 12] = [
     "saturation-mariadb",
+    "saturation-switchover",
+    "flow-targets",
     "long-statement",
     "pressure",
     "mariadb",
@@ -141,6 +143,8 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
     for name in SECTIONS.into_iter().filter(|name| arguments.wants(name)) {
         let done = match name {
             "saturation-mariadb" => saturation::on_mariadb(&mut page, arguments, options).await,
+            "saturation-switchover" => saturation::switchover::measure(&mut page, options).await,
+            "flow-targets" => saturation::compare_targets(&mut page, options).await,
             "long-statement" => long_statement::measure(&mut page, options).await,
             "pressure" => pressure::measure(&mut page, arguments, options).await,
             "mariadb" => waits::on_mariadb(&mut page, arguments, options).await,

@@ -1,6 +1,7 @@
 //! Outage and throughput while sysbench saturates the primary.
 
 pub(crate) mod cluster;
+pub(crate) mod switchover;
 
 use crate::Arguments;
 use crate::numbers::{Numbers, shown};
@@ -13,8 +14,6 @@ use std::time::Duration;
 use xenon_testkit::Options;
 
 const SHORT_LOAD_S: u64 = 30;
-const SWITCHOVERS: usize = 3;
-const LOAD_BEFORE_SWITCHOVER_S: u64 = 10;
 
 /// The crashes of one system after loads of one duration.
 #[derive(Debug, Default)]
@@ -45,7 +44,6 @@ impl Crashes {
 struct Results {
     early: Crashes,
     late: Crashes,
-    pauses_ms: Numbers,
 }
 
 /// Measures MySQL beside Group Replication, and returns the rows of the picture.
@@ -56,18 +54,16 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         System::of(Kind::Group, options),
         System::fastest_group(options),
     ];
-    let mut results = measure(page, arguments, &systems).await;
-    results[2].pauses_ms =
-        page.keep("Group Replication, switchover", switchovers(&systems[2]).await).unwrap_or_default();
+    let results = measure(page, arguments, &systems).await;
     page.section(
         "Failover at full load",
         &format!(
             "`{WORKLOAD}` runs directly against the primary of a new\n\
              cluster of three MySQL {} servers, until its mysqld is killed. The outage is the longest wait of a probe that inserts a row every\n\
-             10 ms on whichever node accepts it. The systems alternate in {} runs of {SHORT_LOAD_S} s; the longer load runs once. Each of {SWITCHOVERS} switchovers\n\
-             follows {LOAD_BEFORE_SWITCHOVER_S} s of load, without `--wait`. \"Fastest\" is `group_replication_member_expel_timeout=0`.\n\n\
-             The targets are a tenth of Group Replication's default outage, no longer outage after the longer load, a shorter switchover than\n\
-             Group Replication's, and a throughput of at least Group Replication's and 0.9 of that without flow control.",
+             10 ms on whichever node accepts it. The systems alternate in {} runs of {SHORT_LOAD_S} s; the longer load runs once.\n\
+             \"Fastest\" is `group_replication_member_expel_timeout=0`.\n\n\
+             The targets are a tenth of Group Replication's default outage, no longer outage after the longer load, and a throughput of at\n\
+             least Group Replication's and 0.9 of that without flow control.",
             options.base.version, arguments.saturation_runs,
         ),
     );
@@ -75,7 +71,6 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
     let targets = Targets {
         outage_ms: group.early.outages_ms.median() / 10.0,
         rate: group.early.rates.median().max(0.9 * unthrottled.early.rates.median()),
-        pause_ms: group.pauses_ms.median(),
     };
     write_table(page, arguments, &systems, &results, &targets);
     let row = |title, of: fn(&Results) -> &Numbers| Row {
@@ -89,7 +84,6 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         row(format!("sysbench for {} s: kill -9 of the primary's mysqld", arguments.long_load), |of| {
             &of.late.outages_ms
         }),
-        row("sysbench: planned switchover".to_owned(), |of| &of.pauses_ms),
     ]
 }
 
@@ -106,13 +100,12 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
         ),
     );
     let Crashes { outages_ms, rates } = &results[1].early;
-    let targets =
-        Targets { outage_ms: outages_ms.median() / 4.0, rate: 0.9 * rates.median(), pause_ms: f64::INFINITY };
+    let targets = Targets { outage_ms: outages_ms.median() / 4.0, rate: 0.9 * rates.median() };
     write_table(page, arguments, &systems, &results, &targets);
     Ok(())
 }
 
-/// Crashes every system after the short load. The first system also gets the long load and the switchovers.
+/// Crashes every system after the short load. The first system also gets the long load.
 async fn measure<const N: usize>(
     page: &mut Page,
     arguments: &Arguments,
@@ -124,29 +117,37 @@ async fn measure<const N: usize>(
             page.keep(&system.name, results.early.add_run(system, SHORT_LOAD_S).await);
         }
     }
-    all[0].pauses_ms =
-        page.keep("switchover at saturation", switchovers(&systems[0]).await).unwrap_or_default();
     page.keep("long load", all[0].late.add_run(&systems[0], arguments.long_load).await);
     all
 }
 
-async fn switchovers(system: &System) -> Result<Numbers> {
-    let (mut cluster, mut pauses_ms) = (ProbedCluster::start(system).await?, Numbers::default());
-    for _ in 0..SWITCHOVERS {
-        let load = cluster.saturate().await?;
-        load.throughput(Duration::from_secs(LOAD_BEFORE_SWITCHOVER_S)).await?;
-        pauses_ms.push(cluster.switch_over(load).await?);
+/// Measures what a higher `flow-control.target` buys.
+pub(crate) async fn compare_targets(page: &mut Page, options: &Options) -> Result<()> {
+    let with_target = |ms: u64| {
+        let mut system = System { name: format!("target {ms} ms"), ..System::of(Kind::Agents, options) };
+        system.options.agent_keys.push(("flow-control".to_owned(), "target".to_owned(), ms.into()));
+        system
+    };
+    let mut rows = Vec::new();
+    for system in
+        [with_target(1_000), with_target(3_000), with_target(10_000), System::without_flow_control(options)]
+    {
+        let mut crashes = Crashes::default();
+        crashes.add_run(&system, SHORT_LOAD_S).await?;
+        rows.push(vec![system.name, crashes.rates.counts(), crashes.outages_ms.times()]);
     }
-    eprintln!("{}, switchover at saturation: {}", system.name, pauses_ms.times());
-    cluster.verify().await?;
-    Ok(pauses_ms)
+    page.section(
+        "Throughput against outage",
+        &format!("The same load for {SHORT_LOAD_S} s on MySQL {}, with several values of `flow-control.target`. One run each.", options.base.version),
+    );
+    page.table(&["", "transactions/s", "outage after `kill -9`"], &rows);
+    Ok(())
 }
 
 /// The bounds for the medians of the first system.
 struct Targets {
     outage_ms: f64,
     rate: f64,
-    pause_ms: f64,
 }
 
 fn write_table(
@@ -169,9 +170,6 @@ fn write_table(
         ),
         row(format!("`kill -9` after {long} s"), ours.late.outages_ms.is_within(late_target_ms), |of| {
             of.late.outages_ms.times()
-        }),
-        row("planned switchover".to_owned(), ours.pauses_ms.is_within(targets.pause_ms), |of| {
-            of.pauses_ms.times()
         }),
         row(
             format!("transactions/s over {SHORT_LOAD_S} s"),

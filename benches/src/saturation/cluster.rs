@@ -58,7 +58,8 @@ impl ProbedCluster {
         let (cluster, begun) = (&self.cluster, Instant::now());
         let next = (self.primary + 1) % cluster.nodes().len();
         if self.kind == Kind::Group {
-            set_as_primary(cluster, self.primary).await?;
+            // Without a timeout, the switchover can wait for more than a minute under this load.
+            set_as_primary(cluster, self.primary, Some(1)).await?;
         } else {
             let request =
                 Request::Switchover { target: Some(cluster.node(next)?.id()), dry_run: false, wait_ms: 0 };
