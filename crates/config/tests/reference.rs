@@ -76,7 +76,7 @@ beforehand whether it would start, and touches nothing.
 A value is of the kind of its default; where there is none it is text, except for `webhook.body`. Files that the sections `server`, `client`
 and `webhook` name are relative to the folder of `xenon.json`.
 
-<!-- Written from crates/config: XENON_UPDATE=1 cargo test -p xenon-config --test reference -->
+<!-- Written from crates/config: XENON_UPDATE=1 cargo test -p xenon-config reference:: -->
 "
     .to_owned();
     // In the order of the documentation, which a schema does not keep.
