@@ -1,4 +1,4 @@
-//! Server threads of calls that were given up: their statements may still take effect, so they are hunted down.
+//! Tracks and kills the server threads of timed-out or cancelled calls, whose statements could still take effect.
 //!
 //! The failure this prevents: `START REPLICA` waits for a lock in the server, its caller gives up, a voter stops its
 //! receiver and reads its position (V3), and only then the old statement starts the receiver again. The voter would
@@ -22,7 +22,7 @@ const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
 /// "Unknown thread id": it ended by itself.
 const NO_SUCH_THREAD: u16 = 1094;
 
-/// Which connections of one client are open, and which were given up.
+/// The open and the abandoned connections of one client.
 pub(crate) struct Abandoned {
     token: String,
     lists: Mutex<Lists>,
@@ -30,14 +30,13 @@ pub(crate) struct Abandoned {
 
 #[derive(Default)]
 struct Lists {
-    /// By the server's number, the last one that got it.
+    /// The latest connection with each connection ID.
     open: HashMap<u32, Opened>,
     given_up: BTreeMap<u32, Purpose>,
     count: u64,
 }
 
-/// One connection. Its number alone does not tell which: a server numbers from the start again after a restart, while
-/// idle connections to the one before are still kept here.
+/// Identifies a connection. The ID alone is ambiguous: a restarted server reuses the IDs of stale pooled connections.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Opened {
     pub(crate) id: u32,
@@ -45,7 +44,7 @@ pub(crate) struct Opened {
 }
 
 impl Lists {
-    /// Says whether the number was still that connection's.
+    /// Returns whether the ID still belonged to this connection.
     fn close(&mut self, opened: Opened) -> bool {
         self.open.get(&opened.id) == Some(&opened) && self.open.remove(&opened.id).is_some()
     }
@@ -90,7 +89,7 @@ impl Abandoned {
         self.lists().given_up.is_empty()
     }
 
-    /// How many were given up and are not known to be gone.
+    /// Counts the abandoned threads that may still exist.
     pub(crate) fn count(&self) -> usize {
         self.lists().given_up.len()
     }
@@ -111,7 +110,7 @@ impl Abandoned {
         self.lists.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Kills them over `link` and waits until each that might change something is gone.
+    /// Kills the abandoned threads and waits until all that could change the server are gone.
     ///
     /// One kind counts as gone while it is still there: a killed thread in its COMMIT, which waits for a semi-sync
     /// acknowledgement, or behind another commit that does ("closing tables", seen on 9.7.4). KILL does not release it
@@ -158,8 +157,8 @@ impl Abandoned {
     }
 }
 
-/// Ends what an earlier agent of this server left behind: it may have been killed in the middle of a statement, which
-/// would take effect at any later moment. Two agents never share a server: the record's lock sees to that.
+/// Kills the sessions of a previous agent process, whose statements could take effect at any time. The lock on the
+/// election record ensures that two live agents never share a server.
 pub(crate) async fn end_predecessors(link: &mut Link, token: &str, until: Instant) -> Result<(), SqlError> {
     let what = "ending sessions of an earlier agent";
     let started = Instant::now();
@@ -213,11 +212,11 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Ends one of an agent.
+    /// Kills an agent's session.
     async fn end(&self, link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
         if link.dialect().is_mariadb() && self.statement.contains(NOTHING) {
-            // L3: a marker that nobody acknowledges is committed here alone. While it waited no backup could begin, and
-            // nobody be rebuilt who would acknowledge the next one.
+            // L3: this commits the unacknowledged marker locally. A waiting marker blocks backups, and thus the rebuild
+            // of a replica that could acknowledge the next one.
             return kill_by(link, "KILL HARD", self.id, what, until).await;
         }
         kill(link, self.id, what, until).await
@@ -234,7 +233,7 @@ impl Session {
 
     fn is_harmless(&self) -> bool {
         let state = self.state.to_ascii_lowercase();
-        // "Commit" is what MariaDB says of one behind another.
+        // MariaDB shows "Commit" for a commit that is queued behind another.
         let waits = state.starts_with("waiting for semi-sync ack") || state == "commit";
         let commits =
             self.statement.trim_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case("commit"));
@@ -286,7 +285,7 @@ pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Res
         .collect())
 }
 
-/// The client that wrote a statement into itself, see [`Link::ask`].
+/// Extracts the client token from the comment that [`Link::ask`] puts before a statement.
 fn token_in(statement: &str) -> Option<&str> {
     statement.strip_prefix("/*")?.strip_prefix(PROGRAM)?.trim_start().split_once("*/").map(|(token, _)| token)
 }
@@ -295,7 +294,7 @@ fn token_in(statement: &str) -> Option<&str> {
 pub(crate) struct Owners {
     programs: HashSet<u32>,
     doors: HashMap<u32, String>,
-    /// Our own attributes are to be seen, so those of others are, too. Not so without performance schema.
+    /// Whether connection attributes are visible, judged by our own. False without performance_schema.
     usable: bool,
 }
 
@@ -345,7 +344,7 @@ impl Owners {
         self.programs.contains(&id)
     }
 
-    /// The session may be the one that the client with this token gave up.
+    /// Returns whether the session may belong to the client with this token.
     fn may_be_of(&self, session: &Session, token: &str) -> bool {
         !self.usable || self.doors.get(&session.id).is_some_and(|mysql_client| mysql_client == token)
     }

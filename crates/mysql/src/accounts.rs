@@ -1,8 +1,8 @@
 //! Accounts of operators and applications: created on the primary and written to its binlog, so that every node gets
 //! them by replication, and none has an errant transaction from it.
 //!
-//! On connections of their own: neither observations nor role changes wait for them. A statement that is given up is
-//! ended before anything else is changed, as one of the control connection.
+//! These calls use separate connections, so they delay neither observations nor role changes. As on the control
+//! connection, an abandoned statement is killed before the next change.
 
 use std::time::Duration;
 
@@ -13,11 +13,10 @@ use crate::link::{Link, Purpose, named, text, until};
 use crate::literal::quoted_line;
 use crate::{Dialect, MysqlClient, Secret, SqlError};
 
-/// Accounts that are listed at most.
 const LISTED: usize = 10_000;
-/// The server could not make sense of a statement.
+/// `ER_PARSE_ERROR`.
 const SYNTAX: u16 = 1064;
-/// Statements on accounts fail with this when the account is there, or is not.
+/// `ER_CANNOT_USER`: the account already exists, or does not exist.
 const ACCOUNT: u16 = 1396;
 
 /// One account as the server has it.
@@ -37,16 +36,16 @@ pub struct AccountRow {
     pub plugin: String,
 }
 
-/// What a new account may do. The privileges are put into the statement as they are: check them first.
+/// The privileges of a new account. The caller must validate their names, which go into SQL unescaped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccountRights {
-    /// Log in.
+    /// Login only.
     None,
-    /// Everything, and grant it to others.
+    /// All privileges, with GRANT OPTION.
     All,
-    /// These, on a database and a table; `None` = all of them.
+    /// The listed privileges on a database and table; `None` means `*`.
     Some {
-        /// In MySQL's words.
+        /// Privilege names in SQL syntax.
         privileges: Vec<String>,
         /// The database, taken as it is written: no pattern.
         database: Option<String>,
@@ -55,19 +54,19 @@ pub enum AccountRights {
     },
 }
 
-/// Why nothing was done.
+/// The reason why an account operation failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccountError {
     /// There is such an account.
     #[error("there is an account {0} already")]
     Exists(String),
-    /// There is none.
+    /// The account does not exist.
     #[error("there is no account {0}")]
     Missing(String),
     /// The server is not open for writes, or writes nothing to its binlog.
     #[error("the server is not the writable primary: {0}")]
     NotPrimary(&'static str),
-    /// The server said no.
+    /// A statement failed.
     #[error(transparent)]
     Sql(#[from] SqlError),
 }
@@ -214,7 +213,7 @@ async fn exists(
     account: &AccountName<'_>,
     until: Instant,
 ) -> Result<bool, SqlError> {
-    // The server writes hosts in small letters, and some versions compare them letter by letter here.
+    // The server stores hosts in lower case, and some versions compare them case-sensitively here.
     let host = account.host.to_lowercase();
     let (user, host) = (quoted_line(what, account.user)?, quoted_line(what, &host)?);
     let sql = format!("SELECT 1 FROM mysql.user WHERE User = {user} AND Host = {host}");
@@ -235,7 +234,7 @@ async fn grant(
         AccountRights::None => return Ok(Vec::new()),
         AccountRights::All => {
             let all = format!("GRANT ALL ON *.* TO {} WITH GRANT OPTION", account.sql);
-            // With it the account could write on replicas, and end their replication by that (F3).
+            // READ_ONLY ADMIN would let the account write on replicas and break their replication (F3).
             let writes = is_mariadb.then(|| format!("REVOKE READ_ONLY ADMIN ON *.* FROM {}", account.sql));
             return Ok([all].into_iter().chain(writes).collect());
         }
@@ -250,7 +249,7 @@ async fn grant(
     let on = match (database, table) {
         (None, _) => "*.*".to_owned(),
         (Some(database), None) => {
-            // On a whole database the server takes _ and % for patterns, unless revokes may be partial.
+            // In database-level grants, _ and % are wildcards unless partial_revokes is on.
             let sets = link.ask(what, "SELECT @@global.partial_revokes", until).await;
             let literal = sets.is_ok_and(|sets| {
                 sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref()
@@ -301,7 +300,7 @@ async fn run(link: &mut Link, what: &str, sql: String, until: Instant) -> Result
 }
 
 impl AccountError {
-    /// What to try.
+    /// Returns advice for the operator.
     pub fn hint(&self) -> &'static str {
         match self {
             Self::Exists(_) => "xenoncli mysql changepassword, or xenoncli mysql dropuser first",

@@ -1,5 +1,4 @@
-//! Which replicas acknowledge commits. MySQL only counts them; but a session that sends the binary log names its
-//! replica.
+//! Lists semi-sync replicas. MySQL's status only counts them, so they are identified through their binlog dump threads.
 
 use std::time::Duration;
 
@@ -12,8 +11,7 @@ use crate::{Dialect, MysqlClient, SqlError};
 
 const WHAT: &str = "asking who acknowledges";
 
-/// One row at least, with what is under way. A replica sets both variables when it connects, under their older names,
-/// too.
+/// Always returns a row with `gtid_owned`. A connecting replica sets both user variables, also under their old names.
 const LIST: &str = "SELECT DISTINCT o.owned, r.id, r.uuid, r.host FROM (SELECT @@global.gtid_owned AS owned) o LEFT JOIN (\
      SELECT t.PROCESSLIST_ID AS id, CONVERT(u.VARIABLE_VALUE USING utf8mb4) AS uuid, t.PROCESSLIST_HOST AS host \
      FROM performance_schema.threads t \
@@ -55,8 +53,7 @@ impl MysqlClient {
     }
 }
 
-/// MariaDB does not say which of its replicas acknowledge, only how many: these are all. Nor does it say what is under
-/// way.
+/// Lists all registered replicas, because MariaDB shows neither which ones use semi-sync nor the commits in progress.
 fn registered(sets: &[Rows]) -> AcknowledgingList {
     let replica = |reader: LogReader| {
         let server_uuid = reader.server_uuid?;

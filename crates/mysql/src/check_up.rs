@@ -14,7 +14,6 @@ use crate::observe::{FILTERS, leaves_out, replication_of};
 use crate::{Dialect, MysqlClient, MysqlClientOptions, PeerTls, Secret, SqlError};
 
 const WHAT: &str = "checking mysqld's settings";
-/// Threads that are listed at most.
 const THREADS: usize = 4096;
 
 /// A server's settings, plugins and grants.
@@ -24,18 +23,19 @@ pub struct ServerSettings {
     pub variables: BTreeMap<String, String>,
     /// Plugins that matter, lower case, with their status.
     pub plugins: BTreeMap<String, String>,
-    /// What the administrative account may do, a GRANT statement each.
+    /// The administrative account's GRANT statements.
     pub grants: Vec<String>,
     /// The server's offset from UTC, seconds.
     pub utc_offset_s: Option<i64>,
-    /// Accounts beside the agent's that `read_only` does not bind (MariaDB): `'root'@'localhost'`.
+    /// Accounts other than the agent's that bypass `read_only` (MariaDB), such as `'root'@'localhost'`.
     pub unbound: Vec<String>,
-    /// For how many days a password of the agent's own account lasts; 0 for ever, and where that is not known.
+    /// The password lifetime of the agent's account; 0 if unlimited or unknown.
     pub password_days: u64,
 }
 
 impl ServerSettings {
-    /// What its applier would leave out, also before it has ever been a replica; empty when nothing. Not known on 5.7.
+    /// Describes the replication filters, even if the server was never a replica. Empty if there are none; unknown on
+    /// 5.7.
     pub fn left_out(&self) -> String {
         leaves_out(|name| self.variables.get(&name.to_ascii_lowercase()).cloned(), &FILTERS)
     }
@@ -49,7 +49,7 @@ impl ServerSettings {
 /// A thread of the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerThread {
-    /// Its number in the system.
+    /// The operating system's thread ID.
     pub os_id: u32,
     /// `thread/sql/one_connection`.
     pub name: String,
@@ -59,7 +59,7 @@ pub struct ServerThread {
 
 const GLOBAL_FILTERS: &str =
     "SELECT FILTER_NAME, FILTER_RULE FROM performance_schema.replication_applier_global_filters";
-/// On MariaDB beside the settings. A role may have the right, too.
+/// Lists the other MariaDB accounts and roles that bypass `read_only`.
 const UNBOUND: &str = "SELECT DISTINCT GRANTEE FROM information_schema.USER_PRIVILEGES \
      WHERE PRIVILEGE_TYPE = 'READ_ONLY ADMIN' \
      AND GRANTEE <> CONCAT('\\'', REPLACE(CURRENT_USER(), '@', '\\'@\\''), '\\'') ORDER BY GRANTEE LIMIT 1000";
@@ -91,7 +91,7 @@ impl MysqlClient {
              SHOW GRANTS; SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())";
         let more = if link.dialect().is_mariadb() { format!("; {UNBOUND}") } else { String::new() };
         let mut sets = link.ask(WHAT, format!("{sql}{more}"), until).await?;
-        // MariaDB has them among its variables. An account that may not read them has a finding of its own.
+        // MariaDB shows filters as variables. A missing privilege is reported as a separate finding.
         if link.dialect().keeps_variables()
             && let (Ok(filters), Some(variables)) =
                 (link.ask(WHAT, GLOBAL_FILTERS, until).await, sets.first_mut())
@@ -99,7 +99,7 @@ impl MysqlClient {
             variables.extend(filters.into_iter().flatten());
         }
         let days = if link.dialect().is_mariadb() { PASSWORD_DAYS_MARIADB } else { PASSWORD_DAYS };
-        // An account that may not read that has a finding of its own.
+        // A missing privilege is reported as a separate finding.
         let days = link.ask(WHAT, days, until).await.unwrap_or_default();
         let pairs = |index: usize| -> BTreeMap<String, String> {
             let rows = sets.get(index).map(Vec::as_slice).unwrap_or_default();
@@ -120,7 +120,7 @@ impl MysqlClient {
         })
     }
 
-    /// The server's threads with their numbers in the system.
+    /// Lists the server's threads with their operating system IDs.
     ///
     /// # Errors
     /// [`SqlError::Server`] on a MySQL server without performance schema.
@@ -146,8 +146,7 @@ fn thread_of(row: &mysql_async::Row) -> Option<ServerThread> {
     Some(ServerThread { os_id: of(0)?.parse().ok()?, name: of(1)?, session: session.join(", ") })
 }
 
-/// Logs in to a server over TCP, with TLS when `tls` says so, and gives what the account may do, a GRANT statement
-/// each.
+/// Logs in to a server over TCP and returns the account's GRANT statements.
 ///
 /// # Errors
 /// As [`MysqlClient::observe`].
@@ -195,8 +194,8 @@ fn without_hash(grant: String) -> String {
     format!("{before}{}", if behind.ends_with(option) { option } else { "" })
 }
 
-/// Logs in to a server in the same way, as an account with REPLICATION CLIENT, and gives the `server_uuid` that it
-/// replicates from; `None` while receiver or applier does not run.
+/// Returns the `server_uuid` of a remote server's source, or `None` unless both replication threads run. The account
+/// needs REPLICATION CLIENT.
 ///
 /// # Errors
 /// As [`MysqlClient::observe`].

@@ -1,4 +1,4 @@
-//! The sessions that are committing: in a wedged server they are the same time after time.
+//! Lists committing sessions. If repeated checks find the same sessions, the server is stalled.
 
 use std::time::Duration;
 

@@ -24,7 +24,7 @@ impl MysqlClient {
         }
     }
 
-    /// Sets `max_connections` until the server is restarted. Fewer than are taken now end none of them.
+    /// Sets `max_connections` until the next restart. Lowering it closes no existing connection.
     ///
     /// # Errors
     /// As [`MysqlClient::observe`].

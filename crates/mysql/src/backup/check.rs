@@ -19,13 +19,13 @@ pub struct BackupRoom {
     pub to: PathBuf,
     /// The folder above it.
     pub parent: PathBuf,
-    /// The name under which it is made.
+    /// The directory's name while the backup is in progress.
     pub incomplete: String,
-    /// Whose backup lies there, to be replaced by the new one.
+    /// The origin of the existing backup that will be replaced.
     pub replaces: Option<BackupOrigin>,
-    /// What will be copied, about, bytes.
+    /// The estimated size of the backup.
     pub data_bytes: u64,
-    /// What is free there, bytes.
+    /// Free space on the target file system.
     pub free_bytes: u64,
 }
 
@@ -89,16 +89,17 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupRoom, Cop
             ),
         });
     }
-    // Tried rather than guessed from modes: mysqld's user makes the files, in a folder that the agent gives it.
+    // Ask the kernel instead of interpreting mode bits. The agent creates the directory; mysqld's user writes the
+    // files.
     rustix::fs::access(&parent, rustix::fs::Access::WRITE_OK)
         .map_err(|error| CopyError::io("the agent cannot write to", &parent, error.into()))?;
     Ok(BackupRoom { incomplete: format!("{name}.incomplete"), to, parent, replaces, data_bytes, free_bytes })
 }
 
-/// Rows and indexes of tables that are not InnoDB's: a stream has them.
+/// Data and index files of non-InnoDB tables, which a streamed backup includes.
 const OTHER_ENGINES: [&str; 6] = [".MYD", ".MYI", ".MAD", ".MAI", ".CSV", ".ARZ"];
 
-/// What is copied: tablespaces, without logs and temporary files.
+/// Estimates the backup's size: tablespaces, without logs and temporary files.
 fn copied_bytes(data: &Path) -> Result<u64, CopyError> {
     let mut bytes = 0;
     walk(data, &mut |path, meta| {

@@ -12,14 +12,14 @@ use super::pages::PageCheck;
 use crate::CopyError;
 use crate::copy::{is_of_57, is_of_mariadb, walk};
 
-/// Read at once.
+/// The read buffer size.
 pub(super) const PIECE_BYTES: usize = 1024 * 1024;
 
 /// Files of a server that are not part of its data: the next one creates them again.
 const LEFT_BEHIND: [&str; 3] = ["#innodb_temp", "ibtmp1", PERFORMANCE_SCHEMA];
 
-/// A server creates the files in it again, and not the folder. Without it plugins with tables there do not load: CLONE
-/// is one (error 1123, seen on 9.7.4), and the node could be neither rebuilt nor a donor.
+/// The server recreates the files in this directory, but not the directory. Without it, plugins such as CLONE fail to
+/// load (error 1123 on 9.7.4), and the node can be neither rebuilt nor a donor.
 pub(super) const PERFORMANCE_SCHEMA: &str = "performance_schema";
 
 /// Every file below `data`, by name. Blocking.
@@ -43,9 +43,9 @@ pub(super) fn list(data: &Path) -> Result<Vec<(PathBuf, u64)>, CopyError> {
     Ok(files)
 }
 
-/// Removes what is no part of the data. Blocking.
+/// Removes the files that the server recreates. Blocking.
 pub(super) fn tidy(data: &Path) -> Result<(), CopyError> {
-    // That of MariaDB and MySQL 5.7 has files that the server does not create again.
+    // MariaDB and MySQL 5.7 do not recreate the files in performance_schema.
     let is_kept = |name: &str| name == PERFORMANCE_SCHEMA && (is_of_mariadb(data) || is_of_57(data));
     for name in LEFT_BEHIND.into_iter().filter(|name| !is_kept(name)) {
         let path = data.join(name);
@@ -62,7 +62,7 @@ pub(super) fn tidy(data: &Path) -> Result<(), CopyError> {
     std::fs::create_dir_all(&folder).map_err(|error| CopyError::io("cannot create", &folder, error))
 }
 
-/// Reads a file once: its SHA-256, and whether its InnoDB pages are sound. `each` is told of every piece. Blocking.
+/// Computes a file's SHA-256 and verifies its InnoDB pages in one pass. `each` gets the size of each chunk. Blocking.
 pub(super) fn digest(
     path: &Path,
     name: String,
@@ -100,7 +100,7 @@ pub(super) fn fill(file: &mut File, piece: &mut [u8]) -> std::io::Result<usize> 
 }
 
 pub(super) fn stop_if_cancelled(cancel: &watch::Receiver<bool>) -> Result<(), CopyError> {
-    // Whoever could have cancelled it is gone, and so is whoever waits for it.
+    // A dropped sender means that no caller waits for the result.
     match *cancel.borrow() || cancel.has_changed().is_err() {
         true => Err(CopyError::Cancelled { what: "reading the copy".to_owned() }),
         false => Ok(()),

@@ -14,7 +14,7 @@ const FORMAT: u32 = 1;
 /// Longest manifest that is read, bytes: room for a million files.
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// The kinds of servers: none starts on the data of the other.
+/// The server product. Neither can start on the other's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ServerKind {
@@ -26,7 +26,7 @@ pub enum ServerKind {
 }
 
 impl ServerKind {
-    /// That of a server.
+    /// Returns the product that speaks `dialect`.
     #[must_use]
     pub fn of(dialect: &Dialect) -> Self {
         if dialect.is_mariadb() { Self::MariaDb } else { Self::Mysql }
@@ -45,19 +45,18 @@ impl std::fmt::Display for ServerKind {
 /// A backup's description, `manifest.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// Form of this file; another one is refused.
+    /// The manifest's format version. Unknown versions are rejected.
     pub format: u32,
-    /// Where it comes from.
+    /// The node and cluster that made the backup.
     pub origin: BackupOrigin,
     /// How it was copied: `clone`, or `mariabackup`.
     pub method: String,
-    /// The kind of server that it is of. Where it is not said, it is MySQL.
+    /// The source server's product; MySQL if absent.
     #[serde(default)]
     pub server: ServerKind,
-    /// `@@version` of the server that it is of.
+    /// The source server's `@@version`.
     pub server_version: String,
-    /// `@@server_uuid` of the server that it is of. A server that starts on the backup makes one of its own. Of MariaDB
-    /// what stands for its `server_id`.
+    /// The source's `@@server_uuid`, derived from `server_id` on MariaDB. A restored server generates its own.
     pub server_uuid: Uuid,
     /// The position: all transactions whose effects are in it, and no others.
     pub gtid_executed: GtidSet,
@@ -68,9 +67,9 @@ pub struct Manifest {
     /// The encryption keys that the data needs. Older manifests omit them, so a restore checks the files themselves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<String>,
-    /// When it began, milliseconds since 1970.
+    /// The start time, in Unix milliseconds.
     pub started_unix_ms: u64,
-    /// When it was proved, milliseconds since 1970.
+    /// The time when verification ended, in Unix milliseconds.
     pub ended_unix_ms: u64,
     /// All files together, bytes.
     pub bytes: u64,
@@ -87,7 +86,7 @@ pub struct BackupOrigin {
     pub cluster: Option<Uuid>,
     /// `xenon` with its version.
     pub tool: String,
-    /// What the node's data may lack, as a sentence: the backup is a true copy of it all the same.
+    /// Describes transactions that the source node may have lost. The backup is still a faithful copy of that node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "doubt")]
     pub possible_loss: Option<String>,
@@ -108,7 +107,7 @@ impl Manifest {
     /// The form that this version writes.
     pub(super) const FORMAT: u32 = FORMAT;
 
-    /// Writes both files. Blocking.
+    /// Writes the manifest and its checksum file. Blocking.
     pub(super) fn write(&self, folder: &Path) -> Result<(), CopyError> {
         let text = serde_json::to_vec_pretty(self)
             .map_err(|error| CopyError::incomplete(folder, format!("no manifest can be made: {error}")))?;
@@ -119,7 +118,7 @@ impl Manifest {
         std::fs::write(&path, sum).map_err(|error| CopyError::io("cannot write", &path, error))
     }
 
-    /// Reads it, and checks what can be checked without reading the data. Blocking.
+    /// Reads and validates the manifest without reading the data. Blocking.
     pub(super) fn read(folder: &Path) -> Result<Self, CopyError> {
         let path = folder.join(MANIFEST);
         let meta = match std::fs::metadata(&path) {

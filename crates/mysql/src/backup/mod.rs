@@ -1,4 +1,4 @@
-//! Backups: a copy of a node's data that was proved by a server before it got its name, with a manifest of what it is.
+//! Backups: a copy of a node's data, verified by starting a server on it, and a manifest.
 //!
 //! | file | what |
 //! |---|---|
@@ -6,8 +6,8 @@
 //! | `manifest.json.sha256` | the manifest's own SHA-256, in the form that `sha256sum -c` reads |
 //! | `data/` | the data folder: recovered and shut down in order, so it starts without recovery |
 //!
-//! A backup is made in `NAME.incomplete`, and renamed when all of it is on disk: what bears its name is whole. One that had that name
-//! before is removed then, and not sooner.
+//! A backup is written to `NAME.incomplete` and renamed after fsync, so a backup under its final name is always
+//! complete. An older backup of that name is removed only afterwards.
 
 mod check;
 mod files;

@@ -10,12 +10,12 @@ const HEADER_BYTES: usize = 38;
 const TRAILER_BYTES: usize = 8;
 /// Tablespace flags in the first page.
 const FLAGS_AT: usize = 38 + 16;
-/// Types of page whose stored form is not the one that the checksum is of: compressed, encrypted, both, an R-tree's.
+/// Page types that are transformed after checksumming: compressed, encrypted, both, and encrypted R-tree.
 const STORED_OTHERWISE: [u16; 4] = [14, 15, 16, 17];
-/// In the flags: MariaDB's own form, with the checksum of the whole page at its end (`full_crc32`). In the other form this
-/// bit is part of a size that never reaches it.
+/// The flag for MariaDB's `full_crc32` format, which ends each page with its checksum. The classic format never sets
+/// this bit, which is the top bit of a size field there.
 const OF_WHOLE_PAGE: u32 = 1 << 4;
-/// In the type of a page of that form: it is compressed, and shorter.
+/// The page type bit that marks a compressed, shorter page in the `full_crc32` format.
 const COMPRESSED: u16 = 1 << 15;
 
 /// Checks the pages of one file, piece by piece. A piece is a whole number of pages, all but the last.
@@ -33,7 +33,7 @@ enum State {
     },
 }
 
-/// How large pages are, and what their checksums are of.
+/// The page size and checksum format of a tablespace.
 #[derive(Clone, Copy)]
 struct Form {
     page_bytes: usize,
@@ -49,7 +49,7 @@ impl PageCheck {
         Self { state: is_tablespace.then_some(State::Beginning) }
     }
 
-    /// The next bytes of the file.
+    /// Verifies the next chunk of the file.
     ///
     /// # Errors
     /// A sentence that names the first page whose checksum is wrong.
@@ -74,8 +74,8 @@ impl PageCheck {
     }
 }
 
-/// From the flags of the tablespace. `None` where pages are compressed by table (ROW_FORMAT=COMPRESSED) or encrypted: what
-/// is stored then has another form.
+/// Reads the page format from the tablespace flags. Returns `None` for ROW_FORMAT=COMPRESSED and for encrypted
+/// tablespaces, whose pages are stored differently.
 fn form(first: &[u8]) -> Option<Form> {
     let flags = u32::from_be_bytes(first.get(FLAGS_AT..FLAGS_AT + 4)?.try_into().ok()?);
     if flags & OF_WHOLE_PAGE != 0 {

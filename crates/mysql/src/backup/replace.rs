@@ -1,6 +1,6 @@
-//! A new backup takes the place of the one that has its name: a nightly job names one folder.
+//! Replaces an existing backup, so that a nightly job can always use the same directory.
 //!
-//! The old one is there until the new one is proved and on disk, and nothing is removed that is no backup of Xenon's.
+//! The old backup stays until the new one is verified and synced. Only Xenon's own backups are ever removed.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use crate::{CopyError, WorkFolder};
 
 const WHAT: &str = "making a backup";
 
-/// Whose backup lies in the folder, if that is all that is in it. Blocking.
+/// Returns the origin of the backup in the directory. Fails if the directory contains anything else. Blocking.
 pub(super) fn replaceable(folder: &Path) -> Result<BackupOrigin, CopyError> {
     let entries = std::fs::read_dir(folder).map_err(|error| CopyError::io("cannot read", folder, error))?;
     for entry in entries {
@@ -50,11 +50,11 @@ pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> 
 /// `made` gets the name of the old one, which is then removed. Blocking.
 pub(super) fn replace(made: &Path, room: &BackupRoom) -> Result<(), CopyError> {
     let to = &room.to;
-    // So that whoever comes after a loss of power knows that it may go.
+    // Mark the old backup, so that cleanup after a power loss may remove it.
     WorkFolder::adopt(to)?;
     let old = match renameat_with(CWD, made, CWD, to, RenameFlags::EXCHANGE) {
         Ok(()) => made.to_owned(),
-        // Not every file system can, NFS for one.
+        // Some file systems, such as NFS, lack RENAME_EXCHANGE.
         Err(_) => in_two_steps(made, to)?,
     };
     sync_folder(&room.parent)?;
@@ -67,12 +67,12 @@ pub(super) fn replace(made: &Path, room: &BackupRoom) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// Between the two nothing has the name; the old one is beside it, and comes back if the second step fails.
+/// Swaps with two renames, between which `to` does not exist. Restores the old backup if the second rename fails.
 fn in_two_steps(made: &Path, to: &Path) -> Result<PathBuf, CopyError> {
     let mut name = to.file_name().unwrap_or_default().to_owned();
     name.push(".previous");
     let old = to.with_file_name(name);
-    // Left by a loss of power, beside one that was proved later.
+    // A power loss may have left this directory next to a newer, verified backup.
     if let (Some(parent), Some(name)) = (old.parent(), old.file_name().and_then(|name| name.to_str()))
         && let Some(stale) = WorkFolder::find(parent, name)
     {

@@ -99,7 +99,7 @@ impl Manifest {
     }
 }
 
-/// Reads every byte of a backup and compares it with the manifest. `each` is told how many bytes were read.
+/// Verifies every file of a backup against the manifest. `each` receives the number of bytes read.
 ///
 /// # Errors
 /// [`CopyError::Incomplete`] names the first file that is not as it was.
@@ -121,8 +121,8 @@ pub async fn check_backup(
     .await
 }
 
-/// Copies a backup's data to `to`, which must not be there, and checks every byte of it on the way. The backup stays
-/// as it is. `each` is told how many bytes were copied. When it fails, `to` may be there, half filled.
+/// Copies a backup's data to the new directory `to`, verifying checksums. `each` receives the number of bytes copied.
+/// The backup is not modified. A failure may leave a partial copy.
 ///
 /// # Errors
 /// [`CopyError::Incomplete`] names the first file that is not as it was.
@@ -145,7 +145,7 @@ pub async fn copy_backup(
     .await
 }
 
-/// Empty ones, too: a schema without tables is a folder.
+/// Recreates the directory tree, including the empty directories of schemas without tables.
 fn make_folders(data: &Path, to: &Path) -> Result<(), CopyError> {
     // Backups of earlier versions lack it.
     let mut folders = vec![to.join(PERFORMANCE_SCHEMA)];

@@ -14,10 +14,10 @@ use crate::stream::{
 use crate::{CopyError, Dialect, Export, KitPlaces, Load, ScratchOptions, ServerVersion, WorkFolder};
 
 const WHAT: &str = "making a backup";
-/// In the agent's own folder: the tool's temporary files, apart from those of a copy for another node.
+/// The subdirectory of the agent's state directory for the tool's temporary files. Donor streams use another one.
 const FOLDER: &str = "stream-backup";
 
-/// The tool of this host, which must be of the server's own series.
+/// Finds the local backup tool and checks that it matches the server's release series.
 pub(super) async fn kit(places: &KitPlaces, server: &str) -> Result<Kit, String> {
     let is_57 = Dialect::of(server).is_ok_and(|dialect| dialect.is_57());
     let tool = if is_57 { Tool::Xtrabackup } else { Tool::Mariabackup };

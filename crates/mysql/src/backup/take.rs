@@ -1,9 +1,7 @@
-//! Making a backup: copied by CLONE, by a tool or logically, proved by a server that starts on it, summed, and only
-//! then named.
+//! Creates a backup: copy (CLONE, a backup tool or a logical copy), verify, checksum, then rename into place.
 //!
-//! The server that proves it works on the backup itself, not on a copy of it: so the very bytes that are kept are
-//! those that a server recovered and shut down in order, no further room is needed, and a restored backup starts
-//! without recovery.
+//! Verification starts a server on the backup itself. The stored bytes are thus exactly those that a server recovered
+//! and shut down cleanly, no extra space is needed, and a restored backup starts without crash recovery.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -31,10 +29,10 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const START_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How long shutting down may take: changed pages are written.
 const STOP_TIMEOUT: Duration = Duration::from_secs(600);
-/// Memory of the server that proves a backup, MiB.
+/// The buffer pool size of the server that verifies a backup.
 const PROVE_MIB: u32 = 128;
 
-/// What is to be backed up, and where to.
+/// The source, target and settings of a backup.
 #[derive(Debug, Clone)]
 pub struct BackupRequest {
     /// How the node runs its mysqld.
@@ -51,10 +49,10 @@ pub struct BackupRequest {
     pub origin: BackupOrigin,
 }
 
-/// How far a backup is.
+/// The progress of a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct BackupProgress {
-    /// What is being done.
+    /// The current phase.
     pub phase: BackupPhase,
     /// Bytes of this phase that are done.
     pub done_bytes: u64,
@@ -65,7 +63,7 @@ pub struct BackupProgress {
 /// The phases of a backup, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum BackupPhase {
-    /// Is the folder good, is there room, can all be copied?
+    /// The target directory, free space and copy method are checked.
     #[default]
     Check,
     /// The server copies itself.
@@ -74,12 +72,12 @@ pub enum BackupPhase {
     Prove,
     /// Every file is read, its pages are checked and its checksum is taken.
     Sum,
-    /// Onto the disk, and named.
+    /// The backup is synced and renamed into place.
     Keep,
 }
 
 impl BackupPhase {
-    /// The word that status shows.
+    /// Returns the name shown in the status.
     pub fn word(self) -> &'static str {
         match self {
             Self::Check => "check",
@@ -119,7 +117,7 @@ pub async fn check_backup_source(
     Ok((blocking(move || Layout::of(&mysqld)).await?, backup_method(client, places).await?))
 }
 
-/// Makes a backup. When it is cancelled or fails, what is there of it is removed.
+/// Creates a backup. Removes the partial backup on failure or cancellation.
 ///
 /// # Errors
 /// See [`CopyError`].
@@ -140,8 +138,8 @@ pub async fn take_backup(
     outcome
 }
 
-/// Ends and removes what an attempt at a backup in `to` has left, of an agent that was killed, too; `meta` is the agent's
-/// own folder. Nothing happens when there is nothing.
+/// Kills the processes and removes the files of any unfinished backup to `to`, even one of a killed agent. `meta` is
+/// the agent's state directory.
 ///
 /// # Errors
 /// When something cannot be ended or removed.
@@ -199,7 +197,7 @@ async fn make(
             let proved = async { Ok(make_whole(&options, &data, &position).await?) };
             let facts = unless_cancelled(cancel.clone(), proved).await?;
             check_complete(&data)?;
-            // Who wrote what before is in no copy of MariaDB.
+            // A MariaDB copy does not record which server wrote which earlier transactions.
             let after = order.mysql_client.facts(QUERY_TIMEOUT).await?;
             let executed = match server {
                 ServerKind::Mysql => facts.executed.clone(),
@@ -286,7 +284,7 @@ async fn clone_itself(
     }
 }
 
-/// One that the agent has started has it.
+/// Loads the CLONE plugin, which may be missing if the agent did not start the server.
 async fn load_plugin(mysql_client: &MysqlClient) -> Result<(), CopyError> {
     let mut control = mysql_client.control(QUERY_TIMEOUT).await?;
     control.load_clone_plugin(QUERY_TIMEOUT).await?;
@@ -332,7 +330,7 @@ fn sum(
     Ok(summed)
 }
 
-/// Onto the disk, all of it, and only then by its own name.
+/// Writes the manifest, syncs all files, and then renames the backup into place.
 fn keep(manifest: &Manifest, work: WorkFolder, room: &BackupRoom) -> Result<(), CopyError> {
     manifest.write(work.path())?;
     sync_all(work.path())?;

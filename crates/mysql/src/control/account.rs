@@ -1,4 +1,4 @@
-//! The replication account: read, and kept as the plan wants it.
+//! Reads, creates and repairs the replication account.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -19,9 +19,7 @@ use crate::{Secret, SqlError};
 const READING: &str = "reading the replication account";
 /// The server is read-only.
 const READ_ONLY: u16 = 1290;
-/// Accounts of that name that are read at most.
 const ACCOUNTS: usize = 100;
-/// Hashes of passwords that are remembered.
 const KNOWN: usize = 100;
 /// Limits of an account, as its row has them.
 const LIMITS: [&str; 4] = ["max_questions", "max_updates", "max_connections", "max_user_connections"];
@@ -32,29 +30,27 @@ const LASTING: &str = "WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CO
 const NATIVE_PLUGIN: &str = "SELECT 1 FROM information_schema.PLUGINS \
      WHERE PLUGIN_NAME = 'mysql_native_password' AND PLUGIN_STATUS = 'ACTIVE'";
 
-/// Accounts of the user's name, and how a server has them.
+/// The accounts with the replication user's name, and the server settings that affect their repair.
 pub(crate) struct Found {
     pub(crate) accounts: Vec<(Account, Kept)>,
     /// Host parts of the accounts that require a client certificate or a particular cipher.
     pub(crate) require_certificate: BTreeSet<String>,
     /// `super_read_only`: the tables of accounts cannot be written.
     pub(crate) closed: bool,
-    /// Host names in accounts mean nothing to it.
+    /// `skip_name_resolve` is on, so accounts with host names never match.
     pub(crate) skips_names: bool,
     /// An account has `mysql_native_password`, and the server has not.
     pub(crate) lacks_native: bool,
-    /// It is MariaDB.
     pub(crate) is_mariadb: bool,
 }
 
-/// What a server stores of an account's password.
+/// An account's authentication plugin and password hash.
 pub(crate) struct Kept {
     pub(crate) plugin: String,
     pub(crate) hash: String,
 }
 
-/// Passwords that were compared with a server's hashes: that takes some milliseconds, and a promotion has none to
-/// spare.
+/// Caches successful password checks, because hashing would add milliseconds to a promotion.
 #[derive(Default)]
 pub(crate) struct KnownPasswords(Mutex<BTreeSet<[u8; 32]>>);
 
@@ -81,7 +77,7 @@ impl Control {
     /// Creates or repairs the account, its password and its privileges; does nothing when they are right. Can be
     /// repeated.
     ///
-    /// What the server refuses is no error: it is in [`Ensured::warnings`], and what does not depend on it is done.
+    /// A statement that the server rejects is reported in [`Ensured::warnings`]. Independent repairs continue.
     ///
     /// Nothing goes to the binlog, so no node gets a transaction of its own from it. The account's tables cannot be
     /// written under `super_read_only`: that is off, with `read_only` on, for one statement, and on again in the same
@@ -109,7 +105,7 @@ impl Control {
         }
         let accounts: Vec<Account> = found.accounts.iter().map(|(account, _)| account.clone()).collect();
         let mut repairs = repairs(&accounts, &members);
-        // MariaDB is copied with another account, and has its own right for what is read in performance_schema.
+        // MariaDB needs neither: copies use another account, and a separate privilege covers monitoring.
         repairs.retain(|repair| {
             !found.is_mariadb
                 || !matches!(
@@ -146,12 +142,12 @@ impl Control {
             }
         }
         if self.link()?.run(&what, "SET SESSION sql_log_bin = 1", until).await.is_err() {
-            // What this session writes would be missing on the others.
+            // With sql_log_bin off, this session's later writes would not replicate.
             self.retire();
         }
         ensured.warnings.extend(warnings(user, &refused));
         if refused.is_empty() {
-            // Its hash is known from here on, and the next promotion need not compute it.
+            // Cache the new hash, so that the next promotion need not compute it.
             self.find_accounts(user, password, until).await?;
         }
         Ok(ensured)
@@ -187,7 +183,7 @@ impl Control {
             sets.get(index).into_iter().flatten().filter_map(|row| text(row, 0)).collect()
         };
         let (copied, seen) = (hosts(1), hosts(2));
-        // From 8.4 on it is off or gone, and an account that an older server made with it lets nobody in.
+        // From 8.4 on, this plugin is disabled or removed, and older accounts that use it cannot log in.
         let is_native = |row: &Row| named(row, &["plugin"]).as_deref() == Some("mysql_native_password");
         let lacks_native = sets.first().is_some_and(|rows| rows.iter().any(is_native))
             && self.link()?.ask(READING, NATIVE_PLUGIN, until).await?.iter().all(Vec::is_empty);
@@ -226,7 +222,7 @@ impl Control {
         })
     }
 
-    /// A refusal of the account's own right comes first, so that a closed server is not opened for nothing.
+    /// Tries the statement before lifting `super_read_only`, so that a missing privilege does not lift it needlessly.
     async fn write_account(
         &mut self,
         what: &str,
@@ -284,7 +280,7 @@ fn lasts(row: &Row) -> bool {
         && LIMITS.into_iter().all(is_zero)
 }
 
-/// The password before the last one, while both are taken.
+/// Returns the secondary password (`RETAIN CURRENT PASSWORD`).
 fn second(row: &Row, kept: &Kept) -> Option<Kept> {
     let attributes: serde_json::Value = serde_json::from_str(&named(row, &["User_attributes"])?).ok()?;
     let hash = attributes.get("additional_password")?.as_str()?.to_owned();
@@ -312,7 +308,7 @@ fn statement(
             )
         }
         Repair::Keep { host } => {
-            // The same again ends its expiry.
+            // Setting the same hash again clears the expired flag.
             let kept = found.accounts.iter().find(|(account, _)| account.host == *host);
             let same = kept.map_or(String::new(), |(_, Kept { plugin, hash })| {
                 format!("IDENTIFIED WITH {} AS {}", quoted(plugin), quoted(hash))
@@ -321,7 +317,7 @@ fn statement(
         }
         Repair::Grant { privilege, .. } => {
             let (privilege, scope) = match privilege {
-                // Two rights there: where its binary log is, and whom it follows.
+                // MariaDB has separate privileges for the binlog position and the replica status.
                 Privilege::ReplicationClient if found.is_mariadb => {
                     ("REPLICATION CLIENT, SLAVE MONITOR", "*.*")
                 }

@@ -1,5 +1,5 @@
-//! Channels from systems outside the cluster. Their appliers write whatever `super_read_only` says, so they rest while
-//! writes are closed for a handover: else the old primary would have transactions that its successor lacks.
+//! Pauses external replication channels during a switchover. Their appliers ignore `super_read_only`, and would give
+//! the old primary transactions that its successor lacks.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -13,7 +13,7 @@ use crate::literal::quoted;
 /// Channels of Xenon's own.
 const OURS: [&str; 2] = ["", "xenon_rescue"];
 
-/// Those whose appliers were stopped here, and go on if this server opens again before it follows another.
+/// The paused channels. They resume if this server becomes writable again before it becomes a replica.
 #[derive(Default)]
 pub(crate) struct Resting(Mutex<Vec<String>>);
 

@@ -1,4 +1,4 @@
-//! The term marker (L3): the term, written into the very set that elections compare.
+//! Writes the term marker (L3), which records the term in the GTID set that elections compare.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ impl Control {
         let until = until(deadline);
         let name = format!("{cluster}:{term}");
         let gtid = quoted(&name);
-        // In one round trip, since clients wait for it; one that is executed already is skipped by the server.
+        // Use one round trip, because clients are waiting. The server skips an already executed GTID.
         let before = format!("SELECT GTID_SUBSET({gtid}, @@global.gtid_executed); ");
         match write_empty(self.link()?, WHAT, &before, &name, until).await {
             Ok(sets) => {

@@ -61,7 +61,7 @@ impl Control {
         Self { mysql_client, link: Some(link), _turn: turn }
     }
 
-    /// Calls on it can still succeed.
+    /// Returns whether the connection can still be used.
     pub fn is_usable(&self) -> bool {
         self.link.as_ref().is_some_and(Link::is_usable)
     }
@@ -71,10 +71,10 @@ impl Control {
         self.link.as_ref().map(Link::dialect).ok_or_else(spent)
     }
 
-    /// Stops mysqld in order (`SHUTDOWN`). Returns when the server has taken the order, not when it is down.
+    /// Sends `SHUTDOWN`. Returns when the server accepts it, without waiting for the process to exit.
     pub async fn shutdown(&mut self, deadline: Duration) -> Result<(), SqlError> {
         match self.link()?.run("shutting mysqld down", "SHUTDOWN", until(deadline)).await {
-            // It may close this session before it has answered: that is what was asked for.
+            // The shutdown may close this session before the reply is sent.
             Ok(()) | Err(SqlError::Lost { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -90,7 +90,7 @@ impl Control {
         self.link.as_mut().ok_or_else(spent)
     }
 
-    /// The session's settings are not what the next caller expects: it is not used again.
+    /// Closes the connection, so that the next caller does not inherit modified session settings.
     pub(crate) fn retire(&mut self) {
         if let Some(link) = &mut self.link {
             link.close();

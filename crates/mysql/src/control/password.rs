@@ -1,19 +1,19 @@
-//! Whether an account has a certain password, by the hash that the server stores: without a login, which needs a
-//! network and name servers, and shows only the account that fits this host's address.
+//! Checks a password against the stored hash. A test login would depend on the network and DNS, and would only check
+//! the account that matches this host's address.
 
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
-/// The letters of a hash, each of six bits.
+/// The base-64 alphabet of crypt(3).
 const LETTERS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 /// Salt of both plugins, bytes.
 const SALT: usize = 20;
 /// Rounds of `sha256_password`; `caching_sha2_password` says its own, in thousands.
 const ROUNDS: u32 = 5_000;
-/// More would only keep the processor busy; the server takes no more than 4,095,000.
+/// The server's own limit. It also bounds the CPU time of a check.
 const ROUNDS_MAX: u32 = 4_095_000;
 
-/// Whether `kept` (`authentication_string`) is of this password; `None` when that cannot be told.
+/// Checks `password` against `kept` (`authentication_string`). Returns `None` for an unknown plugin or hash format.
 pub(super) fn is_of(plugin: &str, kept: &str, password: &str) -> Option<bool> {
     if password.is_empty() || kept.is_empty() {
         return Some(password.is_empty() && kept.is_empty());
@@ -72,7 +72,7 @@ fn crypt(password: &[u8], salt: &[u8], rounds: u32) -> String {
     letters(&state)
 }
 
-/// The bytes in the order of the specification, three to four letters.
+/// Encodes the digest in SHA-crypt's byte order, three bytes to four characters.
 fn letters(state: &[u8; 32]) -> String {
     let mut text = String::with_capacity(43);
     let mut push = |bytes: [u8; 3], count: usize| {
@@ -95,7 +95,7 @@ fn letters(state: &[u8; 32]) -> String {
 mod tests {
     use super::*;
 
-    /// As a server of 9.7.4 keeps them.
+    /// The hashes come from a 9.7.4 server.
     #[test]
     fn what_a_server_keeps_is_known_for_the_password() {
         let kept = "$A$00A$,'}\u{4}\u{8}\u{7}_1,P\u{13}Fh\u{8}\u{1f}=M!Mi15CW8QF1cg9ufjszKlklhjGAZkkEFGphbNWDMI1/aV2";

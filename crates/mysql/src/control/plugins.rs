@@ -10,8 +10,8 @@ const PLUGIN_EXISTS: u16 = 1968;
 const FUNCTION_EXISTS: u16 = 1125;
 
 impl Control {
-    /// `INSTALL PLUGIN` on this server alone, `is_closed` or not: the statement writes to a table, which `super_read_only`
-    /// forbids, so that is lifted for the moment (`read_only` stays on). Says whether it was loaded by this.
+    /// Runs `INSTALL PLUGIN` without binary logging, and returns whether this call loaded the plugin. The statement
+    /// writes `mysql.plugin`, so if `is_closed`, `super_read_only` is lifted briefly while `read_only` stays on.
     ///
     /// Rows of its `names` in that table are removed first. They belong to plugins that are not loaded, and while they are there the
     /// server refuses the statement (errors 3883 and 4045 of 8.0.26 to 8.4).

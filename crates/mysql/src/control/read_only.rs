@@ -1,4 +1,4 @@
-//! Closing the server to writers and opening it again.
+//! Switches `read_only` and `super_read_only` on and off.
 
 use std::time::Duration;
 
@@ -89,7 +89,7 @@ impl Control {
         };
         link.run("opening for writes", sql, until(deadline)).await?;
         if let Err(error) = self.resume_other_appliers(until(deadline)).await {
-            // Clients are served; no promotion fails for it.
+            // Clients can already write, so this must not fail the promotion.
             tracing::warn!(%error, "a channel stays stopped after a switchover that was given up: start it again");
         }
         Ok(())
@@ -125,10 +125,10 @@ async fn break_deadlocks(client: &MysqlClient, closing: u32, end: Instant) -> Op
 async fn close(link: &mut Link, mysql_client: &MysqlClient, bound: Duration) -> Result<Vec<Rows>, SqlError> {
     let what = "setting super_read_only";
     let bounded = until(bound);
-    // Room for the KILL and the answer to it.
+    // Allow extra time for the KILL and its reply.
     let last = until(bound + Duration::from_secs(1));
     let id = link.id();
-    // Second net, should the KILL not get through (no free connection).
+    // A fallback timeout in case no connection is free for the KILL.
     let server_bound_s = bound.as_secs() + 1;
     let variable = if link.dialect().is_mariadb() { "read_only" } else { "super_read_only" };
     let sql = format!(

@@ -1,5 +1,4 @@
-//! Empty transactions: one whose acknowledgement releases the commits before it, and those that stand for what changed
-//! nothing elsewhere.
+//! Writes empty transactions, to release commits that wait for semi-sync or to cover harmless errant GTIDs.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use crate::mariadb::write_nothing;
 use tokio::time::Instant;
 
 impl Control {
-    /// Writes the empty transaction `gtid` and returns when it is acknowledged: then whatever waited before it is, too.
+    /// Commits the empty transaction `gtid` and waits for its acknowledgement, which also releases all earlier commits.
     ///
     /// # Errors
     /// [`SqlError::Timeout`] when nobody acknowledged in time, or when a transaction of that number is under way.
@@ -33,12 +32,12 @@ impl Control {
     }
 }
 
-/// Written in one round trip.
+/// Empty transactions per round trip.
 const EMPTIES_AT_ONCE: usize = 50;
 
 impl Control {
-    /// Writes empty transactions with these GTIDs, until all are there or the time is up; says how many. One that is executed
-    /// already stays as it is.
+    /// Commits empty transactions for `gtids` until done or out of time, and returns the count. The server skips GTIDs
+    /// that are already executed.
     ///
     /// # Errors
     /// As [`Control::release_commits`]; those before are written.
@@ -70,7 +69,7 @@ impl Control {
 }
 
 impl Control {
-    /// Its binary log has no empty transactions.
+    /// MariaDB does not log empty transactions.
     fn refuse_on_mariadb(&self, what: &str) -> Result<(), SqlError> {
         if self.dialect()?.is_mariadb() {
             return Err(SqlError::unsupported(what, "MariaDB writes no empty transactions"));

@@ -22,8 +22,8 @@ const PARTS: &str = "checking for a partly received transaction";
 /// Time that is reserved for a last answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The thread of the applier that hands transactions out, if it is in the middle of one; the receiver's state; and
-/// whether all that was received whole is executed.
+/// If the coordinator is inside a transaction, selects its ID, the receiver's state, and whether all completely
+/// received transactions are executed.
 const PART: &str = "SELECT t.PROCESSLIST_ID, s.SERVICE_STATE, \
      GTID_SUBSET(s.RECEIVED_TRANSACTION_SET, @@GLOBAL.gtid_executed) \
      FROM performance_schema.replication_connection_status s \
@@ -33,7 +33,7 @@ const PART: &str = "SELECT t.PROCESSLIST_ID, s.SERVICE_STATE, \
 const APPLIER: &str =
     "SELECT SERVICE_STATE FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME = ''";
 
-/// Transactions that the applier has begun: those that it hands out, and those that its workers have.
+/// Counts the transactions in progress in the coordinator and its workers.
 const IN_HAND: &str = "SELECT \
      (SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_coordinator \
      WHERE CHANNEL_NAME = '' AND PROCESSING_TRANSACTION <> '') + \
@@ -42,11 +42,11 @@ const IN_HAND: &str = "SELECT \
 /// The shortest time that the server accepts for waiting until a thread has stopped.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// `replica_net_timeout`, seconds. The server's own default is 60. Heartbeats come every second; but a connection that
-/// takes long to be opened, to a busy source, must have its time.
+/// The agent's `replica_net_timeout` (server default: 60). Heartbeats arrive every second, but the timeout must also
+/// cover connecting to a busy source.
 const SILENCE_S: u32 = 10;
-/// The same where servers look up the names of those who connect: the C library waits ten seconds for each of up to
-/// three silent name servers, and the source greets nobody before that.
+/// The timeout without `skip_name_resolve`. The source's handshake waits for a reverse lookup, which takes ten seconds
+/// for each of up to three unresponsive name servers.
 const SILENCE_WITH_LOOKUPS_S: u32 = 35;
 
 /// See [`Control::start_with_few`].
@@ -65,21 +65,20 @@ pub struct Frozen {
 /// The outcome of stopping replication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stopped {
-    /// It has stopped between two transactions.
+    /// Replication stopped at a transaction boundary.
     Whole,
-    /// It has stopped. A part of a transaction whose rest had not come is rolled back; it was never received in the
-    /// sense of the protocol.
+    /// Replication stopped, and a partial transaction was rolled back. The protocol does not count it as received.
     WithoutAPart,
-    /// That part is still being rolled back: to be called again.
+    /// A partial transaction is still rolling back. The caller must retry.
     RollsBack,
 }
 
 /// The outcome of waiting for the applier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Applied {
-    /// All of it is executed.
+    /// The whole GTID set is executed.
     Applied,
-    /// Not all of it within the time.
+    /// The timeout expired first.
     TimedOut,
 }
 
@@ -89,8 +88,8 @@ impl Control {
     /// On a server without replication only the position is read. No statement of an earlier control can start the
     /// receiver again afterwards: [`crate::MysqlClient::control`] has ended them all.
     ///
-    /// A receiver that is connected to the server `spare` goes on: that is the candidate's own, and a vote does not
-    /// promise to take nothing more from there.
+    /// A receiver connected to `spare`, the candidate's server, keeps running: a vote allows further transactions from
+    /// it.
     pub async fn freeze_replica(
         &mut self,
         spare: Option<Uuid>,
@@ -167,11 +166,11 @@ impl Control {
         self.replica_statement("starting the applier", "START", " SQL_THREAD FOR CHANNEL ''", deadline).await
     }
 
-    /// Stops the applier between two transactions; what is received meanwhile waits in the relay log. A large
-    /// transaction is not waited for: [`SqlError::Timeout`] when one is always in hand.
+    /// Stops the applier at a transaction boundary while the receiver continues. Returns [`SqlError::Timeout`] if the
+    /// applier is never idle, instead of waiting for a large transaction.
     ///
-    /// Should one begin just then, the server gives up after four seconds, and the applier stops when that transaction
-    /// ends. Without that bound, no other statement on replication would have its turn before.
+    /// If a transaction starts just before the STOP, the statement times out after four seconds and the applier stops
+    /// after that transaction. Without the timeout, the STOP would block all other replication statements.
     pub async fn pause_applier(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "stopping the applier between two transactions";
         if self.dialect()?.is_mariadb() {
@@ -214,31 +213,30 @@ impl Control {
 
     /// Lets the applier run on without end, after [`Control::pause_applier`] and [`Control::apply_until`].
     pub async fn resume_applier(&mut self, deadline: Duration) -> Result<(), SqlError> {
-        // For a running applier, START gives only a warning, and the position where it stops stays.
+        // START on a running applier only warns, and leaves the UNTIL condition in place.
         if !self.has_applier_ended(until(deadline)).await? {
             self.pause_applier(deadline).await?;
         }
         self.start_applier(deadline).await
     }
 
-    /// How long a receiver listens to a source that says nothing, unless somebody has chosen a time. It knows none but
-    /// `replica_net_timeout`, which also bounds connecting.
+    /// Lowers `replica_net_timeout` unless the operator has set it. It is the receiver's only read and connect timeout.
     ///
-    /// Where a firewall drops a connection without a word, nothing is acknowledged until then, and commits wait.
+    /// When a firewall silently drops the connection, commits on the primary wait until this timeout expires.
     async fn bound_silence(&mut self, until: Instant) -> Result<(), SqlError> {
         let what = "bounding how long the receiver waits for its source";
         let link = self.link()?;
         if std::mem::replace(&mut link.silence_is_bounded, true) {
             return Ok(());
         }
-        // This server's word for the source's: those of one cluster are set up alike.
+        // Assume that the source has the same skip_name_resolve as this server.
         let chosen = "SELECT COUNT(*), @@skip_name_resolve FROM performance_schema.variables_info \
              WHERE VARIABLE_SOURCE <> 'COMPILED' \
              AND VARIABLE_NAME IN ('replica_net_timeout', 'slave_net_timeout')";
         let chosen = if link.dialect().is_57() { mysql57::CHOSEN_SILENCE } else { chosen };
         let row = match link.ask(what, chosen, until).await {
             Ok(sets) => sets.into_iter().next().and_then(|rows| rows.into_iter().next()),
-            // No right to read it: it stays as it is.
+            // Without the privilege to read the table, leave the timeout unchanged.
             Err(error) if error.code().is_some() => None,
             Err(error) => return Err(error),
         };
@@ -275,7 +273,7 @@ impl Control {
         Ok(if had_a_part { Stopped::WithoutAPart } else { Stopped::Whole })
     }
 
-    /// Kills the applier if it holds a part of a transaction whose rest never comes; then says so.
+    /// Kills the applier if it waits for the rest of a partial transaction. Returns whether it was killed.
     async fn give_up_a_part(&mut self, until: Instant) -> Result<bool, SqlError> {
         loop {
             let link = self.link()?;
@@ -290,10 +288,10 @@ impl Control {
             let Some(row) = row else { return Ok(false) };
             let Some(coordinator) = text(&row, 0) else { return Ok(false) };
             if text(&row, 1).as_deref() != Some("OFF") {
-                // The rest may be on its way.
+                // The rest of the transaction may still arrive.
                 self.stop_receiver(until.saturating_duration_since(Instant::now())).await?;
             } else if text(&row, 2).as_deref() == Some("1") {
-                // All that came whole is executed.
+                // All completely received transactions are executed.
                 return match link.run(PARTS, format!("KILL {coordinator}"), until).await {
                     Err(error) if error.is_code(NO_SUCH_THREAD) => Ok(false),
                     outcome => outcome.map(|()| true),
@@ -306,9 +304,9 @@ impl Control {
         }
     }
 
-    /// Waits for it while there is time; what is large takes long to be rolled back.
+    /// Waits until the applier stops or the deadline nears. A large rollback can take longer.
     async fn has_applier_ended(&mut self, until: Instant) -> Result<bool, SqlError> {
-        // What is left is for the answer.
+        // Reserve time for the last reply.
         let until = until.checked_sub(ANSWER_TIMEOUT).unwrap_or(until);
         loop {
             let sets = self.link()?.ask(PARTS, APPLIER, until + ANSWER_TIMEOUT).await?;
@@ -379,7 +377,7 @@ impl Control {
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = format!("following {source}");
-        // By the time that this server leads again, another may have applied them.
+        // Do not resume external channels later: another primary may have applied their transactions by then.
         self.mysql_client.resting().take();
         if self.dialect()?.is_mariadb() {
             return self.mariadb_point_at(source, user, password, tls, deadline).await;
@@ -461,10 +459,10 @@ impl Control {
         self.run_with_global(what, ("replica_parallel_workers", &few), &start, until).await
     }
 
-    /// A statement while a global variable of the server has another value; `@xenon` is its own.
+    /// Runs a statement with a global variable temporarily changed. `@xenon` holds the original value.
     ///
-    /// It is set back by the same command, so also when the agent dies meanwhile. Only a statement that is given up in
-    /// the middle, or killed, leaves it as it is until mysqld is restarted.
+    /// The same batch restores the variable, even if the agent dies. Only an aborted or killed batch leaves it changed
+    /// until mysqld restarts.
     async fn run_with_global(
         &mut self,
         what: &str,
@@ -478,7 +476,7 @@ impl Control {
         let all = format!("SET @xenon = @@GLOBAL.{name}; SET GLOBAL {name} = {value}; {statement}; {back}");
         let done = link.run(what, all, until).await;
         if matches!(done, Err(SqlError::Server { .. })) {
-            // Nothing behind the statement that failed was done.
+            // The server skipped the rest of the batch.
             link.run(what, back, until).await?;
         }
         done

@@ -1,9 +1,8 @@
-//! W2: applying what was fetched from another node, by the server's own applier.
+//! Applies transactions fetched from another node through the server's own applier (W2).
 //!
-//! The bytes are relay log files of a replication channel of their own, whose receiver never runs. Its applier
-//! executes them as they are: GTIDs, tags, compressed and distributed transactions, DDL, all of a kind with what a
-//! source sends, and it may do so while `super_read_only` is on. What is executed is in the binlog of this server; the
-//! rest has no value, so a channel that a crashed agent has left is removed with its files.
+//! They are written as the relay logs of a dedicated channel whose receiver never runs. Its applier handles GTIDs,
+//! tags, compression, XA and DDL as in normal replication, even under `super_read_only`. Applied transactions are in
+//! the local binlog and the rest is disposable, so a channel left by a crashed agent is removed with its files.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,23 +19,23 @@ const CHANNEL: &str = "xenon_rescue";
 /// No replication is configured, or no such channel.
 const NO_CHANNEL: [u16; 3] = [1200, 1617, 3074];
 
-/// Where the relay log files of the channel must be before it is made.
+/// The paths of the rescue channel's relay logs, which must exist before the channel is created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RescueFiles {
-    /// The list of them.
+    /// The relay log index file.
     pub index: PathBuf,
-    /// Their path without the number.
+    /// The relay log path without its sequence number.
     base: PathBuf,
-    /// What stands in front of their names in the list, as this server writes it.
+    /// The directory prefix that this server uses in index entries.
     prefix: String,
 }
 
 impl RescueFiles {
-    /// Below the folder of the server's own relay logs: its `relay_log_basename`, `relay_log_index` and `relay_log`.
+    /// Derives the paths from the server's `relay_log_basename`, `relay_log_index` and `relay_log`.
     pub fn new(relay_log_base: &str, relay_log_index: &str, relay_log: &str) -> Self {
         let folder =
             relay_log_base.rfind('/').map_or("./", |at| relay_log_base.get(..=at).unwrap_or_default());
-        // A name without folder is below the data folder, and stands so in the list.
+        // A bare name is relative to the data directory and appears as `./name` in the index.
         let prefix = if relay_log.contains('/') { folder } else { "./" };
         let index = relay_log_index.strip_suffix(".index").unwrap_or(relay_log_index);
         Self {
@@ -53,7 +52,7 @@ impl RescueFiles {
         PathBuf::from(path)
     }
 
-    /// The content of the list for so many files.
+    /// Returns the index file's content for `count` files.
     pub fn list(&self, count: usize) -> String {
         (1..=count).map(|number| format!("{}{}\n", self.prefix, name_of(&self.file(number)))).collect()
     }
@@ -64,7 +63,7 @@ fn name_of(path: &Path) -> String {
 }
 
 impl Control {
-    /// Where the files must be put.
+    /// Returns the paths at which the server expects the rescue channel's files.
     ///
     /// # Errors
     /// This server's applier may commit in another order than the source: then what an applier that was stopped has

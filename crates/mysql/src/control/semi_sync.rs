@@ -1,4 +1,4 @@
-//! Semi-synchronous replication: Raft's commit (L4), and what must never be undone (D2).
+//! Configures semi-sync, which implements Raft's commit rule (L4) and must stay on while commits wait (D2).
 
 use std::time::Duration;
 
@@ -14,15 +14,16 @@ use crate::{SqlError, observe};
 /// Not the largest value that the server takes, so that adding it to a point in time does not overflow there.
 pub const SEMI_SYNC_TIMEOUT_MS: u64 = 1_000_000_000_000_000_000;
 
-/// How long closing a server that shows as closed may take.
+/// The timeout for confirming `super_read_only` on a server that already reports it.
 const CLOSE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two checks of who is connected: replicas connect within 10 to 40 ms.
 const CLIENTS_CHECK_INTERVAL: Duration = Duration::from_millis(3);
-/// How long the last of these checks may take beyond the time.
+/// Extra time for the last check after the deadline.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
 /// The plugin of that name is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
-/// L2. One that was on before may have given up, and stays as it is until that is known.
+/// Enables writes only if semi-sync was off before (L2). If it was on, it may have fallen back to asynchronous
+/// replication, which must be checked first.
 const OPEN_IF_SWITCHED_ON: &str = "SET @xenon_stays = @xenon_was_on OR NOT @@GLOBAL.rpl_semi_sync_source_enabled; \
      SET GLOBAL super_read_only = @xenon_stays AND @@GLOBAL.super_read_only, GLOBAL read_only = @xenon_stays AND @@GLOBAL.read_only; ";
 
@@ -44,8 +45,8 @@ impl Control {
         self.switch_on(wait_for, only_while_connected, false, deadline).await
     }
 
-    /// Switches it on where [`Control::open_for_writes`] comes next. A MySQL server on which it was off opens in the same round
-    /// trip, since clients wait.
+    /// Enables semi-sync ahead of [`Control::open_for_writes`]. If it was off, MySQL becomes writable in the same round
+    /// trip, because clients are waiting.
     pub async fn semi_sync_source_before_opening(
         &mut self,
         wait_for: u32,
@@ -85,7 +86,7 @@ impl Control {
             format!("GLOBAL rpl_semi_sync_source_wait_for_replica_count = {wait_for}, ")
         };
         let open = if opens && !is_mariadb { OPEN_IF_SWITCHED_ON } else { "" };
-        // Enabled last: it is at no moment on with an older count or a finite timeout.
+        // Enable last, so that semi-sync is never on with an old count or a finite timeout.
         let assignments = format!(
             "@xenon_was_on = @@GLOBAL.rpl_semi_sync_source_enabled, \
              GLOBAL rpl_semi_sync_source_timeout = {SEMI_SYNC_TIMEOUT_MS}, \
@@ -97,12 +98,12 @@ impl Control {
         let until = until(deadline);
         let sets = self.set_semi_sync(what, &assignments, until).await?;
         let was_off = sets.last().and_then(|rows| text(rows.first()?, 0)).as_deref() == Some("0");
-        // What was off a moment ago waits now. The server takes a millisecond to say so, which a promotion has not to spare.
+        // Freshly enabled semi-sync is always active. Skipping the check saves the promotion a millisecond.
         if only_while_connected || was_off || self.is_operational(what, until).await? {
             return Ok(());
         }
-        // MySQL has switched it off by itself, and leaves it so until a replica has caught up. It goes on at once when
-        // waiting without replicas is set again, and so no waiting commit is released, as by switching it off and on.
+        // MySQL has fallen back to asynchronous replication until a replica catches up. Toggling wait_no_replica
+        // reactivates semi-sync at once and, unlike toggling `enabled`, releases no waiting commit.
         let again = "GLOBAL rpl_semi_sync_source_wait_no_replica = 0, GLOBAL rpl_semi_sync_source_wait_no_replica = 1";
         self.set_semi_sync(what, again, until).await?;
         if self.is_operational(what, until).await? {
@@ -121,7 +122,7 @@ impl Control {
         Ok(state.is_none_or(|state| state.eq_ignore_ascii_case("ON")))
     }
 
-    /// Waits until so many replicas that acknowledge are connected, or the time is over. Says how many there are.
+    /// Waits until `count` semi-sync replicas are connected or the timeout expires. Returns the number connected.
     pub async fn await_semi_sync_replicas(&mut self, count: u32, longest: Duration) -> Result<u32, SqlError> {
         let what = "waiting for replicas";
         let until = until(longest);
@@ -163,7 +164,7 @@ impl Control {
                 ),
             ));
         }
-        // At once when it is in force; a SET that is still waiting for commits shows as on, too.
+        // The variable also reads ON while a SET still waits for commits. Repeating it is instant if it is in force.
         if self.set_read_only(CLOSE_RETRY_INTERVAL).await? == ReadOnlyOutcome::TimedOut {
             return Err(SqlError::unsupported(
                 what,

@@ -14,7 +14,7 @@ use crate::link::{Link, text, until};
 pub struct Ended {
     /// How many were ended.
     pub killed: usize,
-    /// Why one may not be: the account of its client has SYSTEM_USER, and the agent's has not.
+    /// The error of a refused KILL: the session's account has SYSTEM_USER and the agent's does not.
     pub refused: Option<String>,
 }
 
@@ -52,12 +52,11 @@ impl Control {
         Ok(ended)
     }
 
-    /// Ends the threads that serve replicas which acknowledge; returns how many.
+    /// Kills the binlog dump threads of semi-sync replicas and returns their number.
     ///
-    /// For a server that is a primary no more, and whose replicas have left: it notices that only when a heartbeat
-    /// cannot be sent, after up to 2 s. If it leads again before that, the end of such a thread makes the server
-    /// ignore the replica that came instead for a second, and the marker waits so long (seen on 9.7.4: 1,000 ms, not
-    /// 30). Other readers of the binlog are left alone.
+    /// A former primary notices departed replicas only when a heartbeat fails, after up to 2 s. If it is promoted
+    /// before then, the exit of a stale thread makes it ignore the reconnected replica for a second, which delays the
+    /// marker (1,000 ms instead of 30 on 9.7.4). Other binlog readers are left alone.
     pub(super) async fn end_acknowledging_replicas(
         link: &mut Link,
         what: &str,
@@ -69,7 +68,7 @@ impl Control {
              AND v.VARIABLE_NAME IN ('rpl_semi_sync_replica', 'rpl_semi_sync_slave') LIMIT 1000";
         let rows = match link.ask(what, sql, until).await {
             Ok(sets) => sets.into_iter().next().unwrap_or_default(),
-            // Older servers do not have the table: there it takes the second.
+            // Older servers lack the table and incur the one-second delay.
             Err(SqlError::Server { .. }) => return Ok(0),
             Err(error) => return Err(error),
         };

@@ -7,7 +7,7 @@ use crate::SqlError;
 use crate::link::until;
 use crate::literal::quoted;
 
-/// Variables that belong to the agent: a config that set them would break the rule beside them.
+/// Variables that the agent manages, each with the reason why a configuration may not set it.
 pub(crate) const OURS: [(&str, &str); 8] = [
     ("read_only", "the agent decides who may write"),
     ("super_read_only", "the agent decides who may write"),
@@ -61,8 +61,8 @@ impl Control {
 }
 
 impl Control {
-    /// `offline_mode` (D4). On, it sends away everybody without CONNECTION_ADMIN and lets nobody else in; commits that
-    /// wait for an acknowledgement go on waiting.
+    /// Sets `offline_mode` (D4), which disconnects and rejects clients without CONNECTION_ADMIN. Commits that wait for
+    /// an acknowledgement keep waiting.
     pub async fn set_offline(&mut self, on: bool, deadline: Duration) -> Result<(), SqlError> {
         let what = if on { "sending clients away" } else { "letting clients in" };
         if self.dialect()?.is_mariadb() {

@@ -31,24 +31,24 @@ const SYNCING: &str = "FILE SYNC";
 /// Longest name of a host that `clone_valid_donor_list` takes.
 const HOST_BYTES_MAX: usize = 255;
 
-/// What is to be copied, from where to where.
+/// The source, target and limits of a CLONE.
 #[derive(Debug, Clone)]
 pub struct CloneRequest {
-    /// Whose data.
+    /// The source server.
     pub from: CloneFrom,
     /// The folder that mysqld makes: absolute, not there yet, outside of mysqld's own data folder; mysqld's user must
     /// be allowed to make it.
     pub to: PathBuf,
-    /// How fast, and how long.
+    /// Bandwidth limits and timeouts.
     pub limits: CloneLimits,
 }
 
-/// Whose data is copied.
+/// The source of a CLONE.
 #[derive(Debug, Clone)]
 pub enum CloneFrom {
-    /// That of the very server that runs the statement.
+    /// The server that runs the statement.
     Local,
-    /// That of another server.
+    /// A remote server.
     Donor(Donor),
 }
 
@@ -78,7 +78,7 @@ pub struct CloneLimits {
     /// Ends a copy in which no byte has moved for so long; ten times as long while it is being synced, which shows no
     /// bytes. A recipient whose donor has died goes on trying for minutes (seen on 9.7.4: longer than 60 s).
     pub stalled_after: Duration,
-    /// All of it.
+    /// The timeout for the whole copy.
     pub deadline: Duration,
 }
 
@@ -96,7 +96,7 @@ impl Default for CloneLimits {
 /// A finished CLONE.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cloned {
-    /// What it copied.
+    /// The final progress counters.
     pub progress: CopyProgress,
     /// How long it took.
     pub took: Duration,
@@ -113,10 +113,9 @@ enum Ending {
 impl MysqlClient {
     /// Copies all data into a new folder. This server runs the statement: it is the recipient, or copies itself.
     ///
-    /// `progress` is told twice a second how far it is. When `cancel` becomes ready, the copy is ended in the server
-    /// and the error is [`CopyError::Cancelled`]. A future that is dropped leaves the statement to the next
-    /// [`MysqlClient::control`], which ends it. In every case but success the folder may be there, half filled: the
-    /// caller removes it.
+    /// `progress` is updated twice a second. When `cancel` completes, the statement is killed and the result is
+    /// [`CopyError::Cancelled`]. If the future is dropped, the next [`MysqlClient::control`] kills the statement. After
+    /// a failure, the caller must remove any partial directory.
     ///
     /// # Errors
     /// See [`CopyError`].
@@ -130,7 +129,7 @@ impl MysqlClient {
         let statement = order.statement(&what)?;
         let mut link = self.open(Purpose::Reading, until(QUERY_TIMEOUT)).await?;
         let before = match set_limits(&mut link, order).await {
-            // A server that somebody else has started.
+            // A server that the agent did not start may lack the plugin.
             Err(CopyError::Sql(error)) if error.is_code(UNKNOWN_VARIABLE) => {
                 self.control(QUERY_TIMEOUT).await?.load_clone_plugin(QUERY_TIMEOUT).await?;
                 set_limits(&mut link, order).await?
@@ -185,7 +184,7 @@ impl MysqlClient {
         restore_limits(&mut link, &before).await;
         let took = started.elapsed();
         match (outcome, ending) {
-            // Asked to stop and done all the same: it is whole.
+            // A CLONE that succeeded despite a KILL is complete.
             (Some(Ok(())), _) => {
                 let last = self.clone_progress(None, OBSERVE_TIMEOUT).await.unwrap_or_default();
                 progress.send_replace(last.clone());
@@ -252,7 +251,7 @@ fn check_host(what: &str, host: &str) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// The variables that an order changes; what they were comes back, for [`restore_limits`].
+/// Sets the `clone_*` variables and returns the statement for [`restore_limits`].
 async fn set_limits(link: &mut Link, order: &CloneRequest) -> Result<String, CopyError> {
     let what = "setting the limits of CLONE";
     let sql = "SELECT @@global.clone_max_data_bandwidth, @@global.clone_max_network_bandwidth, \
@@ -379,7 +378,7 @@ fn explained(what: String, error: SqlError) -> CopyError {
 const NO_SPACE: u16 = 28;
 const NOT_ALLOWED: u16 = 13;
 
-/// `OS errno 28 - No space left on device`, in whatever language. A number alone may stand in the name of a folder.
+/// Matches `OS errno 28 - No space left on device` in any language. A bare number could be part of a path.
 fn tells(message: &str, errno: u16) -> bool {
     ["errno ", "errno: ", "Errcode: "].iter().any(|word| message.contains(&format!("{word}{errno} ")))
 }
