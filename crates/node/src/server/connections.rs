@@ -1,5 +1,5 @@
-//! L6: connections for replicas that clients keep out. Whatever this node's role is by then, what was raised is put
-//! back.
+//! L6: raises `max_connections` when clients leave no connection for replicas. The limit is restored later, whatever
+//! the node's role is by then.
 
 use super::Server;
 use crate::action::{Action, Question};
@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_plan::{Connections, Room, SqlError, finds_none_free};
 
-/// Between two checks while replicas are kept out: each of them tries once a second.
+/// The check interval while replicas cannot connect. Each replica retries once a second.
 const KEPT_OUT_INTERVAL: Duration = Duration::from_secs(1);
-/// The same until the usual limit is back.
+/// The check interval until the original limit is restored.
 const RAISED_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Whether, and when, the server was asked for its connections.
 #[derive(Default)]
 pub(crate) struct ConnectionWatch {
     asking: bool,
@@ -42,12 +41,12 @@ impl Server {
         result: Result<Connections, SqlError>,
     ) {
         self.connections.asking = false;
-        // It is asked again in a moment.
+        // The next check retries.
         let Ok(now) = result else { return };
         let others =
             cx.core.record().config.as_ref().map_or(0, |config| config.members.len().saturating_sub(1));
         let room = Room::of(self.history.room(), now, kept_out(cx), others);
-        // Noted first: the next agent must know what was usual.
+        // Save first, so that a restarted agent knows the original limit.
         self.history.set_room(Some(room).filter(|room| !room.is_over()));
         self.save_history(out);
         if room.limit == now.limit {
@@ -65,7 +64,7 @@ impl Server {
     }
 }
 
-/// Members that replicate from here, and find no free connection.
+/// Counts the members that cannot replicate from this server because it has no free connection.
 fn kept_out(cx: &ServerContext) -> usize {
     cx.core.receiver_errors().into_iter().filter(|errno| finds_none_free(*errno)).count()
 }

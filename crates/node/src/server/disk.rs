@@ -1,26 +1,24 @@
-//! The server's disks, as the attempts to write there show them.
-//!
-//! A disk that stalls keeps whoever writes in the kernel, where nothing ends it; so the time without a report is
-//! counted.
+//! Monitors the server's disks with test writes. A stalled disk blocks the writer in the kernel, where it cannot be
+//! interrupted, so a stall is detected by the time without a report.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_plan::Folder;
 use xenon_plan::disk::{DiskReport, DiskWatch};
 
-/// Pause between two attempts.
+/// The interval between test writes.
 pub const ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);
-/// Pause before an attempt that is to confirm a bad one.
+/// The delay before the test write that confirms a bad result.
 pub const CONFIRM_INTERVAL: Duration = Duration::from_millis(300);
 
-/// What test writes are made for. Changes meanwhile: the process restarts, the binlog moves on.
+/// The target of test writes. It changes when mysqld restarts or the binlog rotates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// The folder that is written to.
+    /// The directory to write to.
     pub folder: PathBuf,
-    /// The process, when it runs and works in this folder.
+    /// The process ID of mysqld, if this is its working directory.
     pub worker: Option<i32>,
-    /// mysqld may use what the file system keeps back for root.
+    /// mysqld may use the blocks that the file system reserves for root.
     pub as_root: bool,
     /// The binlog that is being written.
     pub binlog: Option<PathBuf>,
@@ -29,11 +27,11 @@ pub struct Target {
 /// The result of a test write.
 #[derive(Debug, Clone)]
 pub struct DiskAttempt {
-    /// Which folder it was.
+    /// The tested directory.
     pub folder: PathBuf,
-    /// What the write has shown.
+    /// The state of the disk.
     pub report: DiskReport,
-    /// Where the process works.
+    /// The state of mysqld's working directory.
     pub place: Folder,
     /// The size of the binlog.
     pub binlog_bytes: Option<u64>,
@@ -44,9 +42,9 @@ pub struct DiskAttempt {
 pub(crate) struct WatchedDisk {
     pub(super) target: Target,
     pub(super) watch: DiskWatch,
-    /// The next attempt begins then.
+    /// The start of the next test write.
     next: Instant,
-    /// An attempt is under way, and the device does nothing at all.
+    /// A test write is pending and the device shows no activity.
     pub(super) stands_still: bool,
 }
 
@@ -61,7 +59,6 @@ impl WatchedDisk {
         self.stands_still = false;
     }
 
-    /// Time goes by.
     pub(super) fn on_tick(&mut self, now: Instant, now_ms: u64) {
         if now >= self.next {
             self.watch.on_waiting(now_ms, self.stands_still);

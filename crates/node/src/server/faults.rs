@@ -1,4 +1,4 @@
-//! L6: what is wrong with a server that answers its probes, gathered for the plan.
+//! L6: collects the faults that probes do not detect, such as a full disk or stalled commits, for the planner.
 
 use super::Server;
 use super::disk::{DiskAttempt, Target, WatchedDisk};
@@ -19,17 +19,17 @@ use xenon_plan::{
     SqlError,
 };
 
-/// Turned away for so long, the agent counts as locked out.
+/// The agent counts as locked out after the server has rejected it for this long.
 const LOCKED_OUT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Without an observation for so long, there is a warning: one takes at most two seconds.
+/// The node warns after this long without an observation. An observation takes at most two seconds.
 const BLIND_TIMEOUT: Duration = Duration::from_secs(10);
-/// How many reports in a row of a data folder that is not where it should be are believed.
+/// The number of consecutive reports that confirm a moved or missing data directory.
 const FOLDER_REPORTS_MIN: u32 = 2;
 
-/// How long the status shows that somebody opened this server.
+/// How long the status warns that the server was found writable.
 const FOUND_OPEN_WINDOW: Duration = Duration::from_secs(600);
 
-/// All that is watched besides probes.
+/// The state of all health checks other than probes.
 #[derive(Default)]
 pub(crate) struct FaultWatch {
     disks: Vec<WatchedDisk>,
@@ -37,23 +37,23 @@ pub(crate) struct FaultWatch {
     commit_groups: CommitGroupWatch,
     pub(super) applier: ApplierWatch,
     data: PathBuf,
-    /// The process that runs now has said where its files are.
+    /// The current mysqld process has reported its file paths.
     paths_known: bool,
     binlog: Option<PathBuf>,
     folder: Folder,
     folder_lost: u32,
-    /// Turned away since then, and why the last time.
+    /// The time when the server began to reject the agent, and the latest reason.
     turned_away: Option<(Instant, LockedOut)>,
-    /// Since when every observation has taken too long.
+    /// Every observation since this time has timed out.
     blind: Option<Instant>,
-    /// An answer about paths or sessions is on its way.
+    /// A query for the committing sessions is pending.
     asking: bool,
     /// Replication threads that slept because the disk was full.
     pub(super) space_waiters: SpaceWaiters,
     /// The faults, as they were gathered last.
     pub(super) faults: Faults,
     warnings: LastingWarnings,
-    /// F3: whether a server that is to be read-only was found open.
+    /// F3: detects a writable server that should be read-only.
     pub(super) closed: ClosedWatch,
     found_open: Option<Instant>,
     /// Why this node leads though it cannot serve.
@@ -61,19 +61,18 @@ pub(crate) struct FaultWatch {
 }
 
 impl FaultWatch {
-    /// The data folder, once the server has said it.
+    /// Returns the data directory, if known.
     pub(super) fn data_dir(&self) -> Option<PathBuf> {
         self.data.is_absolute().then(|| self.data.clone())
     }
 
-    /// mysqld could not be started for want of it.
+    /// Records that mysqld could not start because the data directory is missing.
     pub(super) fn on_no_data(&mut self, folder: PathBuf) {
         self.data = folder;
         self.folder = Folder::Missing;
     }
 
-    /// The warning about a server that answers probes and cannot be observed: nothing can be decided about it
-    /// meanwhile.
+    /// Returns the warning for a server that answers probes but cannot be observed, which blocks all planning.
     pub(super) fn blind(&self, now: Instant, error: &str) -> Option<String> {
         let since = self.blind.filter(|at| now.duration_since(*at) >= BLIND_TIMEOUT)?;
         Some(format!(
@@ -83,7 +82,7 @@ impl FaultWatch {
         ))
     }
 
-    /// F3: the warning about a server that was found open, for some time after it was closed again.
+    /// F3: returns a warning if the server was recently found writable.
     pub(super) fn found_open(&self, now: Instant) -> Option<String> {
         let ago = self.found_open.map(|at| now.duration_since(at)).filter(|ago| *ago < FOUND_OPEN_WINDOW)?;
         Some(format!(
@@ -95,7 +94,7 @@ impl FaultWatch {
 }
 
 impl Server {
-    /// F3: the plan closes the server again; this logs that it was found open.
+    /// F3: logs that the server was found writable. The plan makes it read-only again.
     pub(super) fn on_found_open(&mut self, cx: &ServerContext, out: &mut Out) {
         self.watch.found_open = Some(cx.now);
         out.log(
@@ -104,8 +103,8 @@ impl Server {
         );
     }
 
-    /// `disks`: one folder of each disk that its files are on, as far as this agent can see them. `as_root`: the
-    /// server runs as that.
+    /// Starts monitoring the server's disks. `disks` has one directory for each disk that the agent can see, and
+    /// `as_root` is set if mysqld runs as root.
     pub(crate) fn on_paths(
         &mut self,
         cx: &ServerContext,
@@ -153,11 +152,11 @@ impl Server {
             disk.on_news(cx.now, report);
         }
         if folder == watch.data {
-            // Until it has said where its data is, it may work elsewhere with good reason.
+            // Until mysqld has reported its data directory, a different working directory may be legitimate.
             let is_early = !watch.paths_known && matches!(place, Folder::Moved(_));
             let place = if is_early { Folder::Unknown } else { place };
             watch.folder_lost = if place.is_lost() { watch.folder_lost + 1 } else { 0 };
-            // Without a process nothing is known of where it works, and nothing has come back.
+            // Without a process, the state is unknown. That does not mean that the directory is back.
             let still_missing = watch.folder == Folder::Missing && place == Folder::Unknown;
             if !still_missing && !place.is_lost() || watch.folder_lost >= FOLDER_REPORTS_MIN {
                 watch.folder = place;
@@ -168,7 +167,7 @@ impl Server {
         }
     }
 
-    /// Takes an observation of the server.
+    /// Updates the fault detectors from an observation.
     pub(super) fn watch_state(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
         let held = match state.semi_sync_source {
             Some(source) if source.waiting_sessions > 0 => cx.core.held_by_enough(),
@@ -177,7 +176,7 @@ impl Server {
         let markers = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
         let now_ms = cx.now_ms();
         if !self.watch.paths_known {
-            // It could not be asked when it started to answer.
+            // Retry the query that failed when the server began to answer.
             ask_paths(out);
         }
         let watch = &mut self.watch;
@@ -195,7 +194,7 @@ impl Server {
         self.ask_sessions(out);
     }
 
-    /// Takes the failure of an observation.
+    /// Updates the fault detectors after a failed observation.
     pub(super) fn watch_error(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
         match error {
             SqlError::Timeout { .. } => {
@@ -203,7 +202,7 @@ impl Server {
                 self.watch.commits.on_missed_observation();
                 self.ask_sessions(out);
             }
-            // It says nothing of the account; nor anything at all of a server that is starting.
+            // A connection error says nothing about the account, and is normal while the server starts.
             SqlError::Unreachable { .. } | SqlError::Lost { .. } if !self.is_cut_off() => {}
             answer => {
                 let why = match answer {
@@ -220,7 +219,8 @@ impl Server {
         }
     }
 
-    /// This process has answered an agent before, so it is not starting, and this agent has never got to it.
+    /// Returns whether this agent has never reached a mysqld that answered an earlier agent, and so is past its
+    /// startup.
     fn is_cut_off(&self) -> bool {
         let is_starting = self.local.health.verdict() == Verdict::Starting;
         is_starting && self.local.mysqld.is_some() && self.history.has_answered()
@@ -248,7 +248,7 @@ impl Server {
         }
     }
 
-    /// Another process, or none: what its predecessor's commits did says nothing of it.
+    /// Resets the per-process state when mysqld starts or exits.
     pub(super) fn reset_watch(&mut self, cx: &ServerContext, out: &mut Out) {
         let watch = &mut self.watch;
         watch.commits = Commits::default();
@@ -260,14 +260,13 @@ impl Server {
         let targets: Vec<Target> = watch.disks.iter().map(|disk| disk.target.clone()).collect();
         let pid = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid);
         for target in targets {
-            // From its start on: a server whose folder is deleted while it recovers neither answers nor ends.
+            // Monitor from the start: if its directory is deleted during recovery, mysqld neither answers nor exits.
             let worker = pid.filter(|_| target.folder == self.watch.data);
             self.watch_disk(cx, out, Target { worker, binlog: None, ..target });
         }
     }
 
-    /// Gathers the faults as time goes by. Called in every turn.
-    /// Says whether the core is to be shown a change.
+    /// Recomputes the faults in every turn. Returns whether the election core needs a new view.
     #[must_use]
     pub(crate) fn gather_faults(&mut self, cx: &ServerContext, out: &mut Out) -> bool {
         let now = cx.now;
@@ -309,16 +308,16 @@ impl Server {
         if wakes {
             out.act(Action::Ask(Question::SpaceWaiters));
         }
-        // Fitness follows from it; the others must hear of it before they name this node.
+        // Faults affect eligibility, which peers must know before they choose this node as a successor.
         before.cannot_serve().is_some() != self.watch.faults.cannot_serve().is_some()
     }
 
-    /// L6. With nobody to take over, the lease is kept: giving it away would end reading, too.
+    /// L6: steps down because of a fault. Without a successor, the node keeps the lease so that reads continue.
     #[must_use]
     pub(crate) fn hand_over_for_faults(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
         self.watch.stays = None;
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
-        // One that has yet to be started again may have stopped for what is mended by now.
+        // Restart the applier before judging it, because the cause of its error may be fixed.
         let was_tried = self.local.threads_retry.is_some_and(|at| at > cx.now);
         let replication = self.local.server().and_then(|server| server.replication.as_ref());
         let stands = was_tried && replication.is_some_and(|replication| !replication.applier_running);
@@ -347,10 +346,10 @@ impl Server {
         Some(Event::CannotServe { term, reason })
     }
 
-    /// Logs warnings that begin and end, so that they are known at once and not only when somebody asks.
+    /// Logs each warning when it appears and when it clears.
     pub(crate) fn tell_warnings(&mut self, cx: &ServerContext, out: &mut Out) {
         if cx.in_maintenance && !cx.leads() {
-            // Those that outlast it begin with its end.
+            // Warnings that outlast maintenance are logged when it ends.
             return;
         }
         for news in self.watch.warnings.update(cx.now, &self.local.warnings) {
@@ -361,7 +360,7 @@ impl Server {
         }
     }
 
-    /// W4: another folder has its name now.
+    /// W4: clears the directory fault after the data directory was replaced.
     pub(crate) fn data_is_back(&mut self) {
         self.watch.folder = Folder::Unknown;
         self.watch.folder_lost = 0;
@@ -369,7 +368,6 @@ impl Server {
     }
 }
 
-/// A server answers: asks it where its files are.
 pub(super) fn ask_paths(out: &mut Out) {
     out.act(Action::Ask(Question::ServerPaths));
 }

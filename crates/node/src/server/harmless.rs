@@ -1,6 +1,7 @@
-//! F2: transactions of this server's own that change no rows. A replica writes such, read-only or not: FLUSH, and
-//! whatever else maintenance runs on all hosts in the same minute. They are found in its binary log, soon enough for
-//! the core to hear of them no later than of the transactions themselves.
+//! F2: finds harmless transactions, which are local transactions that change no rows.
+//!
+//! Even a read-only replica logs FLUSH and similar statements, which maintenance jobs run on all hosts at once. The
+//! node classifies new transactions from the binary log before it reports them to the election core.
 
 use super::Server;
 use crate::action::Action;
@@ -13,16 +14,16 @@ use xenon_plan::observation::ServerState;
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
 use xenon_plan::{BinlogPlace, Judged, Search, brief};
 
-/// Pause before transactions that were not found are searched again: they may have been in the relay log only.
+/// The delay before searching again for transactions that may have been only in the relay log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// Each report to the leader has all of them. A server that writes real transactions and harmless ones in turn is
-/// opened to clients, so more than this is a matter for an operator.
+/// The limit on GTID intervals in the harmless set, which every report to the leader includes. A server that alternates
+/// between real and harmless transactions is accepting client writes and needs an operator.
 const INTERVALS_MAX: usize = 1_000;
 
-/// How long the agents of a group that replicates wait for that of its primary when they elect their first leader.
+/// In the first election, replicas wait this long for the agent of the existing primary.
 const PRIMARY_FIRST_WINDOW: Duration = Duration::from_secs(10);
 
-/// What is known of the transactions here, and whether they change rows.
+/// The classification of local transactions by whether they change rows.
 #[derive(Default)]
 pub(crate) struct Harmless {
     found: GtidSet,
@@ -38,12 +39,12 @@ pub(crate) struct Harmless {
     /// The refused end of the binary log that was last queued for reading.
     refused_tail: GtidSet,
     own: Option<Own>,
-    /// Readings under way of what was written a moment ago: the core hears of it when it is known what it is.
+    /// The number of pending scans of recent transactions. Reports to the election core wait for them.
     reads_soon: u32,
     /// The whole log is being read.
     reads_all: bool,
     retry_at: Option<Instant>,
-    /// A position that was read; the core gets it when it is known what is new in it.
+    /// A frozen position that is withheld from the election core until its new transactions are classified.
     frozen: Option<(Ticket, GtidSet)>,
 }
 
@@ -53,36 +54,36 @@ struct Candidate {
     server_uuid: Option<Uuid>,
 }
 
-/// What is known of a replica that replicated before its cluster had a leader.
+/// The state of a replica that was already replicating before the cluster's first election.
 #[derive(Default)]
 struct TakenOver {
     /// The `server_uuid` of its source.
     source: Option<Uuid>,
-    /// What the server had written itself until its cluster had a leader.
+    /// The server's own transactions from before the first election.
     own: GtidSet,
-    /// What the source lacks.
+    /// The transactions that the source lacks.
     lacked: GtidSet,
-    /// Those of the transactions here that were written to set the server up.
+    /// The transactions that were written to set up the server.
     set_up: GtidSet,
 }
 
-/// What the server had written itself when it was observed last.
+/// The server's own transactions at the last observation.
 struct Own {
     uuid: Uuid,
     gtids: GtidSet,
-    /// No client could write here: what has come since is maintenance.
+    /// `super_read_only` was on, so later transactions come from maintenance statements.
     closed: bool,
-    /// The ends of the binary log at the last observation and the one before. The set is read a moment before the end
-    /// is, so that what is not in it may stand before the end.
+    /// The binlog end positions at the last two observations, oldest first. The GTID set is read before the position,
+    /// so a transaction that is missing from the set may precede that position.
     ends: Option<(BinlogPlace, BinlogPlace)>,
 }
 
 /// How much of the binary log is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reading {
-    /// What was written since the last observation. A vote may wait for it.
+    /// The part written since the last observation. A vote may wait for this scan.
     Soon,
-    /// All that may have it.
+    /// Every file that may contain the transactions.
     Thorough,
 }
 
@@ -95,7 +96,7 @@ impl Harmless {
         }
     }
 
-    /// An observation is not shown to the core before it is known what is new in it; half a second at most.
+    /// Returns whether observations must wait for a scan of recent transactions, which takes at most half a second.
     pub(super) fn is_reading_soon(&self) -> bool {
         self.reads_soon > 0
     }
@@ -121,7 +122,7 @@ impl Harmless {
         gtids.subtract(&self.found).subtract(&self.others)
     }
 
-    /// Gives what is new of the server's own in `executed`, and from where on it stands in the log.
+    /// Returns the server's own new transactions in `executed`, and the binlog position to scan from.
     fn grown(&self, executed: &GtidSet) -> Option<(GtidSet, BinlogPlace)> {
         let own = self.own.as_ref().filter(|own| own.closed)?;
         let new = self.unknown(&executed.only_uuid(&own.uuid).subtract(&own.gtids));
@@ -144,7 +145,7 @@ impl Harmless {
 }
 
 impl Server {
-    /// F2: what this server has written itself, changes no rows, and is nobody else's.
+    /// F2: returns the harmless transactions that only this server has.
     pub(super) fn harmless_here(&self, cx: &ServerContext) -> GtidSet {
         if self.is_repairing(cx) {
             // C6: their rows reach the other members with the rebuild.
@@ -153,13 +154,14 @@ impl Server {
         let known = self.known_to_the_last();
         if let Some((_, leader)) = cx.core.followed() {
             let lacked = known.subtract(&leader.received);
-            // What the leader has written, its marker say, it may not report yet.
+            // The leader may not have reported its own latest transactions, such as its marker.
             return leader.server_uuid.map(|uuid| lacked.without_uuid(&uuid)).unwrap_or_default();
         }
         known.intersect(&self.written_as_replica())
     }
 
-    /// A set of MariaDB shows the last number of each server: as long as that one is not known, nothing is.
+    /// Returns the harmless set. MariaDB reports only each server's last sequence number, so there a server's
+    /// transactions count only if the last one is known to be harmless.
     fn known_to_the_last(&self) -> GtidSet {
         let known = self.harmless.known();
         let Some(server) = self.local.server().filter(|server| server.takes_in_order) else { return known };
@@ -170,8 +172,8 @@ impl Server {
             .fold(GtidSet::new(), |whole, uuid| whole.union(&known.only_uuid(&uuid)))
     }
 
-    /// MariaDB: what is this server's own in the term of what it has received and not applied. Who leads a term writes
-    /// alone in it, so it wrote that as a replica.
+    /// MariaDB: returns this server's own transactions since the start of its relay log's last unapplied term. Only the
+    /// leader writes in a term, so the server wrote these as a replica.
     fn written_as_replica(&self) -> GtidSet {
         let server = self.local.server().filter(|server| server.takes_in_order);
         let Some((server, term)) =
@@ -197,7 +199,7 @@ impl Server {
         }
     }
 
-    /// Called with every observation, as it came from the server.
+    /// Classifies the new local transactions in each raw observation.
     pub(super) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
         self.note_source(cx, state);
         if state.takes_in_order {
@@ -213,8 +215,8 @@ impl Server {
         }
     }
 
-    /// V2, V3: the position is read, and can grow no more. What it has gained since the last observation may veto
-    /// candidates.
+    /// V2, V3: reports the frozen position once its new transactions are classified. Unclassified, they could veto a
+    /// candidate.
     #[must_use]
     pub(crate) fn on_position(
         &mut self,
@@ -236,8 +238,8 @@ impl Server {
         Some(Event::Frozen { ticket, result })
     }
 
-    /// V3: a candidate is refused because it lacks something. If that changes no rows, it gets this vote the next
-    /// time.
+    /// V3: queues a scan of the transactions that a refused candidate lacks. If they are harmless, they do not block
+    /// the next vote.
     pub(crate) fn judge_what_is_lacked(&mut self, to: &NodeId, message: &Message) {
         let Message::VoteReply { refusal: Some(Refusal::Behind { mine, .. }), .. } = message else { return };
         let harmless = &mut self.harmless;
@@ -257,8 +259,8 @@ impl Server {
         self.local.server.as_deref().filter(|_| is_early).and_then(lets_its_source_lead)
     }
 
-    /// F2: what was here when the group was taken over, and its primary has never had. Whoever leads by now: this
-    /// agent may be the last one that was started.
+    /// F2: accepts local transactions that predate the cluster and that the original primary never had. This works
+    /// under any leader, because this agent may have started last.
     fn accept_own_history(&mut self, cx: &ServerContext, out: &mut Out) {
         let taken_over = &mut self.harmless.taken_over;
         if taken_over.source.is_some() && cx.core.followed().is_some() {
@@ -287,7 +289,7 @@ impl Server {
         );
     }
 
-    /// Reads what counts against this node and may be harmless. Called at the end of every turn.
+    /// Scans unexplained transactions that may be harmless. Runs at the end of every turn.
     pub(crate) fn check_harmless(&mut self, cx: &ServerContext, out: &mut Out) {
         self.accept_own_history(cx, out);
         self.track_binlog_reset(cx);
@@ -298,7 +300,7 @@ impl Server {
             self.harmless.asked.union_with(&tail);
             (self.harmless.refused_tail, self.harmless.retry_at) = (tail, None);
         }
-        // What stands in the way of what was received may be unknown since the agent was started again.
+        // After an agent restart, local transactions that block the relay log may be unclassified.
         let in_the_way =
             if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
         if self.harmless.reads_all || cx.leads() && in_the_way.is_empty() {
@@ -312,7 +314,7 @@ impl Server {
         }
         let mut wanted = self.harmless.unknown(&unexplained.union(&self.harmless.asked));
         if let Some(server) = &self.local.server {
-            // What is not applied yet is not there yet.
+            // Unapplied transactions are not in the binary log yet.
             wanted = wanted.intersect(&server.executed);
         }
         if !wanted.is_empty() {
@@ -329,7 +331,7 @@ impl Server {
         out.act(Action::Judge { reading, places: Box::new(places), wanted, search });
     }
 
-    /// Says whether all that the core waits for is known now.
+    /// Records a scan result. Returns whether all scans that the election core waits for have finished.
     #[must_use]
     pub(crate) fn on_judged(
         &mut self,
@@ -363,7 +365,7 @@ impl Server {
         !harmless.is_reading_soon()
     }
 
-    /// The position that has waited for that.
+    /// Returns the frozen position that was withheld during the scan.
     pub(crate) fn take_position(&mut self) -> Option<Event> {
         let (ticket, received) = self.harmless.frozen.take()?;
         Some(Event::Frozen { ticket, result: Ok(received) })

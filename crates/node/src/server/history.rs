@@ -1,8 +1,8 @@
-//! The run history of mysqld: what its files do not show, and W1 must know when it is dead. That it was the primary,
-//! and whether a commit may have been acknowledged to its client before a replica had it.
+//! Records the facts that a rewind (W1) needs and mysqld's files do not show: whether the server was the primary, and
+//! whether it may have acknowledged a commit to a client before a replica had it.
 //!
-//! Noted on disk, for an agent that dies with it. What speaks against a rewind is on disk before it can become true;
-//! what speaks for one may come late.
+//! The history is persisted because the agent may crash with mysqld. A fact that forbids a rewind is saved before it
+//! can become true. A fact that permits one may be saved late.
 
 use super::Server;
 use crate::Out;
@@ -40,7 +40,7 @@ struct Note {
     /// `max_connections` was raised, and is to be put back.
     #[serde(default)]
     room: Option<Room>,
-    /// Outlasts the run: the setting may be gone at the next start, and the rows are not there for that.
+    /// Kept across runs, because removing the unsafe setting does not restore the missing rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     holes: Option<Holes>,
 }
@@ -53,7 +53,7 @@ struct Holes {
     why: String,
 }
 
-/// S3: a run of mysqld that is over.
+/// S3: a finished run of mysqld.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Before {
     #[serde(rename = "life")]
@@ -63,14 +63,14 @@ struct Before {
     has_shut_down: Option<bool>,
 }
 
-/// The note, and what of it is on its way to the disk.
+/// The current history and the version last submitted for saving.
 pub(crate) struct HistoryNote {
     note: Note,
     sent: Note,
 }
 
 impl HistoryNote {
-    /// Takes what is known from before this agent started: nothing, if the note is damaged or of another version.
+    /// Loads the saved history. A corrupt or incompatible file counts as empty.
     pub(super) fn new(noted: Option<Vec<u8>>) -> HistoryNote {
         let note: Note = noted.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
         HistoryNote { sent: note.clone(), note }
@@ -113,7 +113,7 @@ impl HistoryNote {
         self.note.kept_closed
     }
 
-    /// Another process than before begins another run. `is_ours`: this agent has started it.
+    /// Begins a new run if the process has changed. `is_ours` is set if this agent started it.
     pub(super) fn begins(&mut self, start: String, boot: Option<String>, is_ours: bool) {
         if self.note.start != start {
             let history = RunHistory { boot, ..RunHistory::default() };
@@ -132,7 +132,7 @@ impl HistoryNote {
         }
     }
 
-    /// The server is being started, or others may have started it: the history of its last run is over.
+    /// Ends the current run, because mysqld is about to start or may have been started externally.
     pub(super) fn is_over(&mut self) {
         self.note = Note {
             before: self.run_before(),
@@ -148,7 +148,7 @@ impl HistoryNote {
         self.run_before().map(|before| before.history)
     }
 
-    /// What the next run has before it. A run that was never observed has done nothing, and hides none.
+    /// Returns the predecessor of the next run. A run that was never observed did nothing and is skipped.
     fn run_before(&self) -> Option<Before> {
         let Note { start, history, before, .. } = &self.note;
         let is_known = !start.is_empty() && (history.commits.is_some() || history.synced);
@@ -156,15 +156,14 @@ impl HistoryNote {
         if is_known { Some(last()) } else { before.clone() }
     }
 
-    /// S3: how the run before this one ended matters, and is not known yet: its binary log tells.
+    /// S3: returns the previous run if its binary log must still be checked for a clean shutdown.
     fn wants_to_know_the_end(&self) -> Option<&RunHistory> {
         let before = self.note.before.as_ref().filter(|before| before.has_shut_down.is_none())?;
         lost_rows(&before.history, self.note.history.boot.as_deref()).map(|_| &before.history)
     }
 
-    /// S3, of the server with this `server_uuid`: whether the host's restart has taken nothing from it, and why its
-    /// tables may lack what its GTID set has. A copy of another one's data has another `server_uuid`, and lacks
-    /// nothing.
+    /// S3: returns whether the server survived a host restart without loss, and why its tables may lack rows that its
+    /// GTID set includes. A rebuilt server has a new `server_uuid` and lacks nothing.
     pub(super) fn what_the_end_took(&self, server_uuid: Uuid) -> (bool, Option<String>) {
         let Some(Before { history, has_shut_down }) = &self.note.before else { return (false, None) };
         let boot = self.note.history.boot.as_deref();
@@ -172,7 +171,8 @@ impl HistoryNote {
         (history.synced && history.boot.as_deref() != boot, lost_rows(history, boot).filter(|_| is_crash))
     }
 
-    /// S3: why this data lacks rows, once the setting is gone by which it came to. Until then a rebuild would be in vain.
+    /// S3: returns why the data lacks rows, but only after the unsafe setting is removed. An earlier rebuild would lose
+    /// rows again.
     pub(super) fn holes(&self, server: &ServerState) -> Option<String> {
         let is_it = |holes: &&Holes| (holes.server_uuid, holes.folder) == (server.server_uuid, server.folder);
         let holes = self.note.holes.as_ref().filter(is_it).filter(|_| lacks_rows(server).is_none())?;
@@ -191,7 +191,7 @@ impl HistoryNote {
         self.note.history.degraded.get_or_insert_with(|| why.to_owned());
     }
 
-    /// D2: the server's orderly shutdown has begun. Written down before the plan ends the server.
+    /// D2: records that an orderly shutdown has begun. This is saved before the plan kills the server.
     pub(super) fn shuts_down(&mut self) {
         if self.note.history.primary_in.is_some() {
             self.degrade(SHUT_DOWN);
@@ -212,13 +212,13 @@ impl HistoryNote {
 }
 
 impl Server {
-    /// Why this node does not campaign yet: it may have everything by its GTID set, and lack rows.
+    /// Returns a reason not to campaign while the server may lack rows despite a complete GTID set.
     pub(super) fn unknown_end(&self) -> Option<String> {
         let is_unknown = self.history.wants_to_know_the_end().is_some();
         is_unknown.then(|| "it is not known yet how its mysqld ended".to_owned())
     }
 
-    /// A server runs: asks what the end of its last run took.
+    /// Asks whether the previous run ended with a clean shutdown.
     pub(super) fn ask_how_it_ended(&self, out: &mut Out) {
         let Some(history) = self.history.wants_to_know_the_end() else { return };
         let (binlog, places) = (history.binlog_file.clone(), self.logs.places().cloned().map(Box::new));
@@ -226,14 +226,14 @@ impl Server {
         out.act(Action::Ask(Question::HowItEnded { start, binlog, places }));
     }
 
-    /// Says whether the core is to be shown a change.
+    /// Returns whether the election core needs a new view.
     #[must_use]
     pub(crate) fn on_how_it_ended(&mut self, start: &str, has_shut_down: bool) -> bool {
         let before = self.history.note.before.as_mut().filter(|_| self.history.note.start == start);
         before.map(|before| before.has_shut_down = Some(has_shut_down)).is_some()
     }
 
-    /// The role has changed: called before anything is done for it.
+    /// Records a role change before any step for the new role runs.
     pub(super) fn note_role(&mut self, current_term: u64) {
         if matches!(self.local.role, DesiredRole::Replica { .. }) {
             self.history.note.first_followed.get_or_insert(current_term);
@@ -247,7 +247,7 @@ impl Server {
         }
     }
 
-    /// Takes an observation of the server.
+    /// Updates the history from an observation.
     pub(super) fn note_run(&mut self, state: &ServerState) {
         let history = &mut self.history.note.history;
         history.synced = state.synced;
@@ -255,7 +255,7 @@ impl Server {
         history.server_uuid = Some(state.server_uuid);
         history.binlog_file.clone_from(&state.binlog_file);
         self.history.note.kept_closed |= state.super_read_only;
-        // A setting under which nothing was applied has cost nothing.
+        // An unsafe setting loses rows only if transactions were applied under it.
         let before = self.local.server.as_deref().filter(|before| before.server_uuid == state.server_uuid);
         let applies = |server: &ServerState| server.replication.as_ref().is_some_and(|it| it.applier_running);
         let danger = |server: &ServerState| lacks_rows(server).filter(|_| applies(server));
@@ -287,8 +287,8 @@ impl Server {
                         .degrade("semi-sync was seen off, or with a timeout, while clients could write");
                 }
             }
-            // F2: it follows only what has nothing that its leader lacks. Not before the clients that it had as the
-            // primary are sent away: the next agent would leave them where they are.
+            // F2: a server replicates only if it has nothing that its leader lacks. Wait until the former primary's
+            // sessions are killed, or a restarted agent would leave them connected.
             DesiredRole::Replica { .. } if state.replication.is_some() && self.local.sessions_killed => {
                 self.history.follows();
             }
@@ -296,8 +296,8 @@ impl Server {
         }
     }
 
-    /// L2: all that was before the marker is acknowledged; from here on commits wait as the role says.
-    /// Not so when the same term is taken up again (T3).
+    /// L2: records a promotion. Everything before the marker is now acknowledged, and later commits wait as the role
+    /// requires. That does not hold when a term is resumed (T3).
     pub(super) fn note_promoted(&mut self, promoted: u64) {
         let first = self.history.note.promoted_in < promoted;
         self.history.note.promoted_in = promoted;
@@ -318,7 +318,7 @@ impl Server {
         let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
         self.history.sent = self.history.note.clone();
         let note = action::Note::new(NoteFile::RunHistory, text);
-        // What follows in this turn is done when it is on disk.
+        // An urgent save delays the remaining actions of this turn until it is on disk.
         out.act(Action::Note(if urgent { note.awaited() } else { note }));
     }
 }

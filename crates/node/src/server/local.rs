@@ -1,4 +1,4 @@
-//! What is known of the local server, and the one operation that may be under way at it.
+//! The in-memory state of the local server: role, process, last observation and running operation.
 
 use super::op::DRAIN_TIMEOUT;
 use std::collections::VecDeque;
@@ -12,21 +12,19 @@ use xenon_plan::health::{Health, Probe};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{DesiredRole, HistoryWatch, Planned, RestartPolicy, Twin, Variables};
 
-/// A node whose primary died or hung within this time is not preferred to one that did not: leadership would go to and
-/// fro.
+/// A node that crashed or hung as the primary within this window is not preferred, so that leadership does not flap.
 const RECENT_FAILURE_WINDOW: Duration = Duration::from_secs(600);
 const FAILURES_MAX: usize = 8;
-/// How often a leader waits once more for its marker, at most: for a minute, with the first time.
+/// The limit on extra waits for the marker. With the first wait, they total about a minute.
 const WAITS_MAX: u32 = 10;
-/// T1: clients of an old primary are left alone for so long, until there is a new one to go to.
+/// T1: how long sessions may stay on the old primary while there is no new one.
 pub(super) const SESSIONS_GRACE: Duration = Duration::from_secs(2);
-/// How long the first clients of a new primary come before what can wait; counted from the closing of writes, that is
-/// the handover and its first commits.
+/// How long background work yields to a new primary's first clients. Counted from when writes stop, this covers the
+/// handover and the first commits.
 pub(super) const CLIENTS_FIRST_WINDOW: Duration = Duration::from_millis(100);
-/// D3: a server that has taken no change for so long, for whatever reason, cannot be closed.
+/// D3: the time limit for making the server read-only, whatever prevents it.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What is known of the local server and done to it.
 pub(crate) struct Local {
     pub(super) role: DesiredRole,
     pub(super) server: Option<Arc<ServerState>>,
@@ -37,35 +35,35 @@ pub(crate) struct Local {
     pub(super) shown: Option<LocalView>,
     /// When the server was observed last.
     pub(super) observed_at: Option<Instant>,
-    /// The core must not be told of the server before an observation shows that the fence stands, or that the new
-    /// number of acknowledgements is in force: what was seen before may have grown until then (F2, C1).
+    /// Withholds views from the election core until an observation confirms the fence or the new acknowledgement count.
+    /// The position may grow until then (F2, C1).
     pub(super) untold: bool,
-    /// The last observation does not have what was done last: nothing but a fence is planned before the next one (S3:
-    /// a plan made for what was before could throw relay logs away).
+    /// The last observation predates the last change. Only fencing is planned until the next one, because an outdated
+    /// plan could discard relay logs (S3).
     pub(super) stale: bool,
-    /// Since when a promotion makes no progress.
+    /// The time of the promotion's last progress.
     pub(super) stuck_since: Instant,
-    /// Observations that began earlier do not show what was changed since.
+    /// The time of the last change. Observations that began earlier are outdated.
     pub(super) changed: Instant,
     pub(super) health: Health,
     pub(super) mysqld: Option<Mysqld>,
-    /// mysqld is being started, found, or on its way out: not to be started now.
+    /// mysqld is starting, being located or exiting, and must not be started now.
     pub(super) in_transit: bool,
     /// The ticket of the freeze that was asked for last.
     pub(super) freeze_ticket: Ticket,
-    /// A process that was not found is not looked for before.
+    /// The earliest time to search for the process again.
     pub(super) find_again: Option<Instant>,
     pub(super) started: Instant,
-    /// It has answered since.
+    /// mysqld has answered since it started.
     pub(super) has_answered: bool,
     pub(super) starts: u64,
     pub(super) monitor: bool,
     pub(super) start_at: Option<Instant>,
-    /// The same while nobody takes writes.
+    /// The earlier start time that applies while the cluster has no writable primary.
     pub(super) start_if_needed_at: Option<Instant>,
     /// W2: until then mysqld is not started, for its log is being read.
     pub(super) start_held: Option<Instant>,
-    /// W2: until then mysqld is held again for whoever is refused a vote because of what this server has.
+    /// W2: until this time, each vote refused because of this server's transactions delays its start again.
     pub(super) hold_until: Option<Instant>,
     /// W2: a channel may be left over that goes on applying what a rescue fetched.
     pub(super) rescue_left: bool,
@@ -81,20 +79,19 @@ pub(crate) struct Local {
     pub(super) leader_history: HistoryWatch,
     pub(super) variables: Option<Variables>,
     pub(super) sessions_killed: bool,
-    /// T1: since when writes are closed for a handover.
+    /// T1: the time when writes were stopped for a handover.
     pub(super) handing_over: Option<Instant>,
-    /// Until then the first clients of a new primary come before all that can wait.
+    /// Background work yields to a new primary's clients until this time.
     pub(super) clients_first: Option<Instant>,
-    /// An observation is asked for at the end of this turn, or of the operation that runs: its result would be dropped
-    /// before.
+    /// Requests an observation at the end of this turn, or after the running operation, which would invalidate it.
     pub(super) observe_soon: bool,
-    /// An observation is asked for then. A receiver that is connecting is observed often: a handover may wait for it.
+    /// The time of an extra observation. A connecting receiver is polled often because a handover may wait for it.
     pub(super) observe_again: Option<Instant>,
     pub(super) drain_timed_out: bool,
-    /// D4: `offline_mode` is this agent's doing. Found on at the start, it is taken for that.
+    /// D4: this agent enabled `offline_mode`. Assumed if the mode is already on when the agent starts.
     pub(super) offline_is_ours: bool,
     pub(super) failures: u32,
-    /// D1: since when writes are being closed.
+    /// D1: the time of the first attempt to make the server read-only.
     pub(super) closing_since: Option<Instant>,
     /// The stopping agent has killed mysqld to fence it, and has not started it again yet.
     pub(super) killed_while_stopping: bool,
@@ -103,12 +100,12 @@ pub(crate) struct Local {
     pub(super) retry_at: Option<Instant>,
     /// A receiver or applier that stopped with an error is left alone until then.
     pub(super) threads_retry: Option<Instant>,
-    /// The term for which it could not be promoted last, and why.
+    /// The term and reason of the last failed promotion.
     pub(super) not_promoted: Option<(u64, String)>,
     pub(super) marker: MarkerPatience,
     /// The term for which this server was found promoted.
     pub(super) promoted: Option<u64>,
-    /// The primary here has died, and how is not known yet.
+    /// mysqld died as the primary, and its exit status is not known yet.
     pub(super) primary_died: bool,
     /// This server was the primary since the agent started.
     pub(super) was_primary: bool,
@@ -131,7 +128,7 @@ pub(crate) struct Local {
 pub struct Mysqld {
     /// Its process ID.
     pub pid: i32,
-    /// Tells this process from every other.
+    /// Identifies the process even if its ID is reused.
     pub start_id: String,
     /// This agent has started the process.
     pub is_child: bool,
@@ -140,13 +137,12 @@ pub struct Mysqld {
 /// How far a restart of mysqld has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Restart {
-    /// It waits until nothing is being done at the server.
+    /// The restart waits for the running operation.
     Asked,
     /// mysqld is shutting down.
     ShutsDown,
 }
 
-/// What an operation is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Plan,
@@ -164,23 +160,23 @@ pub(crate) struct Running {
     pub(super) spare: Option<Uuid>,
 }
 
-/// L2: a leader whose marker nobody acknowledges gives leadership away. When nobody else could do better, and it is elected
-/// again, it waits longer each time: a replica may have much to receive before the marker.
+/// L2: the back-off for marker acknowledgements. A leader steps down if its marker is not acknowledged. If it is
+/// re-elected, it waits longer each time, because a replica may have much to receive before the marker.
 #[derive(Debug, Default)]
 pub(super) struct MarkerPatience {
-    /// Terms that ended so since somebody was open.
+    /// The number of terms abandoned this way since a primary was last writable.
     given_up: u32,
-    /// How often it waits once more in this term.
+    /// The extra waits left in this term.
     left: u32,
 }
 
 impl MarkerPatience {
-    /// Elected in a new term.
+    /// Sets the number of extra waits for a new term.
     pub(super) fn begin(&mut self) {
         self.left = self.given_up.min(WAITS_MAX);
     }
 
-    /// Whether to wait once more for an acknowledgement that has not come within its bound.
+    /// Returns whether to wait again after the acknowledgement timed out.
     pub(super) fn waits_on(&mut self) -> bool {
         if self.left == 0 {
             self.given_up += 1;
@@ -267,8 +263,7 @@ impl Local {
         }
     }
 
-    /// D1: what is left of the bound for closing writes, which began with the first attempt since the server was open
-    /// by right.
+    /// D1: returns the remaining drain time, counted from the first attempt since the server was legitimately writable.
     pub(super) fn drain_left(&mut self, now: Instant) -> Duration {
         if self.server.as_ref().is_none_or(|server| server.super_read_only) || self.role_is_primary() {
             return DRAIN_TIMEOUT;
@@ -277,8 +272,7 @@ impl Local {
         DRAIN_TIMEOUT.saturating_sub(now.duration_since(since))
     }
 
-    /// D1: the server's commits do not drain, or it lets nobody in who could close it, though it may still be
-    /// observed.
+    /// D1: returns whether commits did not drain or the agent could not make the server read-only in time.
     pub(super) fn cannot_be_closed(&self, now: Instant) -> bool {
         self.drain_timed_out
             || self.closing_since.is_some_and(|since| now.duration_since(since) >= CLOSE_TIMEOUT)
@@ -296,7 +290,7 @@ impl Local {
         self.failed_at.truncate(FAILURES_MAX);
     }
 
-    /// When the next turn is due though nothing has come in.
+    /// Returns the next timer deadline.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let start = self.start_at.filter(|_| self.mysqld.is_none() && !self.in_transit && self.monitor);
         let held = self.start_held.filter(|_| start.is_some_and(|at| at <= now) || self.start_at.is_some());
@@ -309,12 +303,11 @@ impl Local {
             .min()
     }
 
-    /// Something is under way, or about to be.
+    /// Returns whether work is running or planned.
     pub(super) fn is_busy(&self) -> bool {
         self.op.is_some() || !self.doing.is_empty() || self.in_transit
     }
 
-    /// It is to be opened as the primary, and is not yet.
     pub(super) fn is_promoting(&self) -> bool {
         matches!(self.role, DesiredRole::Primary { closed: false, .. }) && self.promoted.is_none()
     }
@@ -323,12 +316,12 @@ impl Local {
         self.mysqld.is_some() || self.server.is_some()
     }
 
-    /// What is to be done with the server, for the status: the step under way comes first.
+    /// Lists the planned steps in the status, the running step first.
     pub(super) fn show_steps(&mut self, steps: &[Planned]) {
         self.doing = steps.iter().map(sentence).collect();
     }
 
-    /// A step of those that are shown has ended.
+    /// Removes a finished step from the status.
     pub(super) fn show_done(&mut self, planned: &Planned) {
         if self.doing.first().is_some_and(|shown| *shown == sentence(planned)) {
             self.doing.remove(0);
@@ -340,7 +333,7 @@ impl Local {
         self.server.as_deref()
     }
 
-    /// What is known to have changed since.
+    /// Gives access to the last observation, to record a known change.
     pub(super) fn server_mut(&mut self) -> Option<&mut ServerState> {
         self.server.as_mut().map(Arc::make_mut)
     }

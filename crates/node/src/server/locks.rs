@@ -1,5 +1,4 @@
-//! L2: a promotion does not hang on locks that clients hold; and whoever keeps all writes of the primary waiting is
-//! named.
+//! L2: kills sessions whose locks block a promotion, and reports sessions that block all writes on the primary.
 
 use crate::action::{Action, Question};
 
@@ -12,10 +11,9 @@ use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::{DesiredRole, HeldUp, LockWait, SqlError, holds_all_writes};
 
-/// A promotion that makes no progress for so long is examined, and again after as long. Most are over by then.
+/// The interval between lock checks while a promotion makes no progress. Most promotions finish sooner.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Who waits for whose locks.
 #[derive(Default)]
 pub(crate) struct LockWatch {
     held_up: HeldUp,
@@ -23,7 +21,7 @@ pub(crate) struct LockWatch {
     delays_promotion: bool,
     asking: bool,
     asked: Option<Instant>,
-    /// Who keeps all writes waiting, as long as nothing more is executed than this.
+    /// The warning about blocked writes. It is valid while the executed set equals the stored set.
     all_writes: Option<(GtidSet, Warning)>,
 }
 
@@ -46,7 +44,7 @@ impl LockWatch {
         }
     }
 
-    /// The sessions that write on the primary wait for a lock, or do not.
+    /// Handles a report on whether the primary's writers are waiting for a lock.
     pub(super) fn on_locked_out(&mut self, now: Instant, local: &Local, out: &mut Out, locked_out: bool) {
         if !locked_out {
             self.all_writes = None;
@@ -62,7 +60,7 @@ impl LockWatch {
 
     pub(super) fn on_locks(&mut self, local: &Local, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
         self.asking = false;
-        // A server without performance schema does not tell.
+        // The query fails without the performance schema.
         let waits = result.unwrap_or_default();
         if !self.delays_promotion {
             let executed = local.server.as_deref().map(|server| server.executed.clone());
@@ -81,7 +79,7 @@ impl LockWatch {
         out.act(Action::EndSessions { sessions, for_promotion: is_news });
     }
 
-    /// The warning that somebody keeps all writes of the primary waiting.
+    /// Returns a warning if a session blocks all writes on the primary.
     pub(super) fn warning(&self, local: &Local) -> Option<Warning> {
         let (then, told) = self.all_writes.as_ref()?;
         let stands_still = local.server.as_deref().is_some_and(|server| server.executed == *then);
@@ -103,7 +101,7 @@ fn must_apply_before_acknowledging(cx: &ServerContext, local: &Local) -> bool {
         })
 }
 
-/// A session that a promotion waits for may not be killed.
+/// Formats the warning for a blocking session that the agent has no privilege to kill.
 pub(crate) fn not_ended(why: &str) -> String {
     format!(
         "a promotion waits for a session on this node that the agent may not kill: {why}. Kill it by hand, and GRANT \

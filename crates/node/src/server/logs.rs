@@ -1,4 +1,4 @@
-//! V4: the position of a dead mysqld, from its files. Where they are is kept on disk while it lives.
+//! V4: persists the log paths of a running mysqld, so that its position can be read from the files after a crash.
 
 use super::Server;
 use crate::action::{Action, Note, NoteFile, Question};
@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;
 
-/// Pause between two questions: `gtid_purged` moves with binlogs that are purged.
+/// The refresh interval. `gtid_purged` changes when binlogs are purged.
 const ASK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Where this server's logs are, as it said last.
+/// The log paths that the server last reported.
 pub(crate) struct Logs {
     places: Option<LogPaths>,
     asked: Option<Instant>,
@@ -22,8 +22,7 @@ impl Logs {
         self.places.as_ref()
     }
 
-    /// Takes what is known from before this agent started. A damaged note, or one of another version, counts as none:
-    /// then a dead server's position is not known.
+    /// Loads the saved paths. A corrupt or incompatible file is ignored, which leaves a dead server's position unknown.
     pub(super) fn new(noted: Option<Vec<u8>>) -> Logs {
         Logs { places: noted.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
     }
@@ -50,8 +49,8 @@ impl Server {
         out.act(Action::Ask(Question::Logs));
     }
 
-    /// W4: other data takes the folder's place, of which nothing is known yet. A note that stays is refused by its
-    /// server_uuid, should the agent be killed before it asks again.
+    /// W4: forgets the paths when the data directory is replaced. If the file survives an agent crash, its outdated
+    /// `server_uuid` invalidates it.
     pub(crate) fn forget_logs(&mut self, out: &mut Out) {
         self.logs.forget();
         out.act(Action::Note(Note::removed(NoteFile::Logs)));
@@ -62,8 +61,8 @@ impl Server {
             return;
         }
         if let Ok(text) = serde_json::to_vec(&places) {
-            // Lost when the disk is full: a dead server's position is then not known, and this node does not vote for
-            // it.
+            // On a full disk this save is lost. The node then cannot read a dead server's position and does not vote
+            // with it.
             out.act(Action::Note(Note::new(NoteFile::Logs, text)));
         }
         self.logs.places = Some(places);

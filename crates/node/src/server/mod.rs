@@ -1,4 +1,4 @@
-//! The local server: what it is to be, what is seen of it, and what is done to it.
+//! Manages the local server: its desired role, its observed state and the operations that reconcile them.
 
 mod backlog;
 mod binlog_reset;
@@ -87,13 +87,13 @@ impl Server {
         }
     }
 
-    /// When the next turn is due though nothing has come in.
+    /// Returns the next timer deadline.
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let (locks, space_waiters) = (self.locks.wake_at(&self.local), self.watch.space_waiters.wake_at());
         [self.local.wake_at(now), self.startup.wake_at(), locks, space_waiters].into_iter().flatten().min()
     }
 
-    /// Asks the server what is due beside observations. Called in every turn, after the plan.
+    /// Runs the periodic queries that are due. Called in every turn, after planning.
     pub(crate) fn ask_what_is_due(&mut self, cx: &ServerContext, out: &mut Out) {
         self.check_connections(cx, out);
         self.locks.check(cx, &self.local, out);
@@ -112,7 +112,7 @@ impl Server {
         self.startup.on_answer(out, result);
     }
 
-    /// Says whether commits are to wait in another way from now on.
+    /// Returns whether the required acknowledgement count has changed.
     #[must_use]
     pub(crate) fn on_acknowledging(
         &mut self,
@@ -125,7 +125,7 @@ impl Server {
     }
 }
 
-/// What other rooms may know.
+/// Read-only access for the node's other components.
 impl Server {
     /// The server as it was observed last, if it answers.
     pub(crate) fn observed(&self) -> Option<&ServerState> {
@@ -154,12 +154,12 @@ impl Server {
         self.local.promoted
     }
 
-    /// mysqld is being started, found, or on its way out.
+    /// Returns whether mysqld is starting, being located or exiting.
     pub(crate) fn is_in_transit(&self) -> bool {
         self.local.in_transit
     }
 
-    /// Something is done to the server, or was done that no observation shows yet.
+    /// Returns whether an operation is running or its effect has not been observed yet.
     pub(crate) fn is_changing(&self) -> bool {
         self.local.op.is_some() || self.local.stale
     }
@@ -194,7 +194,7 @@ impl Server {
         self.local.observed_at
     }
 
-    /// Since when writes are closed for a handover.
+    /// Returns when writes were stopped for a handover.
     pub(crate) fn handing_over_since(&self) -> Option<Instant> {
         self.local.handing_over
     }
@@ -226,7 +226,7 @@ impl Server {
         &self.watch.faults
     }
 
-    /// The data folder, once the server has said it.
+    /// Returns the data directory, if known.
     pub(crate) fn data_dir(&self) -> Option<PathBuf> {
         self.watch.data_dir()
     }
@@ -240,20 +240,19 @@ impl Server {
         &self.history
     }
 
-    /// F2: its own transactions that change no rows.
+    /// F2: returns the local transactions that change no rows.
     pub(crate) fn harmless(&self) -> GtidSet {
         self.harmless.known()
     }
 
-    /// L4: a replica that is no member stands in for a voter.
+    /// L4: reports a non-member replica whose acknowledgement can replace a voter's.
     pub(crate) fn non_member_danger(&self) -> Option<Danger> {
         self.non_members.danger()
     }
 
     /// Clients may write to this server now. Status, metrics, alerts and pages all read it from here.
     pub(crate) fn takes_writes(&self, server: &ServerState) -> bool {
-        // Without a majority clients are sent away, while a commit that waits may keep `super_read_only` from being
-        // set.
+        // Without a quorum, clients are disconnected, but a waiting commit may block setting `super_read_only`.
         server.is_writable()
             && !server.offline_mode
             && !matches!(self.local.role, DesiredRole::Suspended { .. })

@@ -1,4 +1,4 @@
-//! Names of hosts where name servers may be silent: neither a replica nor a new primary is to wait for them.
+//! Supplies known host addresses to plan steps, so that replicas and new primaries need not wait for DNS.
 
 use super::Server;
 use super::op::Surroundings;
@@ -8,7 +8,7 @@ use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;
 
 impl Server {
-    /// What steps need to know beside what they say.
+    /// Returns the context that plan steps need.
     pub(super) fn surroundings(&mut self, cx: &ServerContext) -> Surroundings {
         Surroundings {
             drain: self.local.drain_left(cx.now),
@@ -17,7 +17,7 @@ impl Server {
         }
     }
 
-    /// The source of the server here by the name that the others know, whatever mysqld was given.
+    /// Returns the replication source by its name in the cluster, even if mysqld was given an IP address.
     pub(crate) fn name_of_source(&self, cx: &ServerContext, source: &SourceAddress) -> String {
         match &self.local.role {
             DesiredRole::Replica { source: wanted, .. }
@@ -29,7 +29,7 @@ impl Server {
         }
     }
 
-    /// What a promotion that is under way waits for: shown at once in the status, until the next plan.
+    /// Shows in the status what the promotion is waiting for, until the next plan.
     pub(crate) fn on_awaited(&mut self, what: String) {
         if self.local.role_is_primary() && self.local.promoted.is_none() {
             self.local.warnings.retain(|warning| warning.code != Code::PromotionWaiting);

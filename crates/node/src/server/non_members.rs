@@ -1,4 +1,4 @@
-//! L4: who acknowledges commits here, and is no voter.
+//! L4: detects semi-sync replicas that acknowledge commits but are not voters.
 
 use super::local::Local;
 use crate::action::{Action, Question};
@@ -8,7 +8,6 @@ use xenon_api::{Code, EventKind, Warning};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, DesiredRole, NonMembers, SqlError};
 
-/// What is known of replicas that acknowledge and are no voters.
 #[derive(Default)]
 pub(crate) struct NonMemberWatch {
     watch: NonMembers,
@@ -29,12 +28,12 @@ impl NonMemberWatch {
         danger.or_else(|| self.watch.warning().map(|text| Code::ForeignReplica.warning(text)))
     }
 
-    /// Where commits cannot wait for more acknowledgements, such a replica stands in for a voter.
+    /// Reports that a non-voter's acknowledgement can replace a voter's, on servers that wait for only one.
     pub(super) fn danger(&self) -> Option<xenon_plan::Danger> {
         self.watch.danger_of_one().filter(|_| self.waits_for_one)
     }
 
-    /// Takes an observation: asks who acknowledges, when that is due.
+    /// Queries the acknowledging replicas when a check is due.
     pub(super) fn on_observation(
         &mut self,
         cx: &ServerContext,
@@ -57,7 +56,7 @@ impl NonMemberWatch {
         out.act(Action::Ask(Question::Acknowledging));
     }
 
-    /// Gives whether commits are to wait in another way from now on.
+    /// Returns whether the required acknowledgement count has changed.
     pub(super) fn on_list(
         &mut self,
         cx: &ServerContext,
@@ -76,7 +75,7 @@ impl NonMemberWatch {
         let clients = local.server.as_deref().and_then(|server| server.semi_sync_source);
         let clients = clients.map_or(0, |source| source.clients);
         if self.waits_for_one {
-            // Such a server lists all its replicas, and says how many acknowledge: members do.
+            // MariaDB lists all replicas but only counts the semi-sync ones. Members are assumed to be among those.
             let is_member = |replica: &AcknowledgingReplica| known.contains(&replica.server_uuid);
             let members = list.replicas.iter().filter(|replica| is_member(replica)).count();
             if usize::try_from(clients).unwrap_or(usize::MAX) <= members {

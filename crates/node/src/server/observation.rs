@@ -1,4 +1,4 @@
-//! Observations of the local server, and what the core is told of them.
+//! Processes observations of the local server and derives the election core's view from them.
 
 use super::Server;
 use crate::action::Action;
@@ -14,15 +14,15 @@ use xenon_plan::{
     plan, unfit,
 };
 
-/// Between two observations of a receiver that is connecting.
+/// The polling interval while the receiver is connecting.
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(20);
-/// How long after an operation the server is observed so often.
+/// How long fast polling lasts after an operation.
 const OBSERVE_OFTEN_WINDOW: Duration = Duration::from_secs(1);
 
-/// Between two tries to replicate from a leader that is still applying.
+/// The retry interval for replicating from a leader that is still applying.
 const LAGGING_LEADER_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What of an observation matters to elections.
+/// Extracts the fields that elections use.
 pub(crate) fn server_view(state: &ServerState) -> ServerView {
     ServerView {
         server_uuid: state.server_uuid,
@@ -38,7 +38,7 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         // `Server::view` sets these two, which one observation does not show.
         cannot_apply: false,
         history_pending: true,
-        // Switched on is enough: a receiver that is between two connections acknowledges again in a moment.
+        // Enabled is sufficient, because a reconnecting receiver soon acknowledges again.
         acknowledging: state.semi_sync_replica.is_some_and(|replica| replica.enabled || replica.operational),
         acknowledging_clients: state.semi_sync_source.map_or(0, |source| source.clients),
         waiting_commits: state.semi_sync_source.map_or(0, |source| source.waiting_sessions),
@@ -50,7 +50,7 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         semi_sync_on: state.semi_sync_source.is_some_and(|source| source.enabled && source.operational),
         start: None,
         drops_relay_logs: state.relay_log_recovery,
-        // What the agent knows of its last run comes later.
+        // `Server::view` sets this from the run history.
         synced: false,
         lost_rows: state
             .replication
@@ -67,9 +67,9 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
     }
 }
 
-/// What the config asks for this node in the group.
+/// Returns this node's configured membership settings.
 pub fn wish(config: &Config) -> Wish {
-    // A node that follows for ever gives leadership away, should it have it.
+    // A permanent follower hands leadership over if it has it.
     let priority = if config.raft.super_idle { 0 } else { config.raft.priority };
     let name = config.server.name.as_deref().map(Box::from);
     Wish { priority, idle: config.raft.super_idle, witness: config.raft.witness, name }
@@ -87,8 +87,8 @@ pub fn configured_unfit(config: &Config) -> Option<String> {
 }
 
 impl Server {
-    /// Whether an observation that began then counts. Else half of what it shows may be changed by now; the operation
-    /// brings an observation of its own.
+    /// Returns whether an observation that started at `began` is still valid. An overlapping operation invalidates it
+    /// and supplies its own.
     pub(crate) fn is_current(&self, began: Instant) -> bool {
         began >= self.local.changed && self.local.op.is_none()
     }
@@ -113,20 +113,20 @@ impl Server {
         }
     }
 
-    /// Whether the server counts as it was seen last, after an observation that has failed.
+    /// Returns whether the last observation stays valid after this error.
     fn is_still_as_seen(&self, error: &SqlError) -> bool {
         // A slow server is still the server that was seen, and so is one with too many clients.
         if matches!(error, SqlError::Timeout { .. } | SqlError::TooManyConnections { .. }) {
             return true;
         }
-        // A primary serves its clients whether or not it lets this agent in: what ends it is the end of its process,
-        // or what probes say. Without a server of its own to show, a leader would make every follower errant (F2).
+        // A primary serves clients even if it rejects the agent, so only a process exit or probes declare it dead. A
+        // leader without a server view would make every follower appear errant (F2).
         let answers = !matches!(error, SqlError::Unreachable { .. } | SqlError::Lost { .. });
         let serves = matches!(self.local.role, DesiredRole::Primary { .. } | DesiredRole::Suspended { .. });
         serves && (answers || self.local.mysqld.is_some())
     }
 
-    /// Completes an observation, and shows it to all that is watched, while the one before is still known.
+    /// Completes an observation and passes it to the monitors while the previous one is still available.
     pub(crate) fn examine(&mut self, cx: &ServerContext, out: &mut Out, state: &mut ServerState) {
         self.find_harmless(cx, out, state);
         if let Some(before) = self.local.server.as_deref().filter(|_| state.binlog_file.is_empty()) {
@@ -146,7 +146,7 @@ impl Server {
         self.note_run(state);
     }
 
-    /// Keeps an observation that was examined. Gives the term for which it shows the server promoted.
+    /// Stores an examined observation. Returns the term in which it shows the server as promoted.
     #[must_use]
     pub(crate) fn take_state(
         &mut self,
@@ -191,7 +191,7 @@ impl Server {
         self.local.server = Some(Arc::new(state));
         self.local.observed_at = Some(cx.now);
         if self.local.untold {
-            // This observation began after the role was taken; does it show that the role's first duty is done?
+            // This observation began after the role change. Check that the fence or semi-sync setting is in effect.
             let duty = |step: &Step| {
                 matches!(step, Step::CloseWrites | Step::KillMysqld | Step::SemiSyncSourceOn { .. })
             };
@@ -214,7 +214,7 @@ impl Server {
         self.local.observe_again = self.local.observe_again.or(Some(again).filter(|at| *at > cx.now));
     }
 
-    /// Gives the event that tells the core of a view, once that may be told.
+    /// Returns the event that reports a view to the election core, unless the view must be withheld.
     #[must_use]
     pub(crate) fn show(&mut self, view: LocalView) -> Option<Event> {
         if self.local.untold && self.local.server.is_some() || self.harmless.is_reading_soon() {
@@ -228,7 +228,7 @@ impl Server {
         self.local.shown.as_ref() == Some(view)
     }
 
-    /// What of the server matters to elections.
+    /// Builds the election core's view of the server.
     pub(crate) fn view(&self, cx: &ServerContext) -> LocalView {
         let mut server = self.local.server.as_deref().map(server_view);
         let seen = self.seen(cx);
@@ -262,12 +262,12 @@ impl Server {
         }
     }
 
-    /// Time has gone by.
+    /// Requests the scheduled observation if it is due.
     pub(crate) fn on_time(&mut self, cx: &ServerContext) {
         self.local.observe_soon |= self.local.observe_again.take_if(|at| *at <= cx.now).is_some();
     }
 
-    /// Something was done to the server that no observation shows yet.
+    /// Marks the last observation as outdated and requests a new one.
     pub(crate) fn on_change(&mut self, cx: &ServerContext) {
         self.local.changed = cx.now;
         self.local.stale = true;

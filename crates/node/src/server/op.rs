@@ -12,14 +12,14 @@ use xenon_plan::{Ensured, LogPaths, Planned, Step};
 /// D1: how long writes may take to drain at a deposition, before D3.
 pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// What steps need to know beside what they say.
+/// The context that plan steps need in addition to their arguments.
 #[derive(Debug, Clone)]
 pub struct Surroundings {
-    /// What is left of D1's bound for closing writes.
+    /// The remaining time for draining writes (D1).
     pub drain: Duration,
-    /// Who replicates from this server when it leads.
+    /// The members that replicate from this server when it leads.
     pub members: Members,
-    /// Addresses of the host that it is to replicate from, where that has a name.
+    /// The IP addresses of the replication source, if it is configured by name.
     pub source: Vec<String>,
 }
 
@@ -28,15 +28,15 @@ pub struct Surroundings {
 pub enum Op {
     /// The steps of a plan, until one fails.
     Steps(Vec<Planned>, Surroundings),
-    /// V2, V3: it accepts nothing more, and its position is read.
+    /// V2, V3: stops the server from accepting transactions and reads its position.
     Freeze(Ticket, Freeze),
     /// V4: the server is dead, and its position is read from its files.
     FreezeDead(Ticket, Box<LogPaths>),
-    /// T1: writes are closed for a handover, or open as before.
+    /// T1: stops writes for a handover. On failure, the server stays writable.
     Quiesce(Ticket),
     /// T1: the target applies the last transactions.
     CatchUp(Ticket, GtidSet),
-    /// S3: the relay logs are of no use.
+    /// S3: discards unusable relay logs so that they are fetched again.
     RefetchRelayLogs,
     /// W2: transactions of a dead server are fetched and executed here.
     Rescue(Ticket, Box<Rescue>),
@@ -80,17 +80,17 @@ pub struct StepReport {
 /// How a step went.
 #[derive(Debug, Clone)]
 pub enum StepOutcome {
-    /// Done; perhaps with something for the log.
+    /// The step succeeded, with optional detail for the log.
     Done(Option<String>),
-    /// D1's bound passed.
+    /// Writes did not drain in time (D1).
     DrainTimedOut,
     /// Not done yet: the server is observed again.
     NotYet,
-    /// Nothing for the server's session: the node does it itself (process, address).
+    /// The step is not SQL. The node handles process and address steps itself.
     ForTheLoop,
     /// Variables that could not be set.
     SomeFailed(Vec<String>),
-    /// How the replication account is now.
+    /// The state of the replication account.
     Account(Ensured),
 }
 
@@ -103,36 +103,36 @@ pub struct Done {
     pub what: OperationOutcome,
     /// An observation that began after the operation's last change.
     pub state: Option<Box<ServerState>>,
-    /// W2: nothing of an earlier rescue is left over, as was asked first.
+    /// W2: the channel of an earlier rescue was removed first, as requested.
     pub cleared: bool,
 }
 
-/// What came of an operation.
+/// The outcome of an operation.
 #[derive(Debug, Clone)]
 pub enum OperationOutcome {
     /// Reported step by step.
     Steps,
-    /// A bug: nothing is known of how far it came.
+    /// The operation panicked, and its progress is unknown.
     Panicked,
     /// The position that was read, or why it cannot be.
     Frozen {
         /// The received GTID set.
         result: Result<GtidSet, String>,
-        /// D3: its commits do not drain.
+        /// D3: commits did not drain in time.
         drain_timed_out: bool,
     },
-    /// What was executed when writes were closed, or why they are open.
+    /// The result of stopping writes for a handover.
     Quiesced {
         /// The ticket of the request.
         ticket: Ticket,
         /// The executed GTID set, or why writes are open.
         result: Result<GtidSet, String>,
     },
-    /// All is applied, or not in time.
+    /// The result of applying the last transactions before a handover.
     CaughtUp {
         /// The ticket of the request.
         ticket: Ticket,
-        /// All is applied, or why not.
+        /// An error if not all transactions were applied in time.
         result: Result<(), String>,
     },
     /// Transactions and bytes that were fetched from a dead server's log and executed here.

@@ -1,4 +1,4 @@
-//! The local mysqld process: found, started, watched, killed, started again.
+//! Supervises the mysqld process: locates, starts, monitors, kills and restarts it.
 
 use super::Server;
 use super::faults::ask_paths;
@@ -17,16 +17,16 @@ use xenon_plan::observation::ServerState;
 
 /// How often a primary's process is checked: a death is seen before the kernel has freed its memory.
 const PRIMARY_WATCH_INTERVAL: Duration = Duration::from_millis(20);
-/// Nobody waits for a replica's death to be noticed; its pidfd tells soon enough.
+/// A replica's exit is not urgent, and its pidfd reports it soon enough.
 const REPLICA_WATCH_INTERVAL: Duration = Duration::from_millis(200);
-/// A server that somebody else has started, takes connections and greets nobody for so long, hangs.
+/// An externally started server counts as hung if it accepts connections but sends no handshake for this long.
 const SILENT_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pause before a process that was not to be found is looked for again.
+/// The retry interval for locating the process.
 const FIND_INTERVAL: Duration = Duration::from_secs(60);
 /// A dead primary's server is started again after the others have had this long to elect, since recovery takes CPU
 /// from a promotion on the same machine and can bring nothing that the promotion waits for.
 const START_AFTER_ELECTION_DELAY: Duration = Duration::from_millis(300);
-/// No server waits longer than this for its next start while nobody takes writes: a majority may need it.
+/// The longest restart delay while no primary is writable, because the quorum may need this server.
 const NEEDED_START_DELAY: Duration = Duration::from_secs(5);
 /// The server's error log has this text when InnoDB cannot recover its files. The exit code is that of any failed start.
 const INNODB_CORRUPTION: &str = "with error Data structure corruption";
@@ -72,8 +72,8 @@ impl Server {
         }
         local.account.forget();
         local.variables = None;
-        // An earlier agent may have ended between a handover and the sending away of its clients, and before its disk
-        // took the note that this server is the primary: only a primary has that switched on.
+        // An earlier agent may have exited after a handover, before it killed the sessions or saved that this server
+        // was the primary. Only a primary has the semi-sync source enabled.
         let waits = |server: &ServerState| server.semi_sync_source.is_some_and(|source| source.enabled);
         local.sessions_killed =
             self.history.primary_in().is_none() && !local.server.as_deref().is_some_and(waits);
@@ -117,7 +117,7 @@ impl Server {
         self.schedule_start(cx, 0);
     }
 
-    /// Shown as a warning for as long as it lasts; the folder is looked for again now and then.
+    /// Handles a missing data directory. The node warns and retries periodically.
     pub(crate) fn on_no_data(&mut self, cx: &ServerContext, folder: PathBuf) {
         self.local.in_transit = false;
         self.local.mysqld_error =
@@ -139,8 +139,7 @@ impl Server {
         }
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) has died or is ending"));
         let local = &mut self.local;
-        // During maintenance one that was shut down stays down, whoever has done that; after a crash it is started
-        // again as ever.
+        // During maintenance, mysqld stays down after any shutdown but is still restarted after a crash.
         let restarts = local.restart.take().is_some();
         if cx.in_maintenance && local.health.verdict() == Verdict::Dying && !restarts {
             local.monitor = false;
@@ -156,7 +155,7 @@ impl Server {
         self.local.observe_soon = true;
     }
 
-    /// `text`: how it ended, and its last words.
+    /// Schedules a restart after mysqld has exited. `text` has the exit status and the last log lines.
     pub(crate) fn on_gone(&mut self, cx: &ServerContext, out: &mut Out, pid: i32, text: String) {
         self.local.in_transit = false;
         let uptime = cx.now.duration_since(self.local.started);
@@ -202,7 +201,7 @@ impl Server {
         Some(format!("mysqld has ended {exits} times within {} s: a crash loop; {next}", within_ms / 1000))
     }
 
-    /// Starts mysqld at once: what kept it from starting may be gone, for the disk takes writes again.
+    /// Skips the restart delay, because the disk is writable again.
     pub(super) fn start_now(&mut self, cx: &ServerContext) {
         if self.local.mysqld.is_none() && self.local.start_at.is_some() {
             self.local.restarts.reset();
@@ -234,7 +233,7 @@ impl Server {
 
     /// When a server that is down is to be started.
     pub(super) fn next_start(&self, core: &Election) -> Option<Instant> {
-        // An open primary whose commits wait for want of replicas serves nobody either.
+        // A primary whose commits wait for missing replicas is not serving either.
         let serves = |leader: &LeaderInfo| leader.open && leader.reserves != Reserves::All;
         let is_needed = !core.followed().is_some_and(|(_, leader)| serves(leader));
         let needed_at = self.local.start_if_needed_at.filter(|_| is_needed);
@@ -242,10 +241,10 @@ impl Server {
     }
 
     pub(crate) fn kill_mysqld(&mut self, cx: &ServerContext, out: &mut Out, why: &str) {
-        // Not again before its end is seen, or some time has passed.
+        // Allow time for the exit before killing again.
         self.local.retry_at = Some(cx.now + Duration::from_secs(1));
         let Some(mysqld) = &self.local.mysqld else {
-            // Closing it is tried again then.
+            // Retry making the server read-only instead.
             (self.local.drain_timed_out, self.local.closing_since) = (false, None);
             return out.log(
                 EventKind::Warning,
@@ -258,8 +257,8 @@ impl Server {
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) killed: {why}"));
     }
 
-    /// `ending`: the process has ended, and that is not reported yet.
-    /// Says whether the core is to be shown a change.
+    /// Handles a probe result and returns whether the election core needs a new view. `ending` is set if the process
+    /// has exited but that has not been reported yet.
     #[must_use]
     pub(crate) fn on_probed(
         &mut self,
@@ -273,8 +272,8 @@ impl Server {
         if began < self.local.started {
             return false;
         }
-        // A killed process closes its port a moment before its end is heard of here. That is no shutdown: it
-        // acknowledges no waiting commit to its client (D2, W1), and the report should say what happened.
+        // A killed process closes its port just before its exit is reported. Do not mistake that for a shutdown, which
+        // acknowledges waiting commits to clients (D2, W1).
         let ended = self.local.mysqld.as_ref().filter(|_| ending).map(|mysqld| mysqld.pid);
         if let (Probe::Refused, Some(pid)) = (probe, ended) {
             self.on_exiting(cx, out, pid);
@@ -283,7 +282,7 @@ impl Server {
         let before = self.local.health.verdict();
         self.local.health.on_probe(probe);
         self.local.has_answered |= probe == Probe::Answered;
-        // While writes are closed for a handover it serves nobody.
+        // A primary that is read-only for a handover is not serving.
         let is_open = self.local.server.as_deref().is_none_or(|server| self.takes_writes(server));
         if probe == Probe::Answered && self.local.promoted.is_some() && is_open {
             self.local.served = Some(began);
@@ -303,7 +302,7 @@ impl Server {
                 out.log(EventKind::Warning, format!("mysqld hangs: {detail}"));
             }
             (_, Verdict::Dying) => {
-                // The sooner it is down, the sooner it is back as a replica.
+                // Closing idle connections speeds up the shutdown, so the server returns sooner as a replica.
                 out.act(Action::CloseIdle);
                 out.log(EventKind::Mysqld, format!("mysqld accepts no connections any more: {detail}"));
                 // D2, W1: a shutdown acknowledges waiting commits by itself, so what it leaves behind must not be cut
@@ -320,7 +319,7 @@ impl Server {
             (_, Verdict::Serving) => out.log(EventKind::Mysqld, "mysqld answers again"),
             _ => {}
         }
-        // Fitness follows from the verdict; the others must hear of it before they name this node.
+        // The verdict affects eligibility, which peers must know before they choose this node as a successor.
         true
     }
 

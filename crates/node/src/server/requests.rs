@@ -12,7 +12,7 @@ impl Server {
     pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
         if let Some(mysqld) = &self.local.mysqld {
             let pid = mysqld.pid;
-            // A shutdown that was asked for takes its time: this is how it does not stay down after that.
+            // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
             self.local.shutdown_after_handover = false;
             self.local.restarts.reset();
             return match std::mem::replace(&mut self.local.monitor, true) {
@@ -58,7 +58,7 @@ impl Server {
         None
     }
 
-    /// Stops mysqld and starts it again, whatever becomes of whoever has asked.
+    /// Restarts mysqld, even if the caller disconnects.
     pub(crate) fn mysql_restart(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
         if cx.leads() {
             return Reply::refused(

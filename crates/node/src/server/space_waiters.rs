@@ -1,8 +1,8 @@
-//! L6: a replication thread that found its disk full sleeps for a whole minute, whatever has been freed meanwhile, and
-//! a STOP waits for it (seen on 9.7.4). It is woken as soon as there is room.
+//! L6: wakes replication threads that wait for disk space. Such a thread sleeps for a full minute even if space is
+//! freed, and STOP REPLICA waits for it (seen on 9.7.4).
 //!
-//! Not by a plan: one that sleeps in its relay log holds what every observation of replication wants, so there is no
-//! observation, and without one no plan. Nothing is started by it, so it can be done whatever this node's role is.
+//! This cannot be a plan step: a thread that sleeps on the relay log blocks observations, and planning needs one.
+//! Waking starts nothing, so it is safe in every role.
 
 use crate::Out;
 use std::time::{Duration, Instant};
@@ -10,18 +10,18 @@ use xenon_api::EventKind;
 use xenon_plan::SqlError;
 use xenon_plan::disk::{Disk, DiskReport};
 
-/// Between two tries; each is one cheap question.
+/// The interval between attempts. Each costs one cheap query.
 const WAKE_INTERVAL: Duration = Duration::from_millis(500);
-/// How many attempts in a row find nobody asleep before they end: a write that found no room just before there was
-/// some sleeps a moment later.
+/// Attempts end after this many in a row find no sleeping thread. A write that failed just before space was freed goes
+/// to sleep slightly later.
 const EMPTY_CHECKS_MAX: u32 = 4;
 
-/// Whether somebody may be asleep.
+/// Tracks whether a replication thread may be waiting for disk space.
 #[derive(Debug, Default)]
 pub(crate) struct SpaceWaiters {
-    /// A disk of the server had no room at some moment since nobody was last asleep.
+    /// A disk has been full since the last series of attempts ended.
     was_full: bool,
-    /// There is room now. Until then nobody can be woken, and a report says when there is.
+    /// The latest disk report shows free space. Waking a thread is useless until then.
     has_room: bool,
     nobody: u32,
     asking: bool,
@@ -29,8 +29,7 @@ pub(crate) struct SpaceWaiters {
 }
 
 impl SpaceWaiters {
-    /// A single report is enough, even one that is not confirmed: a thread goes to sleep at its first write without
-    /// room.
+    /// One unconfirmed report is enough, because a thread sleeps at its first failed write.
     pub(super) fn on_report(&mut self, report: &DiskReport) {
         if report.is_full() {
             (self.was_full, self.nobody) = (true, 0);
@@ -65,7 +64,7 @@ impl SpaceWaiters {
     pub(super) fn on_woken(&mut self, out: &mut Out, result: Result<usize, SqlError>) {
         let woken = match result {
             Ok(woken) => Some(woken),
-            // A server without performance schema: they wake up by themselves.
+            // Without the performance schema, the threads are left to wake by themselves.
             Err(error) if error.code().is_some() => Some(0),
             Err(_) => None,
         };

@@ -1,5 +1,5 @@
-//! L5: systemd, a kubelet or a person may start this server, too. So the server itself keeps that it starts read-only,
-//! without replication, and with its relay logs.
+//! L5: persists settings so that mysqld starts read-only, with replication stopped and its relay logs intact, even when
+//! systemd, a kubelet or an operator starts it.
 
 use super::local::Local;
 use crate::Out;
@@ -11,12 +11,12 @@ use xenon_plan::disk::Disk;
 use xenon_plan::health::Verdict;
 use xenon_plan::{DesiredRole, SqlError, ToPersist};
 
-/// Between two checks of what is persisted: somebody may change it. One takes the server 2 ms.
+/// The interval for checking that the persisted settings are unchanged. A check takes 2 ms.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// After a start of mysqld and after a promotion, whose first clients come first.
+/// The delay after a start or promotion, which gives the first clients priority.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(1);
 
-/// What is known of how the server would start.
+/// The state of the periodic check.
 pub(crate) struct Startup {
     next: Instant,
     running: bool,
@@ -28,7 +28,7 @@ impl Startup {
         Startup { next: now + FIRST_CHECK_DELAY, running: false, error: String::new() }
     }
 
-    /// Another server, or one that was opened: checked without waiting for the next round.
+    /// Brings the next check forward after a start or promotion.
     pub(super) fn observe_early(&mut self, now: Instant) {
         self.next = self.next.min(now + FIRST_CHECK_DELAY);
     }
@@ -38,7 +38,7 @@ impl Startup {
         (!self.running).then_some(self.next)
     }
 
-    /// Checks how the server would start. Only for a member, and on a disk that writes: the server keeps it in a file.
+    /// Checks a member's persisted settings. They are stored in a file, so the disk must be writable.
     pub(super) fn check(&mut self, now: Instant, local: &Local, disk: &Disk, out: &mut Out) {
         if self.running || self.next > now {
             return;
@@ -61,7 +61,7 @@ impl Startup {
         self.running = false;
         let persisted = match result {
             Ok(persisted) => persisted,
-            // Only what the server says: one that cannot be reached has a warning of its own.
+            // Keep only server errors. An unreachable server has its own warning.
             Err(error) => {
                 self.error = error.code().map(|_| error.to_string()).unwrap_or_default();
                 return;
@@ -89,7 +89,7 @@ impl Startup {
         );
     }
 
-    /// Where something else starts mysqld, nothing else keeps the server closed until the agent has seen it.
+    /// Warns if persisting failed and mysqld is started externally, where nothing else makes it start read-only.
     pub(super) fn warning(&self, config: &Config) -> Option<String> {
         let is_concerned = config.mysql.monitor_disabled && !self.error.is_empty();
         is_concerned.then(|| {

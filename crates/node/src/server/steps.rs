@@ -11,7 +11,7 @@ use xenon_election::Event;
 use xenon_gtid::Gtid;
 use xenon_plan::{DesiredRole, Step};
 
-/// Pauses between attempts at a plan whose step failed: doubling between these.
+/// The bounds of the exponential back-off after a failed step.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Failed attempts at a promotion after which this node gives leadership away: a failed step is never skipped.
@@ -19,7 +19,7 @@ const PROMOTION_ATTEMPTS_MAX: u32 = 4;
 /// Pause before a thread that stopped with an error is tried again.
 const THREAD_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What follows from a step, beyond the server.
+/// The consequence of a step for the rest of the node.
 pub(crate) enum AfterStep {
     MoveAddress {
         up: bool,
@@ -29,12 +29,12 @@ pub(crate) enum AfterStep {
     Opened {
         term: u64,
     },
-    /// The promotion is given up: the core is to hear this.
+    /// The promotion was aborted. The event is for the election core.
     CannotServe(Box<Event>),
 }
 
 impl Server {
-    /// The server is open as the primary of `term`. Says whether that is news.
+    /// Records the promotion in `term`. Returns false if it was already recorded.
     #[must_use]
     pub(crate) fn on_promoted(&mut self, cx: &ServerContext, term: u64) -> bool {
         if self.local.promoted == Some(term) {
@@ -117,7 +117,7 @@ impl Server {
                     self.local.account.on_checked(cx.now_ms(), members.clone(), ensured.warnings);
                 }
                 let repaired: Vec<String> = ensured.repaired.iter().map(ToString::to_string).collect();
-                // Checked again and again, it is mostly right.
+                // The check is periodic, so log only repairs.
                 match repaired.as_slice() {
                     [] => String::new(),
                     repaired => format!("{step} ({}): {why} [{ms:.1} ms]", repaired.join(", ")),
@@ -130,7 +130,7 @@ impl Server {
             }
         };
         if !matches!(step, Step::StartApplier) {
-            // One that stops again each time is no progress.
+            // Restarting an applier that keeps failing does not count as progress.
             self.local.stuck_since = cx.now;
         }
         out.phase(step.name());
@@ -138,7 +138,7 @@ impl Server {
             out.log(EventKind::Step, what);
         }
         match step {
-            // Both known without an observation, which may take long to come: a fence is not begun again until then.
+            // Record both changes now, so that fencing is not repeated while a slow observation is pending.
             Step::GoOffline => {
                 self.local.server_mut().into_iter().for_each(|server| server.offline_mode = true)
             }
@@ -148,35 +148,34 @@ impl Server {
                     (server.read_only, server.super_read_only) = (true, true);
                 }
             }
-            // What stood in the applier's way is gone.
+            // The transactions that blocked the applier are gone.
             Step::ForgetOwn { .. } if is_done => self.local.threads_retry = None,
-            // Those of a primary come again.
+            // Clients reconnect to a primary.
             Step::KillSessions => self.local.sessions_killed = !self.local.role_is_primary(),
             Step::ResetSource { .. } | Step::ForgetSource => self.logs.expire(),
             Step::SetVariables { role } => self.local.variables = Some(*role),
             Step::StartReceiver | Step::StartApplier => {
-                // Not taken back when the next observation shows it running: it has yet to meet the error on which it
-                // stopped before, and would be started many times a second (seen with a source that had purged what is
-                // wanted).
+                // Keep the delay even if the thread is next seen running. It may not have hit its error yet, such as
+                // purged binlogs on the source, and would be restarted many times a second.
                 self.local.threads_retry = Some(cx.now + THREAD_RETRY_INTERVAL);
                 if matches!(step, Step::StartApplier)
                     && let Some(server) = self.local.server_mut()
                     && let Some(replication) = &mut server.replication
                 {
-                    // Known without an observation: an error from before is not that of this try.
+                    // Record this now, so that an earlier error is not attributed to this attempt.
                     replication.applier_running = true;
                 }
             }
             Step::WaitApplied { set } => {
                 if let Some(server) = self.local.server_mut() {
-                    // Known without an observation, which comes after the opening: else it would seem to have
-                    // something left to apply.
+                    // The next observation comes after writes are enabled. Until then the server would appear to have a
+                    // backlog.
                     server.executed.union_with(set);
                 }
             }
             Step::WriteMarker { markers, term } => {
                 if let Some(server) = self.local.server_mut() {
-                    // Known without an observation: unmarked and open it would have to be closed (L2).
+                    // Record the marker now, because a writable server without it would be fenced (L2).
                     server.executed.insert(Gtid::untagged(*markers, *term));
                 }
             }
@@ -210,15 +209,15 @@ impl Server {
         }
         let members = cx.peers.account_members(cx.core);
         if promoting && members.refused && !self.local.account.is_checked(cx.now_ms(), &members) {
-            // The account is the same everywhere, so it is repaired here, and replicas get in.
+            // All members share the account, so repairing it here lets the replicas connect.
             return None;
         }
         if promoting
             && matches!(step, Step::WriteMarker { .. } | Step::RepairData)
             && !cx.core.has_successor()
         {
-            // Nobody else can do better. It goes on waiting, and whoever acknowledges first completes it; a leader
-            // that stepped down could not even vote, since its commit can be neither ended nor drained.
+            // Without a successor, keep waiting for the first acknowledgement. After stepping down, this node could not
+            // even vote, because the marker's commit can be neither killed nor drained.
             return None;
         }
         if depends_on_copy(cx, &self.local) {
@@ -239,7 +238,7 @@ impl Server {
         None
     }
 
-    /// What keeps this node from opening, or has kept it, until somebody is open.
+    /// Returns why this node's promotion failed, until some primary is writable.
     pub(super) fn not_promoted(&mut self, cx: &ServerContext) -> Option<String> {
         if cx.core.followed().is_some_and(|(_, leader)| leader.open) {
             self.local.not_promoted = None;
@@ -249,7 +248,7 @@ impl Server {
         Some(format!("elected in term {term}, this node could not be promoted: {why}"))
     }
 
-    /// Says whether it is the operation under way that has ended.
+    /// Clears the running operation. Returns false if `done` belongs to another one.
     #[must_use]
     pub(crate) fn end_op(&mut self, cx: &ServerContext, done: &Done) -> bool {
         if self.local.op.take_if(|running| running.id == done.op).is_none() {
@@ -262,7 +261,7 @@ impl Server {
         true
     }
 
-    /// Takes the outcome of an operation, and gives what the core is to hear of it.
+    /// Handles an operation's outcome and returns the event for the election core.
     #[must_use]
     pub(crate) fn on_outcome(
         &mut self,

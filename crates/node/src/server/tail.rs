@@ -8,15 +8,14 @@ use xenon_election::{Message, Refusal};
 use xenon_gtid::GtidSet;
 use xenon_plan::{LogPaths, dangers};
 
-/// How long mysqld is not started because its log is being read, at most.
+/// The longest time that a log transfer delays the start of mysqld.
 pub const SERVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long mysqld is held after that, while the other node applies what it got and asks for this node's vote: a
-/// server that recovers answers nobody for seconds.
+/// The further delay while the candidate applies the transactions and requests a vote. A server in crash recovery does
+/// not answer for seconds.
 const VOTE_GRACE: Duration = Duration::from_secs(10);
-/// A candidate that is refused a vote for what only this server has asks for it within this: time enough for others to
-/// make that needless, and for the request.
+/// The time that a refused candidate has to collect other votes or request the transactions that it lacks.
 const REQUEST_GRACE: Duration = Duration::from_secs(1);
-/// How long after its death a server is held back for that. Then it is started, whoever asks.
+/// Refused votes delay the restart for at most this long after mysqld exits.
 pub(super) const HOLD_WINDOW: Duration = Duration::from_secs(15);
 
 /// An order to send a candidate the transactions that it lacks.
@@ -26,7 +25,7 @@ pub struct TailOrder {
     pub places: LogPaths,
     /// The transactions that are not sent.
     pub skipped: GtidSet,
-    /// The most that is sent, bytes.
+    /// The size limit in bytes.
     pub bytes_max: u64,
     /// The logs to read.
     pub source: TailSource,
@@ -87,12 +86,12 @@ impl Server {
         Ok(TailOrder { places, skipped, bytes_max, source: TailSource::Replica { required } })
     }
 
-    /// W2: mysqld is not started by this agent for so long, unless a leader is there before.
+    /// W2: delays the start of mysqld until a leader is elected or `at_most` has passed.
     pub(crate) fn hold_start(&mut self, cx: &ServerContext, at_most: Duration) {
         self.local.start_held = Some(cx.now + at_most);
     }
 
-    /// W2: a candidate that hears this may fetch what it lacks, which it cannot from a server that is being started.
+    /// W2: delays the start after refusing a vote, because the candidate cannot fetch logs from a starting server.
     pub(crate) fn hold_for_asker(&mut self, cx: &ServerContext, message: &Message) {
         let Message::VoteReply { refusal: Some(Refusal::Behind { dead: true, .. }), .. } = message else {
             return;

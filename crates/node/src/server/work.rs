@@ -1,4 +1,4 @@
-//! What is to be done to the local server: its role, the next plan, and the one operation that may be under way.
+//! Reconciles the server with its desired role: makes plans and runs one operation at a time.
 
 use super::Server;
 use super::donor::depends_on_copy;
@@ -17,7 +17,7 @@ use xenon_plan::{DesiredRole, Plan, Planned, Process, Seen, Step, freezable, loo
 
 /// How long a promotion may stand still before this node gives leadership away.
 const PROMOTION_STUCK_TIMEOUT: Duration = Duration::from_secs(60);
-/// From a new role, other than that of a primary, to an observation.
+/// The delay before observing the server after a change to a non-primary role.
 const OBSERVE_AFTER_ROLE_DELAY: Duration = Duration::from_millis(50);
 /// There is a warning when a start of mysqld takes longer.
 const LONG_START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -78,7 +78,7 @@ impl Server {
         }
     }
 
-    /// W2: not while a candidate reads its log, or may be about to ask for the vote that follows from it.
+    /// W2: returns whether the start must wait for a candidate to read the logs and request its vote.
     pub(crate) fn start_is_held(&self, now: Instant, core: &Election) -> bool {
         core.leader().is_none() && self.local.start_held.is_some_and(|until| until > now)
     }
@@ -88,8 +88,7 @@ impl Server {
         let markers = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
         let role = role_of(directive, markers);
         let local = &mut self.local;
-        // Another number of acknowledgements, or closing for a handover, does not make steps under way wrong; anything
-        // else does.
+        // Decide whether the running steps are still valid for the new role.
         let same_work = match (&local.role, &role) {
             (
                 DesiredRole::Primary {
@@ -103,8 +102,8 @@ impl Server {
                     term: b, closed: is, acknowledgements: now, only_while_connected, ..
                 },
             ) => {
-                // C5: a marker that waits for a replica that is gone is let go by a step that must not wait behind it.
-                // A new leader of a pair waits strictly until the other one has its config.
+                // C5: relaxing semi-sync releases a marker that waits for a lost replica, so that step must not queue
+                // behind the marker. The new leader of a pair waits strictly until its peer has its config.
                 a == b
                     && was == is
                     && now >= before
@@ -113,7 +112,7 @@ impl Server {
             (old, new) => old == new,
         };
         if !same_work {
-            // A handover that goes on behind a lost leadership would even open the server again at its bound.
+            // A handover that continued after leadership was lost would re-enable writes at its timeout.
             let leads = matches!(role, DesiredRole::Primary { .. });
             let undecided = matches!(role, DesiredRole::Hold | DesiredRole::Fenced { .. });
             let overtaken = |kind: Kind| match kind {
@@ -142,7 +141,7 @@ impl Server {
                 local.stuck_since = cx.now;
                 local.marker.begin();
                 if !matches!(role, DesiredRole::Primary { handed_over: true, .. }) {
-                    // Replicas that have been connected for months may not get in again.
+                    // Recheck the account: replicas that were connected for months may be unable to log in again.
                     local.account.forget();
                 }
             }
@@ -171,7 +170,7 @@ impl Server {
         {
             self.local.observe_soon = true;
         } else {
-            // Nothing waits for what it shows, and a new primary on the same machine needs disk and processors more.
+            // This observation is not urgent, and a new primary on the same host needs the disk and CPU more.
             self.local.observe_again = clients_first.or(Some(now + OBSERVE_AFTER_ROLE_DELAY));
         }
     }
@@ -179,7 +178,7 @@ impl Server {
     fn abort_op(&mut self, cx: &ServerContext, out: &mut Out) {
         if self.local.op.take().is_some() {
             out.act(Action::Abandon);
-            // What the operation did until now is not in any observation that began before.
+            // Earlier observations do not show the partial effects of the operation.
             self.on_change(cx);
         }
     }
@@ -188,7 +187,7 @@ impl Server {
     pub(crate) fn start_op(&mut self, cx: &ServerContext, out: &mut Out, op: Op) {
         let kind = match &op {
             Op::Steps(steps, _) => {
-                // An aborted one may take effect all the same: then it is known for ours, too.
+                // Claim `offline_mode` now, because an aborted step may still take effect.
                 self.local.offline_is_ours |= steps.iter().any(|planned| planned.step == Step::GoOffline);
                 for planned in steps {
                     if let Step::ForgetOwn { gtids } = &planned.step {
@@ -219,8 +218,7 @@ impl Server {
         let holds =
             |running: &Running| running.kind == kind && (running.spare.is_none() || running.spare == spare);
         if kind == Kind::Freeze && self.local.op.as_ref().is_some_and(holds) {
-            // The freeze under way holds for the newer term, too. Begun again with every term, it would never reach
-            // its bound (D3).
+            // The running freeze also serves the newer term. If every term restarted it, it would never time out (D3).
             return;
         }
         self.abort_op(cx, out);
@@ -260,7 +258,7 @@ impl Server {
         Ok(())
     }
 
-    /// Runs steps that no plan has.
+    /// Runs steps outside a plan.
     pub(crate) fn start_steps(&mut self, cx: &ServerContext, out: &mut Out, steps: Vec<Planned>) {
         let around = self.surroundings(cx);
         self.start_op(cx, out, Op::Steps(steps, around));
@@ -286,12 +284,12 @@ impl Server {
         if drops_relay_logs && matches!(self.local.role, DesiredRole::Replica { .. }) && !cx.core.is_saved() {
             return false;
         }
-        // W4: the server is about to be ended, or what it has is not verified yet.
+        // W4: during a rebuild, the server is about to stop or its data is not verified yet.
         self.local.op.is_none() && !cx.config.raft.witness && !cx.rebuild_holds_role
     }
 
-    /// Level-triggered: what is, what is wanted, what is next. `others` are warnings of other rooms,
-    /// which are shown and logged with those of the server.
+    /// Plans from the observed state and the desired role (level-triggered), and starts the steps. `others` are
+    /// warnings from other components, which are shown and logged with the server's.
     pub(crate) fn replan(
         &mut self,
         cx: &ServerContext,
@@ -359,9 +357,9 @@ impl Server {
         }
         self.local.retry_at = None;
         match steps.first().map(|planned| &planned.step) {
-            // Nothing to do with the server's session: no worker needed.
+            // Process steps need no SQL session.
             Some(Step::StartMysqld) => {
-                // Noted before it can do anything: what was known of its last run says nothing of the next.
+                // Save before mysqld starts, because the last run's history does not apply to the next.
                 self.history.is_over();
                 self.save_history(out);
                 self.start_mysqld(cx, out);
@@ -382,7 +380,7 @@ impl Server {
         Some(Event::CannotServe { term: cx.core.record().term, reason: reason.to_owned() })
     }
 
-    /// L6: so does one whose promotion stands still.
+    /// L6: steps down if the promotion makes no progress.
     #[must_use]
     pub(crate) fn hand_over_if_stuck(&mut self, cx: &ServerContext) -> Option<Event> {
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
@@ -402,12 +400,12 @@ impl Server {
         Some(Event::CannotServe { term, reason })
     }
 
-    /// What is being done with a dead server, for the status.
+    /// Shows recovery work on a dead server in the status.
     pub(crate) fn show_work(&mut self, what: impl Into<String>) {
         self.local.doing = vec![what.into()];
     }
 
-    /// Nothing is left to be done on a server that was the primary.
+    /// Returns whether no work remains, including the demotion of a former primary.
     pub(crate) fn is_settled(&self, cx: &ServerContext) -> bool {
         if self.local.is_busy() {
             return false;
@@ -434,8 +432,8 @@ impl Server {
     }
 }
 
-/// Two types, so that neither pure crate needs the other. The term and the leader of a replica are left out: work at a
-/// server that keeps its source goes on. `markers`: the UUID of the markers, which is that of the cluster.
+/// Converts between the election and plan crates' types, so that neither crate depends on the other. A replica's term
+/// and leader are omitted, so work continues while its source stays the same. `markers` is the cluster's UUID.
 fn role_of(directive: Directive, markers: Uuid) -> DesiredRole {
     match directive {
         Directive::Unmanaged => DesiredRole::Unmanaged,
