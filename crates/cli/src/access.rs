@@ -1,4 +1,4 @@
-//! Which cluster a command is for: this host's, or one that a context leads to.
+//! Selects the cluster for a command: this host's configuration or a saved context.
 
 use crate::contexts::{Context, Contexts};
 use crate::failure::{Failure, Outcome};
@@ -24,7 +24,7 @@ pub(crate) struct Access {
     pub(crate) on: Option<String>,
 }
 
-/// Where the agents are to be found.
+/// The source of the agents' endpoints and credentials.
 #[derive(Debug)]
 pub(crate) enum Found {
     /// This host has a configuration.
@@ -34,8 +34,8 @@ pub(crate) enum Found {
 }
 
 impl Access {
-    /// What the command line names wins, then what the environment names, then a configuration in its usual places, and
-    /// last the context that `context use` has chosen.
+    /// Resolves the cluster. The order of precedence is the command line, the environment, a configuration in a default
+    /// location, and the context selected by `context use`.
     pub(crate) fn find(&self) -> Outcome<Found> {
         let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
         match (&self.config, &self.context) {
@@ -90,7 +90,7 @@ fn named(value: &OsString) -> Outcome<Name> {
     })
 }
 
-/// The configuration that this host's commands use when nothing on the command line names another.
+/// Locates the configuration to use when the command line names none.
 pub(crate) fn usual(environment: Option<OsString>) -> Result<PathBuf, xenon_config::LocateError> {
     let cwd = std::env::current_dir().unwrap_or_else(|_| PathBuf::from("."));
     let exe = std::env::current_exe().ok().and_then(|exe| exe.canonicalize().ok());

@@ -1,21 +1,21 @@
 //! The command line.
 
+mod admin;
 mod cluster;
 mod daily;
 mod mysql;
-mod people;
 mod rolling;
 
+pub(crate) use admin::{
+    DoctorArguments, GrantArguments, NewAccountArguments, PasswordArguments, PerfCommand, Shell,
+    TopArguments, YesNo,
+};
 pub(crate) use cluster::{
     AddArguments, ChangeArguments, ClusterCommand, ForceArguments, SwitchoverArguments,
 };
 pub(crate) use daily::{Confirmed, StatusArguments};
 pub(crate) use mysql::{
     BackupArguments, MethodWord, MysqlCommand, RebuildArguments, RebuildNodeArguments, RestoreArguments,
-};
-pub(crate) use people::{
-    DoctorArguments, GrantArguments, NewAccountArguments, PasswordArguments, PerfCommand, Shell,
-    TopArguments, YesNo,
 };
 pub(crate) use rolling::{
     EndArguments, MaintenanceArguments, PaceArguments, RollingCommand, RollingRestartArguments,
@@ -312,7 +312,7 @@ mod tests {
     proptest::proptest! {
         /// Any command line is either parsed, or refused with exit code 2 and a message.
         #[test]
-        fn no_words_do_harm(words in proptest::collection::vec(
+        fn arbitrary_arguments_never_panic(words in proptest::collection::vec(
             proptest::prop_oneof![
                 proptest::sample::select(vec![
                     "cluster", "raft", "mysql", "xenon", "perf", "doctor", "top", "init", "man", "status", "switchover",
@@ -333,7 +333,7 @@ mod tests {
 
         /// The same for the texts inside of arguments.
         #[test]
-        fn no_text_does_harm(text in "\\PC{0,40}") {
+        fn arbitrary_values_never_panic(text in "\\PC{0,40}") {
             let _ = crate::start_time::parse(&text);
             let _ = xenon_api::parse_set(&text);
             let _ = xenon_api::parse_set(&format!("SET GLOBAL {text}"));

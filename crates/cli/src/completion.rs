@@ -4,11 +4,11 @@
 use crate::access::Access;
 use clap::{Arg, Command};
 
-/// What stands at the end of a command line, and can be completed.
+/// The incomplete name at the end of a command line.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Wanted<'a> {
     pub(crate) kind: Kind,
-    /// What stands before the name in the same word: an option's `--node=`, other nodes of a list.
+    /// The text before the name in the same word: `--node=`, or earlier list items.
     pub(crate) before: &'a str,
     /// The beginning of the name.
     pub(crate) typed: &'a str,
@@ -20,7 +20,7 @@ pub(crate) enum Kind {
     Context,
 }
 
-/// What the last of these words is to be, and the cluster that the others name.
+/// Returns the name to complete in the last word, and the cluster that the other words select.
 pub(crate) fn wanted<'a>(root: &Command, words: &'a [String]) -> Option<(Wanted<'a>, Access)> {
     let (last, words) = words.split_last()?;
     let (mut command, mut access) = (root, Access::default());
@@ -87,7 +87,7 @@ fn note(access: &mut Access, option: &Arg, value: &str) {
 /// The hidden command that the scripts ask.
 pub(crate) const COMMAND: &str = "__complete";
 
-/// Asks the program first, in a bash function. Bash 3.2 is what macOS has.
+/// The Bash function that queries names. It must work in Bash 3.2, which macOS ships.
 const BASH: &str = r#"
 # Names of nodes and contexts, which the agents and the program know.
 _xenoncli_names() {
@@ -124,7 +124,7 @@ end
 complete -c xenoncli -n 'set -g __fish_xenoncli_found (__fish_xenoncli_names); set -q __fish_xenoncli_found[1]' -f -a '$__fish_xenoncli_found'
 ";
 
-/// A generated script that asks the program for names, and does not offer the command that it asks.
+/// Adds name completion to a generated script, and hides `__complete` from its suggestions.
 pub(crate) fn with_names(script: &str, shell: clap_complete::Shell) -> String {
     const START: &str = "_xenoncli() {\n";
     match shell {
@@ -145,7 +145,7 @@ pub(crate) fn with_names(script: &str, shell: clap_complete::Shell) -> String {
     }
 }
 
-/// The lines of a script in which this does not stand.
+/// Removes the lines that contain `part`.
 fn without(script: &str, part: &str) -> String {
     script.lines().filter(|line| !line.contains(part)).flat_map(|line| [line, "\n"]).collect()
 }
@@ -157,7 +157,7 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn what_stands_at_the_end_of_a_line() {
+    fn identifies_the_name_to_complete() {
         let mut root = Arguments::command();
         root.build();
         let node = |before, typed| Some((Kind::Node, before, typed));
@@ -208,7 +208,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn no_line_does_harm(words in proptest::collection::vec("[-a-z=,é]{0,12}", 0..6)) {
+        fn arbitrary_lines_never_panic(words in proptest::collection::vec("[-a-z=,é]{0,12}", 0..6)) {
             let mut root = Arguments::command();
             root.build();
             let _ = wanted(&root, &words);

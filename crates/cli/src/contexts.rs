@@ -1,5 +1,5 @@
-//! Contexts: how this user reaches clusters elsewhere. Each is a file of its own in the user's config folder, readable by
-//! its owner only, since it holds the cluster's secret.
+//! Contexts: saved endpoints and credentials of remote clusters. Each is a file in the user's configuration directory.
+//! Only the owner may read it, because it holds the cluster secret.
 
 use crate::failure::{Failure, Outcome};
 use crate::private_file;
@@ -19,19 +19,19 @@ const LENGTH_MAX: u64 = 1 << 20;
 pub(crate) struct Context {
     /// Endpoints of agents.
     pub(crate) nodes: Vec<String>,
-    pub(crate) proof: Proof,
+    pub(crate) proof: Credentials,
 }
 
-/// What lets xenoncli command the agents.
+/// The credentials that authenticate xenoncli to the agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Proof {
+pub(crate) enum Credentials {
     /// `server.secret` of the nodes.
     Secret(Secret),
-    /// PEM files, where an authority of the operator's own signs the certificates.
+    /// PEM files for a cluster that uses the operator's certificate authority.
     Certificate { ca: PathBuf, cert: PathBuf, key: PathBuf },
 }
 
-/// A context as it stands in its file. No `Debug`: it holds the secret.
+/// The file format of a context. It has no `Debug`, because it holds the secret.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct Kept {
@@ -47,14 +47,14 @@ struct Kept {
     tls_key: Option<PathBuf>,
 }
 
-/// What a file of another version has in common with this one.
+/// The field that all versions of the file format share.
 #[derive(Deserialize)]
 struct Versioned {
     version: u32,
 }
 
 impl Context {
-    /// That of a node's own host.
+    /// Builds a context from a node's configuration.
     pub(crate) fn of_host(config: &Config, nodes: Vec<String>) -> Outcome<Self> {
         if config.server.tls_key.is_some() {
             return Err(Failure::new("this node has its certificate from an authority of your own (server.tls-ca)")
@@ -65,10 +65,9 @@ impl Context {
         }
         let secret = config.cluster_secret().map_err(|error| Failure::new(error.to_string()))?;
         let secret = String::from_utf8_lossy(&secret.bytes).into_owned();
-        Ok(Self { nodes, proof: Proof::Secret(Secret::from(secret)) })
+        Ok(Self { nodes, proof: Credentials::Secret(Secret::from(secret)) })
     }
 
-    /// Reads a file.
     pub(crate) fn read(path: &Path) -> Outcome<Self> {
         let name = path.display();
         let text = text(path)?;
@@ -82,7 +81,7 @@ impl Context {
                     "install that version here, or make the file again with this one: xenoncli context add",
                 ));
         }
-        // Serde's words name the place, and never a value of the file but of a wrong kind.
+        // Report only the position: serde's type errors can quote a value from the file.
         let kept: Kept = serde_json::from_str(&text)
             .map_err(|error| damaged(format!("line {}, column {}", error.line(), error.column())))?;
         if kept.nodes.is_empty() {
@@ -92,8 +91,10 @@ impl Context {
             return Err(damaged(format!("{} is no endpoint", crate::output::printable(bad))));
         }
         let proof = match (kept.secret, kept.tls_ca, kept.tls_cert, kept.tls_key) {
-            (Some(secret), None, None, None) if !secret.is_empty() => Proof::Secret(Secret::from(secret)),
-            (None, Some(ca), Some(cert), Some(key)) => Proof::Certificate { ca, cert, key },
+            (Some(secret), None, None, None) if !secret.is_empty() => {
+                Credentials::Secret(Secret::from(secret))
+            }
+            (None, Some(ca), Some(cert), Some(key)) => Credentials::Certificate { ca, cert, key },
             _ => {
                 return Err(damaged(
                     "it has neither the cluster's secret nor all of a certificate".to_owned(),
@@ -103,7 +104,7 @@ impl Context {
         Ok(Self { nodes: kept.nodes, proof })
     }
 
-    /// Writes it into a file that only its owner can read.
+    /// Writes the context to a file that only its owner can read.
     pub(crate) fn write(&self, path: &Path, replace: bool) -> Outcome {
         let mut kept = Kept {
             version: VERSION,
@@ -114,8 +115,8 @@ impl Context {
             tls_key: None,
         };
         match &self.proof {
-            Proof::Secret(secret) => kept.secret = Some(secret.expose().to_owned()),
-            Proof::Certificate { ca, cert, key } => {
+            Credentials::Secret(secret) => kept.secret = Some(secret.expose().to_owned()),
+            Credentials::Certificate { ca, cert, key } => {
                 (kept.tls_ca, kept.tls_cert, kept.tls_key) =
                     (Some(ca.clone()), Some(cert.clone()), Some(key.clone()));
             }
@@ -131,7 +132,7 @@ impl Context {
     }
 }
 
-/// The text of a file that nobody else can read.
+/// Reads a file, and rejects it if other users have access.
 fn text(path: &Path) -> Outcome<String> {
     let name = path.display();
     let unreadable = |error: std::io::Error| Failure::new(format!("{name}: {error}"));
@@ -191,7 +192,7 @@ impl Contexts {
         Context::read(&path)
     }
 
-    /// All of them, by name.
+    /// Returns the sorted names of all contexts.
     pub(crate) fn names(&self) -> Outcome<Vec<Name>> {
         let folder = self.folder.join("contexts");
         let entries = match std::fs::read_dir(&folder) {
@@ -204,7 +205,7 @@ impl Contexts {
         Ok(names)
     }
 
-    /// Removes a context, and its choice.
+    /// Removes a context, and deselects it if it is current.
     pub(crate) fn remove(&self, name: &Name) -> Outcome {
         let path = self.path(name);
         if let Err(error) = std::fs::remove_file(&path) {
@@ -250,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_that_are_none() {
+    fn rejects_invalid_files() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("c.json");
         let secret = "hush, hush, hush";
@@ -276,7 +277,7 @@ mod tests {
         }
         private_file::write(&path, &whole, true).unwrap();
         let read = Context::read(&path).unwrap();
-        assert_eq!(read.proof, Proof::Secret(Secret::from(secret)));
+        assert_eq!(read.proof, Credentials::Secret(Secret::from(secret)));
         assert!(!format!("{read:?}").contains("hush"));
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o640)).unwrap();
         let failure = Context::read(&path).expect_err("others can read it").to_string();
@@ -284,14 +285,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn context_round_trips() {
         let folder = tempfile::tempdir().unwrap();
         let files = ["/ca.pem", "/cert.pem", "/key.pem"].map(PathBuf::from);
         let [ca, cert, key] = files;
         for proof in [
-            // That of a cluster without server.secret.
-            Proof::Secret(Secret::from("xenon replication account\0repl\0p\"w")),
-            Proof::Certificate { ca, cert, key },
+            // The derived secret of a cluster without server.secret.
+            Credentials::Secret(Secret::from("xenon replication account\0repl\0p\"w")),
+            Credentials::Certificate { ca, cert, key },
         ] {
             let context = Context { nodes: vec!["[fd00::1]:8801".to_owned()], proof };
             let path = folder.path().join("new/c.json");

@@ -29,7 +29,7 @@ impl Termination for Exit {
 mod tests {
     use super::*;
 
-    /// As docs/reference/http-api.md has it.
+    /// Returns the description in docs/reference/http-api.md.
     fn meaning(exit: Exit) -> &'static str {
         match exit {
             Exit::Done => "done, or shown",

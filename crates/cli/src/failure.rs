@@ -1,4 +1,4 @@
-//! What an operator reads when a command was refused or failed: what, why, and what to try.
+//! The error type of commands: a message, a hint and an exit code.
 
 use crate::exit::Exit;
 use crate::views::Object;
@@ -16,13 +16,12 @@ pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 pub(crate) struct Failure {
     what: String,
     hint: Option<String>,
-    /// The answer is on standard output already: a table that could only be half filled.
+    /// A result, possibly partial, is already on standard output.
     shown: bool,
-    /// How the program ends.
     exit: Exit,
-    /// Nobody has answered: the agent does not run, hangs, or cannot be reached.
+    /// The agent did not answer: it is down, hung or unreachable.
     silence: bool,
-    /// The way in which the call failed, if it was unreachable or timed out.
+    /// The transport error, if the agent was unreachable or the call timed out.
     cause: Option<Silence>,
 }
 
@@ -49,7 +48,6 @@ impl Failure {
         self.with_exit(Exit::Usage)
     }
 
-    /// Has the program end with this code.
     pub(crate) fn with_exit(mut self, exit: Exit) -> Self {
         self.exit = exit;
         self
@@ -59,7 +57,7 @@ impl Failure {
         self.exit
     }
 
-    /// Nobody has answered. An answer that cannot be used, or comes from somebody else, is none of these.
+    /// Returns whether no agent answered. An invalid reply, or one from the wrong peer, counts as an answer.
     pub(crate) fn is_silence(&self) -> bool {
         self.silence
     }
@@ -78,17 +76,16 @@ impl Failure {
         self
     }
 
-    /// What went wrong, without what to try.
+    /// Returns the message without the hint.
     pub(crate) fn what(&self) -> &str {
         &self.what
     }
 
-    /// What to try, when there is something.
     pub(crate) fn hint_text(&self) -> Option<&str> {
         self.hint.as_deref()
     }
 
-    /// `{"ok": false, "what": …, "hint": …}`, unless an answer was printed already.
+    /// Returns `{"ok": false, "what": …, "cure": …}`, unless a result was already printed.
     pub(crate) fn json(&self) -> Option<Object> {
         let hint = self.hint.as_deref().unwrap_or_default();
         let parts = vec![("ok", json!(false)), ("what", json!(self.what)), ("cure", json!(hint))];
@@ -110,7 +107,7 @@ impl Failure {
         let failure = match error {
             ChannelError::Refused { peer, status: 400, body, .. } => Self::new(format!("{peer}: {body}"))
                 .hint("install the same version of xenon and xenoncli on all hosts"),
-            // In these errors, the hint stands behind the first semicolon.
+            // In these errors, the hint follows the first semicolon.
             other => match other.to_string().split_once("; ") {
                 Some((what, hint)) => Self::new(what).hint(hint),
                 None => Self::new(other.to_string()),

@@ -3,15 +3,14 @@
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output;
-use crate::session::{DO, Session, strange};
+use crate::session::{REQUEST_TIMEOUT, Session, unexpected_response};
 use tokio::task::JoinSet;
 use xenon_api::{Event, EventQuery, Request, Response, merged_events};
 
-/// Most events taken from one node.
+/// Maximum number of events fetched from one node.
 const EVENTS_MAX: usize = 100_000;
 
-/// The nodes of the cluster and their names, as this host's agent knows them; while it does not run, as another member
-/// does.
+/// Returns the members and their names from the local agent, or from another member if that agent is down.
 pub(crate) async fn nodes(session: &Session) -> Outcome<(Vec<String>, Names)> {
     let status = session.entry().await?;
     let members: Vec<String> = status.members.iter().map(|member| member.id.to_string()).collect();
@@ -29,7 +28,7 @@ pub(crate) async fn ask_all(
     for (place, node) in nodes.iter().cloned().enumerate() {
         let (session, request) = (session.clone(), request.clone());
         asked.spawn(async move {
-            let answer = session.ask(&node, request, DO).await;
+            let answer = session.ask(&node, request, REQUEST_TIMEOUT).await;
             (place, node, answer)
         });
     }
@@ -73,8 +72,10 @@ pub(crate) async fn events(session: &Session, nodes: &[String], query: &EventQue
 async fn all_of(session: &Session, node: &str, mut query: EventQuery) -> Outcome<Vec<Event>> {
     let mut events: Vec<Event> = Vec::new();
     loop {
-        let Response::Events(page) = session.ask(node, Request::FindEvents(query.clone()), DO).await? else {
-            return Err(strange(node));
+        let Response::Events(page) =
+            session.ask(node, Request::FindEvents(query.clone()), REQUEST_TIMEOUT).await?
+        else {
+            return Err(unexpected_response(node));
         };
         let last = page.events.last().map(|event| event.seq);
         let full = page.events.len() >= query.limit as usize;

@@ -11,7 +11,7 @@ mod exit;
 mod failure;
 mod gather;
 mod help;
-mod misplaced;
+mod local_time;
 mod names;
 mod output;
 mod page;
@@ -20,16 +20,16 @@ mod password;
 mod playground;
 mod position;
 mod private_file;
+mod prompt;
 mod reference;
 mod screen;
 mod session;
 mod start_time;
+mod status_text;
+mod suggestions;
 mod table;
-mod talk;
 mod views;
 mod warnings;
-mod when;
-mod words;
 
 use arguments::{Arguments, Command};
 use exit::Exit;
@@ -43,7 +43,7 @@ pub fn main() -> impl Termination {
     let arguments = match help::parse() {
         Ok(arguments) => arguments,
         Err(mut error) => {
-            misplaced::point_to(&mut error);
+            suggestions::add_suggestion(&mut error);
             // Nothing is left to do when even this cannot be printed.
             let _ = error.print();
             if !error.use_stderr() {
@@ -52,12 +52,14 @@ pub fn main() -> impl Termination {
             if wants_json(std::env::args()) {
                 let what = error.to_string();
                 let what = what.strip_prefix("error: ").unwrap_or(&what);
-                tell_program(&Failure::new(what.lines().next().unwrap_or_default()).hint("xenoncli --help"));
+                print_json_failure(
+                    &Failure::new(what.lines().next().unwrap_or_default()).hint("xenoncli --help"),
+                );
             }
             return Exit::Usage;
         }
     };
-    // One thread: most of the time goes into waiting for agents, and starting threads would be seen in the time.
+    // One thread suffices: commands mostly wait for agents, and starting threads adds measurable latency.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let output = arguments.output.unwrap_or(Output::Table);
     let outcome = match runtime {
@@ -69,7 +71,7 @@ pub fn main() -> impl Termination {
         Err(failure) => {
             output::note(&failure.to_string());
             if output == Output::Json {
-                tell_program(&failure);
+                print_json_failure(&failure);
             }
             failure.exit()
         }
@@ -77,7 +79,7 @@ pub fn main() -> impl Termination {
 }
 
 /// Prints a failure as JSON: a program reads standard output alone.
-fn tell_program(failure: &Failure) {
+fn print_json_failure(failure: &Failure) {
     if let Some(json) = failure.json() {
         // Standard output may be closed; the exit code is left.
         let _ = output::json(&json);
@@ -130,7 +132,7 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
         Command::Man { dir } => commands::shell::man(&dir, output),
         Command::Reference => commands::shell::reference(),
         Command::Version => commands::version::run(access, output).await,
-        // Its future holds a whole cluster.
+        // Boxed because the future contains a whole `LocalCluster`.
         Command::Playground(options) => Box::pin(playground::run(options, output)).await,
     };
     done.map(|()| Exit::Done)

@@ -1,7 +1,7 @@
-//! The short names of nodes and clusters: typed instead of endpoints, and read in their place.
+//! Translates between short node names and endpoints, in arguments and in output.
 
 use crate::failure::{Failure, Outcome};
-use crate::talk;
+use crate::prompt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -10,14 +10,14 @@ use xenon_api::NodeStatus;
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
 
-/// The members of a cluster, and what they and it are called.
+/// The names of a cluster and its members.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Names {
     members: Vec<Member>,
-    /// Those names that only one member can be meant by, by its endpoint.
+    /// Unambiguous names, by endpoint.
     clear: BTreeMap<String, String>,
     cluster: Option<String>,
-    /// The context that has led to them.
+    /// The context used to reach the cluster.
     context: Option<String>,
 }
 
@@ -28,7 +28,7 @@ struct Member {
 }
 
 impl Names {
-    /// By what these nodes say.
+    /// Collects the names from the newest member list in `statuses`.
     pub(crate) fn of<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Self {
         let statuses: Vec<&NodeStatus> = statuses.into_iter().collect();
         let newest = statuses.iter().max_by_key(|status| (status.view_id, status.epoch_id));
@@ -36,7 +36,7 @@ impl Names {
         let mut members: Vec<Member> = newest
             .into_iter()
             .flat_map(|status| &status.members)
-            // The list may be one of an older agent, which knows of no names.
+            // An older agent's member list has no names.
             .map(|member| Member {
                 id: member.id.to_string(),
                 name: member.name.clone().or_else(|| own(member.id.as_str())),
@@ -69,7 +69,6 @@ impl Names {
         Self::new(endpoints.into_iter().map(|id| Member { id, name: None }).collect(), None)
     }
 
-    /// Adds the context that has led to them.
     pub(crate) fn through(self, context: Option<&str>) -> Self {
         Self { context: context.map(str::to_owned), ..self }
     }
@@ -99,8 +98,8 @@ impl Names {
         }
     }
 
-    /// The shortest words that mean each member: what TAB offers. Where the beginning is typed of another word that
-    /// means it, that one.
+    /// Returns one completion per member: the first of its name, host and endpoint that is unambiguous and starts with
+    /// `typed`.
     pub(crate) fn completed(&self, typed: &str) -> Vec<&str> {
         let begins = |word: &&str| word.get(..typed.len()).is_some_and(|it| it.eq_ignore_ascii_case(typed));
         let is_clear = |word: &&str| self.find(word).is_ok();
@@ -113,7 +112,7 @@ impl Names {
             .collect()
     }
 
-    /// The name of a member, if it has one to itself.
+    /// Returns the member's name if it is unambiguous.
     pub(crate) fn name(&self, id: &str) -> Option<&str> {
         self.clear.get(id).map(String::as_str)
     }
@@ -123,7 +122,7 @@ impl Names {
         !self.clear.is_empty()
     }
 
-    /// `db1 (10.0.0.1:8801)`, for questions that somebody has to get right.
+    /// Formats `db1 (10.0.0.1:8801)`, for confirmation prompts.
     pub(crate) fn full(&self, id: &str) -> String {
         self.name(id).map_or_else(|| id.to_owned(), |name| format!("{name} ({id})"))
     }
@@ -145,7 +144,7 @@ impl Names {
     /// The answer is anything but yes.
     pub(crate) fn confirm(&self, question: &str) -> Outcome {
         let title = self.title().map(|title| format!("{title}: ")).unwrap_or_default();
-        talk::confirm(&format!("{title}{question}"))
+        prompt::confirm(&format!("{title}{question}"))
     }
 
     /// The endpoints of all members.
@@ -163,8 +162,8 @@ impl Names {
         self.cluster.as_deref()
     }
 
-    /// A text with the names of members instead of their endpoints.
-    pub(crate) fn tell(&self, text: &str) -> String {
+    /// Replaces member endpoints in `text` with short names.
+    pub(crate) fn substitute(&self, text: &str) -> String {
         let mut told = text.to_owned();
         for (id, name) in &self.clear {
             told = replaced(&told, id, name);
@@ -172,8 +171,8 @@ impl Names {
         told
     }
 
-    /// Something to show, with the names of members instead of their endpoints in all of its texts.
-    pub(crate) fn told<T: Serialize + DeserializeOwned>(&self, thing: T) -> T {
+    /// Replaces member endpoints with short names in every string of a serializable value.
+    pub(crate) fn substitute_all<T: Serialize + DeserializeOwned>(&self, thing: T) -> T {
         if !self.is_any() {
             return thing;
         }
@@ -181,13 +180,13 @@ impl Names {
             self.rename(&mut value);
             serde_json::from_value(value)
         });
-        // What cannot be read back is shown as it is.
+        // Keep the original if the changed value does not deserialize.
         renamed.ok().and_then(Result::ok).unwrap_or(thing)
     }
 
     fn rename(&self, value: &mut Value) {
         match value {
-            Value::String(text) => *text = self.tell(text),
+            Value::String(text) => *text = self.substitute(text),
             Value::Array(items) => items.iter_mut().for_each(|item| self.rename(item)),
             Value::Object(parts) => parts.values_mut().for_each(|part| self.rename(part)),
             _ => {}
@@ -211,7 +210,7 @@ impl Member {
         self.id.rsplit_once(':').map(|(host, _)| host)
     }
 
-    /// An address may be spelled in several ways.
+    /// Compares parsed IP addresses, because one address has several spellings.
     fn is_at(&self, word: &str) -> bool {
         let address = |text: &str| text.trim_matches(['[', ']']).parse::<std::net::IpAddr>().ok();
         let own = self.id.parse::<Endpoint>().ok().and_then(|endpoint| address(endpoint.host()));
@@ -227,7 +226,7 @@ fn list<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
     described.collect::<Vec<_>>().join(", ")
 }
 
-/// Replaces an endpoint where it stands as a word, not as a part of another one or of a URL.
+/// Replaces an endpoint unless it is part of a longer endpoint or a URL.
 fn replaced(text: &str, endpoint: &str, name: &str) -> String {
     let mut told = String::with_capacity(text.len());
     let mut rest = text;
@@ -236,7 +235,7 @@ fn replaced(text: &str, endpoint: &str, name: &str) -> String {
         let after = found.get(endpoint.len()..).unwrap_or_default();
         let is_part = |letter: char| letter.is_alphanumeric() || "-_./@[".contains(letter);
         let begins = !before.chars().next_back().or(told.chars().next_back()).is_some_and(is_part);
-        // An event says what a node is called.
+        // Keep the endpoint in the event that announces a node's name.
         let ends = !after.starts_with(|letter: char| letter.is_alphanumeric() || letter == '/')
             && !after.starts_with(" is named ");
         told.push_str(before);
@@ -261,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_typed_word_means() {
+    fn resolves_names_and_hosts() {
         let names = names(&[
             ("10.0.0.1:8801", "db1"),
             ("10.0.0.2:8801", "db2"),
@@ -305,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_have_names_where_these_are_clear() {
+    fn substitutes_only_unambiguous_names() {
         let names = names(&[
             ("10.0.0.1:8801", "db1"),
             ("10.0.0.2:8801", "twin"),
@@ -316,8 +315,8 @@ mod tests {
             ("10.0.0.1:8801: lags behind db1:8801.", "10.0.0.1:8801: lags behind db10."),
             ("10.0.0.2:8801 and 10.0.0.3:8801", "10.0.0.2:8801 and 10.0.0.3:8801"),
         ] {
-            // Named like the host of another one: it would be misunderstood.
-            assert_eq!(names.tell(text), told);
+            // The name db1 is ambiguous, because it is also another member's host.
+            assert_eq!(names.substitute(text), told);
         }
         let names = self::names(&[("10.0.0.1:8801", "db1"), ("[fd00::1]:8801", "db2")]);
         for (text, told) in [
@@ -329,14 +328,14 @@ mod tests {
             ("10.0.0.1:8801 is named db1", "10.0.0.1:8801 is named db1"),
             ("", ""),
         ] {
-            assert_eq!(names.tell(text), told);
+            assert_eq!(names.substitute(text), told);
         }
-        let told = names.told(vec![("10.0.0.1:8801".to_owned(), 5_u64, Some(0.1_f64))]);
+        let told = names.substitute_all(vec![("10.0.0.1:8801".to_owned(), 5_u64, Some(0.1_f64))]);
         assert_eq!(told, [("db1".to_owned(), 5, Some(0.1))]);
     }
 
     #[test]
-    fn what_tab_offers() {
+    fn completes_member_names() {
         let names = names(&[
             ("10.0.0.1:8801", "db1"),
             ("10.0.0.2:8801", "-"),
@@ -346,7 +345,7 @@ mod tests {
         for (typed, offered) in [
             ("", &["db1", "10.0.0.2:8801", "10.0.0.2:8802", "h3"][..]),
             ("D", &["db1"]),
-            // Who begins with the address goes on with it.
+            // An address prefix completes to an address.
             ("10.", &["10.0.0.1", "10.0.0.2:8801", "10.0.0.2:8802"]),
             ("10.0.0.1:", &["10.0.0.1:8801"]),
             ("x", &[]),
@@ -357,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn which_cluster_it_is() {
+    fn title_names_cluster_and_context() {
         let of = |cluster: Option<&str>, context| {
             let cluster = cluster.map(str::to_owned);
             Names { cluster, ..Names::default() }.through(context).title()

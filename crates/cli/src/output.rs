@@ -1,7 +1,7 @@
 //! Data on standard output: a table, or one JSON object.
 
 use crate::failure::Outcome;
-use crate::position::in_own_form;
+use crate::position::with_native_gtids;
 use crate::table::Table;
 use crate::views::Object;
 use serde_json::json;
@@ -67,8 +67,8 @@ pub(crate) fn advise(text: &str) {
     }
 }
 
-/// A text for people. Positions are shown as the servers write them. Control characters are replaced: errors of servers
-/// stand in tables and notes, and must not move a terminal's cursor.
+/// Prepares text for display. Converts MariaDB GTIDs to their native format, and replaces control characters so that a
+/// server's error message cannot move the cursor.
 pub(crate) fn printable(text: &str) -> String {
-    in_own_form(text).chars().map(|c| if c.is_control() && c != '\n' { ' ' } else { c }).collect()
+    with_native_gtids(text).chars().map(|c| if c.is_control() && c != '\n' { ' ' } else { c }).collect()
 }

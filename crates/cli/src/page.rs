@@ -1,9 +1,8 @@
-//! Text for a terminal: lines that fit, and cells below each other.
+//! Text layout for terminals: columns, truncation and wrapping.
 
 use crate::output::printable;
 
-/// Puts cells below the names of their columns: the line of names, and one for each row. A column without any text is
-/// left out.
+/// Aligns the cells and returns the header line and the rows. Omits empty columns.
 pub(crate) fn columns(names: &[&str], rows: &[Vec<String>]) -> (String, Vec<String>) {
     let widths: Vec<usize> = (0..names.len())
         .map(|place| rows.iter().filter_map(|row| row.get(place)).map(|cell| cell.chars().count()).max())
@@ -19,7 +18,7 @@ pub(crate) fn columns(names: &[&str], rows: &[Vec<String>]) -> (String, Vec<Stri
     (line(&mut names.iter().copied()), below)
 }
 
-/// Without control characters and line breaks.
+/// Replaces control characters and line breaks with spaces.
 pub(crate) fn one_line(text: &str) -> String {
     printable(text).replace('\n', " ")
 }

@@ -3,19 +3,18 @@
 use std::io::IsTerminal;
 use xenon_api::Level;
 
-/// Colours, or none.
+/// Applies ANSI styles if colour is enabled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Paint(bool);
 
 impl Paint {
-    /// For standard output as it is.
+    /// Detects whether standard output should be coloured.
     pub(crate) fn stdout() -> Self {
         let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         Self(std::io::stdout().is_terminal() && !unwanted && !dumb)
     }
 
-    /// None at all.
     #[cfg(test)]
     pub(crate) fn none() -> Self {
         Self(false)

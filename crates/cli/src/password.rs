@@ -26,7 +26,7 @@ pub(crate) struct PasswordSource {
 }
 
 impl PasswordSource {
-    /// Reads it, and asks on the terminal when nothing gives it.
+    /// Reads the password from the given source, or prompts on a terminal.
     pub(crate) fn read(self) -> Outcome<Secret> {
         let (of, option) = (&self.of, self.option);
         let password = if let Some(argument) = self.argument {
@@ -57,14 +57,14 @@ impl PasswordSource {
     }
 }
 
-/// The secret of a cluster that exists: from a file, from standard input, or typed. A mistake shows at once, so it is
-/// typed once.
+/// Reads an existing cluster's secret from a file, standard input or the terminal. Prompts only once, because a typo
+/// fails authentication immediately.
 pub(crate) fn cluster_secret(file: Option<&Path>, stdin: bool) -> Outcome<Secret> {
     let secret = match file {
         Some(path) => from_file(path)?,
         None if stdin => line(&mut io::stdin().lock(), "standard input")?,
         None if io::stdin().is_terminal() => {
-            let _quiet = Quiet::begin()?;
+            let _quiet = EchoGuard::begin()?;
             ask("Secret of the cluster (server.secret on its nodes)")?
         }
         None => {
@@ -119,7 +119,7 @@ fn ask(question: &str) -> Outcome<Secret> {
 }
 
 fn typed(of: &str) -> Outcome<Secret> {
-    let _quiet = Quiet::begin()?;
+    let _quiet = EchoGuard::begin()?;
     let first = ask(&format!("Password of the {of}"))?;
     if ask("The same again")? != first {
         return Err(Failure::new("the two passwords differ").hint("run it again"));
@@ -128,11 +128,11 @@ fn typed(of: &str) -> Outcome<Secret> {
 }
 
 /// Switches the terminal's echo off until it is dropped.
-struct Quiet {
+struct EchoGuard {
     before: Termios,
 }
 
-impl Quiet {
+impl EchoGuard {
     fn begin() -> Outcome<Self> {
         let before = termios::tcgetattr(io::stdin()).map_err(io::Error::from)?;
         let mut quiet = before.clone();
@@ -142,7 +142,7 @@ impl Quiet {
     }
 }
 
-impl Drop for Quiet {
+impl Drop for EchoGuard {
     fn drop(&mut self) {
         // Nothing can be done about a terminal that is gone.
         let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.before);

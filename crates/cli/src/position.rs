@@ -1,17 +1,16 @@
-//! Positions of MariaDB servers for people: `0-1-250`, where JSON has a set with a UUID that stands for domain and
-//! `server_id`.
+//! Displays MariaDB GTIDs in their native format, `0-1-250`. Internally and in JSON they are GTID sets whose UUIDs
+//! encode the domain and the `server_id`.
 
 use std::borrow::Cow;
 
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{server_of, without_terms};
 
-/// With this each such UUID begins.
+/// The prefix of every encoded UUID.
 const PREFIX: &str = "6d617269-6164-6200-";
 
-/// The text with the sets of MariaDB servers as those write them. The markers of terms that stand beside them are left
-/// out: the numbers have the term.
-pub(crate) fn in_own_form(text: &str) -> Cow<'_, str> {
+/// Converts the MariaDB GTID sets in `text`. Omits term markers, because the sequence numbers include the term.
+pub(crate) fn with_native_gtids(text: &str) -> Cow<'_, str> {
     if !text.contains(PREFIX) {
         return Cow::Borrowed(text);
     }
@@ -32,7 +31,7 @@ fn is_of_set(c: char) -> bool {
     c.is_ascii_hexdigit() || matches!(c, '-' | ':' | ',')
 }
 
-/// A set may go on in the next line behind a comma.
+/// Returns the length of the leading set, which may continue on the next line after a comma.
 fn end_of_set(text: &str) -> usize {
     let mut before = ' ';
     for (at, c) in text.char_indices() {
@@ -44,7 +43,7 @@ fn end_of_set(text: &str) -> usize {
     text.len()
 }
 
-/// `None` for what is no set of a MariaDB server.
+/// Converts one set, or returns `None` if `run` is not a MariaDB GTID set.
 fn positions(run: &str) -> Option<String> {
     if !run.contains(PREFIX) {
         return None;
@@ -54,7 +53,7 @@ fn positions(run: &str) -> Option<String> {
     let positions = set.intervals().filter_map(|interval| {
         let (domain, server_id) = server_of(&interval.uuid)?;
         let at = |number: u64| format!("{domain}-{server_id}-{number}");
-        // What a server has of another one is told by the last number.
+        // The last sequence number identifies a complete history.
         Some(match interval.first {
             first if first == 1 || first == interval.last => at(interval.last),
             first => format!("{} to {}", at(first), at(interval.last)),
@@ -75,10 +74,13 @@ mod tests {
         assert!(uuid_of(0, 0).to_string().starts_with(PREFIX));
         let all = set_of("0-1-250,0-2-17,3-1-4").expect("positions");
         let text = format!("behind: it has {all}; the leader more");
-        assert_eq!(in_own_form(&text), "behind: it has 0-1-250,0-2-17,3-1-4; the leader more");
-        assert_eq!(in_own_form(&format!("{all:#}")), "0-1-250,\n0-2-17,\n3-1-4");
+        assert_eq!(with_native_gtids(&text), "behind: it has 0-1-250,0-2-17,3-1-4; the leader more");
+        assert_eq!(with_native_gtids(&format!("{all:#}")), "0-1-250,\n0-2-17,\n3-1-4");
         let lacks = all.subtract(&set_of("0-1-240,0-2-16,3-1-4").expect("positions"));
-        assert_eq!(in_own_form(&format!("errant: {lacks}, and")), "errant: 0-1-241 to 0-1-250,0-2-17, and");
+        assert_eq!(
+            with_native_gtids(&format!("errant: {lacks}, and")),
+            "errant: 0-1-241 to 0-1-250,0-2-17, and"
+        );
     }
 
     #[test]
@@ -86,9 +88,9 @@ mod tests {
         let markers = "3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a UUID");
         let number = 5_u64 << 40;
         let set = with_terms(set_of(&format!("0-1-{number}")).expect("a position"), &markers);
-        assert_eq!(in_own_form(&set.to_string()), format!("0-1-{number}"));
+        assert_eq!(with_native_gtids(&set.to_string()), format!("0-1-{number}"));
         for text in ["", "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5", "6d617269-6164-6200-x: no set"] {
-            assert_eq!(in_own_form(text), text);
+            assert_eq!(with_native_gtids(text), text);
         }
     }
 }

@@ -25,7 +25,7 @@ const GUIDES: &[(&str, &str)] = &[
     ("context export", "../operate.md#names-and-other-clusters"),
 ];
 
-/// Second names, each with the command that the page describes. A test compares their arguments.
+/// Aliases and their documented commands. A test compares their arguments.
 const ALIASES: &[(&str, &str)] = &[
     ("cluster switchover", "switchover"),
     ("cluster events", "events"),
@@ -36,7 +36,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("mysql restore", "restore"),
 ];
 
-/// What `--help` repeats, since it shows one command at a time, and the page says once.
+/// Phrases that `--help` repeats for each command, and that the reference states only once.
 const SAID_ONCE: &[&str] = &[
     ": its name, its host, or the endpoint of its agent",
     " Every user of this host can read it in the process list: use one of the next two.",
@@ -79,7 +79,7 @@ pub(crate) fn document(command: &Command) -> String {
 #[derive(Default)]
 struct Page {
     text: String,
-    /// The arguments that are described so far, each with the command where that is.
+    /// The arguments described so far, each with the command that describes it.
     described: Vec<(String, String)>,
 }
 
@@ -95,12 +95,12 @@ impl Page {
         self.paragraph(&format!("{} `xenoncli {name}`", "#".repeat(depth)));
         let guide = lookup(GUIDES, name);
         let link = guide.map(|guide| format!(" [More]({guide}).")).unwrap_or_default();
-        // A mere group of commands is described by them.
+        // A pure command group needs no description.
         if shown(command).next().is_none() || own(command).next().is_some() {
             self.paragraph(&format!("{}{link}", about(command)));
         }
         self.arguments(command, name);
-        // No guide has the formats of JSON.
+        // Keep notes on JSON formats, which the guides omit.
         for note in notes(command).iter().filter(|note| guide.is_none() || note.contains('{')) {
             self.paragraph(note);
         }
@@ -145,7 +145,7 @@ impl Page {
     }
 }
 
-/// All there is to say of a command that needs no section: it is a second name, or takes no arguments.
+/// Returns a one-line entry for an alias or a command without arguments.
 fn summary(root: &Command, command: &Command, name: &str) -> Option<String> {
     if let Some(first) = lookup(ALIASES, name) {
         let taken: Vec<String> = own(command).map(spelled).collect();
@@ -189,7 +189,7 @@ fn own(command: &Command) -> impl Iterator<Item = &Arg> {
     })
 }
 
-/// The text on one line and with its full stop, without what is said once.
+/// Joins the text into one line with a full stop, and removes repeated phrases.
 fn sentence(text: &str) -> String {
     let whole = format!("{}.", text.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.'));
     SAID_ONCE.iter().fold(whole, |text, said| text.replace(said, ""))

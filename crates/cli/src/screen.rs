@@ -11,15 +11,15 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// A key that this is the value of does nothing (`_POSIX_VDISABLE`).
+/// Disables a special key (`_POSIX_VDISABLE`).
 const NO_KEY: u8 = 0;
 const ESCAPE: u8 = 0x1b;
 const END_OF_FILE: u8 = 0x04;
 
-/// Writes what is shown, in so many columns and lines.
+/// Renders the screen for a given width and height.
 pub(crate) type Page = Box<dyn Fn(usize, usize, Paint) -> Vec<String>>;
 
-/// Whether somebody looks at a terminal, and can press a key to end what is shown there.
+/// Returns whether standard input and standard output are both terminals.
 pub(crate) fn is_live() -> bool {
     io::stdout().is_terminal() && io::stdin().is_terminal()
 }
@@ -29,10 +29,10 @@ pub(crate) async fn repeat(interval: Duration, mut next: impl AsyncFnMut() -> Pa
     let mut screen = Screen::begin()?;
     loop {
         let begun = Instant::now();
-        let Some(page) = screen.beside(next()).await? else { return Ok(()) };
+        let Some(page) = screen.wait_or_quit(next()).await? else { return Ok(()) };
         screen.page = Some(page);
         screen.draw()?;
-        let Some(()) = screen.beside(sleep_until(begun + interval)).await? else { return Ok(()) };
+        let Some(()) = screen.wait_or_quit(sleep_until(begun + interval)).await? else { return Ok(()) };
     }
 }
 
@@ -61,7 +61,7 @@ fn is_quit(keys: &[u8]) -> bool {
     let mut keys = keys.iter().copied();
     while let Some(key) = keys.next() {
         match key {
-            // Up to the last byte of its sequence; with Alt that is the next one.
+            // Skip the escape sequence. An Alt combination has only one more byte.
             ESCAPE => {
                 if let Some(b'[' | b'O') = keys.next() {
                     keys.find(|byte| (b'@'..=b'~').contains(byte));
@@ -76,7 +76,7 @@ fn is_quit(keys: &[u8]) -> bool {
 
 impl Screen {
     fn begin() -> Outcome<Self> {
-        // Before the terminal is changed: from then on no signal ends this program without putting it right.
+        // Install the handlers first, so that these signals cannot leave the terminal in raw mode.
         let ended = [
             signal(SignalKind::interrupt())?,
             signal(SignalKind::terminate())?,
@@ -85,12 +85,12 @@ impl Screen {
         let resized = signal(SignalKind::window_change())?;
         let before = termios::tcgetattr(io::stdin()).map_err(io::Error::from)?;
         let mut raw = before.clone();
-        // Ctrl-C stays what it is. Ctrl-Z would leave the shell with a page that is half ours.
+        // Keep Ctrl-C. Disable Ctrl-Z, which would leave the shell on the alternate screen.
         raw.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
         raw.special_codes[SpecialCodeIndex::VSUSP] = NO_KEY;
         termios::tcsetattr(io::stdin(), OptionalActions::Now, &raw).map_err(io::Error::from)?;
         let (sender, quit) = mpsc::channel(1);
-        // A read from a terminal cannot be given up; this thread ends with the program.
+        // A terminal read cannot be cancelled, so this thread may run until the process exits.
         let reader = std::thread::Builder::new().name("keys".to_owned()).spawn(move || {
             let mut keys = [0; 64];
             while let Ok(count @ 1..) = io::stdin().read(&mut keys) {
@@ -100,7 +100,7 @@ impl Screen {
                 }
             }
         });
-        // From here on the terminal is put right again by the drop.
+        // From here on, `Drop` restores the terminal.
         let screen = Self { before, quit, ended, resized, paint: Paint::stdout(), page: None };
         reader.map_err(|error| Failure::new(format!("no thread for the keys: {error}")))?;
         write(b"\x1b[?1049h\x1b[?25l")?;
@@ -109,7 +109,7 @@ impl Screen {
 
     /// Waits for a future, and meanwhile redraws when the terminal's size changes. `None` when the user has ended the
     /// display.
-    async fn beside<T>(&mut self, something: impl Future<Output = T>) -> Outcome<Option<T>> {
+    async fn wait_or_quit<T>(&mut self, something: impl Future<Output = T>) -> Outcome<Option<T>> {
         let mut something = pin!(something);
         loop {
             let [interrupt, terminate, hang_up] = &mut self.ended;
@@ -129,8 +129,7 @@ impl Screen {
         let Some(page) = &self.page else { return Ok(()) };
         let (columns, rows) = size().unwrap_or((80, 24));
         let lines = page(columns, rows, self.paint);
-        // What was there is erased before a line is written: behind a line that fills the last column, the cursor
-        // still stands on its last letter.
+        // Erase before writing: after a full-width line, the cursor is still on the last character.
         let mut text = format!("\x1b[H\x1b[K{}", lines.join("\r\n\x1b[K"));
         if lines.len() < rows {
             text.push_str("\r\n\x1b[J");
@@ -159,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn q_counts_behind_other_keys_and_not_as_a_part_of_one() {
+    fn q_quits_except_in_escape_sequences() {
         for keys in [&b"q"[..], b"xQ", b"\x04", b"\x1b[A\x1bOQxq", b"\x1b[1;5Aq"] {
             assert!(is_quit(keys), "{keys:?}");
         }

@@ -2,11 +2,11 @@
 
 mod agents;
 mod open;
-mod typed;
+mod resolve;
 
 pub(crate) use agents::Named;
 pub(crate) use open::configuration;
-pub(crate) use typed::endpoints;
+pub(crate) use resolve::endpoints;
 
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
@@ -22,16 +22,15 @@ use xenon_election::NodeId;
 
 /// A node that does not answer a read-only request within this counts as down.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
-/// For this host's agent, which names the other members, and then for the others.
+/// Total time for the local agent's status and then the other members' statuses.
 const ANSWERS_TIMEOUT: Duration = Duration::from_millis(950);
 /// However long this host's agent took, the others get at least this.
 const ANSWER_TIMEOUT_MIN: Duration = Duration::from_millis(50);
-/// A node answers a request that changes something within this.
-pub(crate) const DO: Duration = Duration::from_secs(5);
-/// Between two attempts at a request that is refused for the moment only.
-const PAUSE: Duration = Duration::from_millis(100);
-/// At most this much of the list of members is read, bytes.
-const NOTED_MAX: u64 = 1 << 20;
+/// Timeout of requests that change state or read stored data.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay before retrying a temporarily refused request.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const MEMBERS_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// One command's access to the agents.
 #[derive(Debug, Clone)]
@@ -39,18 +38,18 @@ pub(crate) struct Session {
     client: Client,
     /// The agent that is asked first: this host's, the one that `--on` names, or any of a context.
     local: String,
-    /// Somebody has named it.
+    /// Whether `--on` selected the agent.
     is_named: bool,
     source: Source,
     who: String,
 }
 
-/// What has led to the agents.
+/// The origin of the session's endpoints and credentials.
 #[derive(Debug, Clone)]
 enum Source {
     /// This host's configuration, and the file in which its agent keeps the list of members.
     Host { config: PathBuf, members: PathBuf },
-    /// A context, and the nodes that stand in it.
+    /// A context and its saved endpoints.
     Context { name: String, nodes: Vec<String> },
 }
 
@@ -68,7 +67,7 @@ impl Answer {
 }
 
 impl Session {
-    /// The endpoint of this host's agent; of a context, of one that answers.
+    /// Returns the endpoint of the agent that is asked first.
     pub(crate) fn local(&self) -> &str {
         &self.local
     }
@@ -116,29 +115,28 @@ impl Session {
         }
     }
 
-    /// Sends a request that changes something. When the node names another one to ask, that one is asked; when it
-    /// refuses for the moment only, the request is repeated until `until`. Returns the node that did it, and its
-    /// message.
-    pub(crate) async fn tell(
+    /// Sends a change request, follows redirects, and retries temporary refusals until `until`. Returns the node that
+    /// made the change, and its message.
+    pub(crate) async fn execute(
         &self,
         node: &str,
         request: Request,
         until: Instant,
     ) -> Outcome<(String, String)> {
         let mut node = node.to_owned();
-        // The leader may change meanwhile, but not more often than this.
+        // Limit the redirects, because the leader may keep changing.
         let mut hops = 3;
         while hops > 0 {
-            match self.call(&node, request.clone(), DO).await {
+            match self.call(&node, request.clone(), REQUEST_TIMEOUT).await {
                 Ok(Reply::Ok(Response::Done { message })) => return Ok((node, message)),
-                Ok(Reply::Ok(_)) => return Err(strange(&node)),
+                Ok(Reply::Ok(_)) => return Err(unexpected_response(&node)),
                 Ok(Reply::Refused(refusal)) => match &refusal.ask {
                     Some(other) if other.as_str() != node => {
                         hops -= 1;
                         other.as_str().clone_into(&mut node);
                     }
                     _ if refusal.is_for_the_moment() && Instant::now() < until => {
-                        tokio::time::sleep(PAUSE).await;
+                        tokio::time::sleep(RETRY_INTERVAL).await;
                     }
                     _ => return Err(Failure::refused(&node, &refusal)),
                 },
@@ -150,8 +148,8 @@ impl Session {
     }
 
     /// Sends a request that changes something to this host's agent, and prints its message.
-    pub(crate) async fn tell_local(&self, request: Request, output: Output) -> Outcome {
-        let (by, message) = self.tell(&self.local, request, Instant::now()).await?;
+    pub(crate) async fn execute_local(&self, request: Request, output: Output) -> Outcome {
+        let (by, message) = self.execute(&self.local, request, Instant::now()).await?;
         output::done(output, &by, &message)
     }
 
@@ -163,21 +161,21 @@ impl Session {
     async fn status_within(&self, node: &str, deadline: Duration) -> Outcome<Box<NodeStatus>> {
         match self.ask(node, Request::Status, deadline).await? {
             Response::Status(status) => Ok(status),
-            _ => Err(strange(node)),
+            _ => Err(unexpected_response(node)),
         }
     }
 
-    /// The status of the agent that a command about the whole cluster goes through: this host's, or, while that does
-    /// not run, another member's that answers, which is said on standard error.
+    /// Returns the local agent's status. If that agent is down, falls back to another member and reports this on
+    /// standard error.
     ///
     /// # Errors
-    /// Nobody answers; the failure is that of this host's agent.
+    /// The local agent's error, if no member answers.
     pub(crate) async fn entry(&self) -> Outcome<Box<NodeStatus>> {
         let failure = match self.status(&self.local).await {
             Ok(status) => return Ok(status),
             Err(failure) => failure,
         };
-        let others = self.ask_each(&self.noted_members(), ANSWER_TIMEOUT).await;
+        let others = self.ask_each(&self.stored_members(), ANSWER_TIMEOUT).await;
         let mut there: Vec<_> = others.into_iter().filter_map(|answer| answer.status.ok()).collect();
         // A node that knows a leader is preferred: it sees more of the cluster.
         there.sort_by_key(|status| status.leader.is_none());
@@ -190,14 +188,13 @@ impl Session {
         }
     }
 
-    /// The other members as this host's agent has stored them last, none when the file cannot be read; or those of the
-    /// context.
-    pub(crate) fn noted_members(&self) -> Vec<String> {
+    /// Returns the other members from the context or the agent's members file. An unreadable file yields none.
+    pub(crate) fn stored_members(&self) -> Vec<String> {
         let endpoints = match &self.source {
             Source::Host { members, .. } => {
                 let mut text = String::new();
                 let read = std::fs::File::open(members)
-                    .and_then(|file| file.take(NOTED_MAX).read_to_string(&mut text).map(|_| ()));
+                    .and_then(|file| file.take(MEMBERS_FILE_BYTES_MAX).read_to_string(&mut text).map(|_| ()));
                 if read.is_err() {
                     return Vec::new();
                 }
@@ -223,9 +220,9 @@ impl Session {
         answers.into_iter().map(|(_, answer)| answer).collect()
     }
 
-    /// The endpoints in these nodes' own configurations, by which alone they can be members: an operator may have
-    /// typed another spelling, or an address. Nodes that do not answer keep the name that was given.
-    pub(crate) async fn own_names(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
+    /// Resolves each node to the endpoint in its own configuration, which is its only valid member ID. The operator may
+    /// have typed an alias or an IP address. Unreachable nodes keep the given name.
+    pub(crate) async fn canonical_endpoints(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
         let mut asked = JoinSet::new();
         for (place, node) in nodes.into_iter().enumerate() {
             let session = self.clone();
@@ -260,7 +257,7 @@ impl Session {
         let status = self.status(&self.local).await;
         let members: Vec<String> = match &status {
             Ok(status) => status.members.iter().map(|member| member.id.to_string()).collect(),
-            Err(_) => self.noted_members(),
+            Err(_) => self.stored_members(),
         };
         let status_is_known = status.is_ok();
         let own = Answer { id: self.local.clone(), status };
@@ -279,7 +276,7 @@ impl Session {
 }
 
 /// The failure for an answer that does not fit the request.
-pub(crate) fn strange(node: &str) -> Failure {
+pub(crate) fn unexpected_response(node: &str) -> Failure {
     Failure::new(format!("unexpected answer from {node}"))
         .hint("install the same version of xenon and xenoncli on all hosts")
 }

@@ -1,11 +1,11 @@
-//! Times as people write them: `04:00`, `tomorrow 04:00`, `+10m`, RFC 3339.
+//! Parses future times: `04:00`, `tomorrow 04:00`, `+10m` and RFC 3339.
 
 use jiff::civil::Time;
 use jiff::{SignedDuration, Timestamp, Zoned};
 use std::fmt;
 
 /// Agents accept no later time.
-const LONGEST: SignedDuration = SignedDuration::from_hours(30 * 24);
+const DELAY_MAX: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// A moment in the future.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ fn parse_at(text: &str, now: &Zoned) -> Result<When, String> {
     if left < SignedDuration::ZERO {
         return Err(format!("{} has passed", When { at: when }));
     }
-    if left > LONGEST {
+    if left > DELAY_MAX {
         return Err("that is more than 30 days away; schedule it later".to_owned());
     }
     Ok(When { at: when })
@@ -60,7 +60,7 @@ fn moment(text: &str, now: &Zoned) -> Result<Zoned, String> {
     let clock = clock_time(clock).ok_or_else(not_understood)?;
     let date = match day.map(str::to_ascii_lowercase).as_deref() {
         None => {
-            // The next time that the clock shows this.
+            // Choose the next occurrence of this time of day.
             let today = at(now, now.date(), clock)?;
             if today >= *now { now.date() } else { tomorrow(now)? }
         }
@@ -79,7 +79,7 @@ fn at(now: &Zoned, date: jiff::civil::Date, clock: Time) -> Result<Zoned, String
     let zone = now.time_zone().clone();
     let ambiguous = zone.to_ambiguous_zoned(date.to_datetime(clock));
     if ambiguous.is_ambiguous() {
-        // When clocks are changed an hour is missing, or comes twice.
+        // A daylight saving change skips or repeats an hour.
         return Err("the clocks are changed then: give the offset from UTC, as in 2026-10-25T02:30:00+01:00"
             .to_owned());
     }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_write() {
+    fn parses_supported_formats() {
         let now = now();
         for (text, seconds) in [
             ("+10m", 600),
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused() {
+    fn rejects_invalid_times() {
         for text in [
             "",
             "+",

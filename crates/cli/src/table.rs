@@ -8,7 +8,6 @@ use std::fmt;
 const LINE: LineStyle = LineStyle::new('+', '-', '+', '+');
 /// Between the cells of a row.
 const BARS: ContentLineStyle = ContentLineStyle::new('|', '|', '|');
-/// Both together.
 const STYLE: TableStyle = TableStyle::new()
     .top_border(LINE)
     .header_lines(BARS)
@@ -56,7 +55,7 @@ fn evened<'a>(name: &str, cells: impl Iterator<Item = &'a String>) -> String {
 }
 
 /// Breaks a text between words into lines of at most `width` columns.
-pub(crate) fn in_lines(text: &str, width: usize) -> String {
+pub(crate) fn wrap_text(text: &str, width: usize) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {

@@ -1,8 +1,8 @@
-//! The five tables about all nodes, and the same as JSON.
+//! Tables and JSON of `cluster status`, `gtid`, `mysql`, `raft` and `xenon`.
 
 use crate::session::Answer;
-use crate::table::{Table, in_lines};
-use crate::{warnings, words};
+use crate::table::{Table, wrap_text};
+use crate::{status_text, warnings};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ pub(crate) struct View {
     keys: &'static [&'static str],
     /// The cells after the first, which is the node's name.
     cells: fn(&NodeStatus) -> Vec<String>,
-    /// Cells that the Go tool's table has in another form, by their place.
+    /// Cells that differ between the Go tool's table and its JSON, by column index.
     in_table: &'static [(usize, Cell)],
 }
 
@@ -43,13 +43,13 @@ pub(crate) const STATUS: View = View {
     ],
     cells: |status| {
         vec![
-            words::raft(status),
-            words::mysqld(status).to_owned(),
-            words::monitor(status).to_owned(),
-            words::backup(status),
-            words::mysql(status),
-            words::running(status),
-            words::leader(status),
+            status_text::raft(status),
+            status_text::mysqld(status).to_owned(),
+            status_text::monitor(status).to_owned(),
+            status_text::backup(status),
+            status_text::mysql(status),
+            status_text::running(status),
+            status_text::leader(status),
         ]
     },
     in_table: &[],
@@ -64,7 +64,7 @@ pub(crate) const GTID: View = View {
         let replication = status.mysql.replication.as_ref();
         vec![
             status.state.clone(),
-            words::alive(&status.mysql).to_owned(),
+            status_text::alive(&status.mysql).to_owned(),
             // One source a line, as servers print it.
             format!("{:#}", status.mysql.executed),
             replication.map(|replication| format!("{:#}", replication.retrieved)).unwrap_or_default(),
@@ -100,12 +100,12 @@ pub(crate) const MYSQL: View = View {
         let mysql = &status.mysql;
         vec![
             status.state.clone(),
-            words::alive(mysql).to_owned(),
-            words::option(mysql).to_owned(),
-            words::position(mysql),
-            words::running(status),
-            words::seconds_behind(mysql),
-            words::last_error(mysql),
+            status_text::alive(mysql).to_owned(),
+            status_text::option(mysql).to_owned(),
+            status_text::position(mysql),
+            status_text::running(status),
+            status_text::seconds_behind(mysql),
+            status_text::last_error(mysql),
         ]
     },
     in_table: &[],
@@ -143,7 +143,7 @@ pub(crate) const RAFT: View = View {
     cells: |status| {
         let counters = &status.counters;
         vec![
-            words::raft(status),
+            status_text::raft(status),
             counters.idle_count.to_string(),
             counters.leader_promotes.to_string(),
             counters.leader_degrades.to_string(),
@@ -151,11 +151,11 @@ pub(crate) const RAFT: View = View {
             counters.leader_gets_votes.to_string(),
             counters.candidate_promotes.to_string(),
             counters.candidate_degrades.to_string(),
-            format!("{}@{}", status.state, words::option(&status.mysql)),
+            format!("{}@{}", status.state, status_text::option(&status.mysql)),
             status.state_uptime_s.to_string(),
         ]
     },
-    in_table: &[(1, |status| status.state.clone()), (9, |status| words::promoting(status).to_owned())],
+    in_table: &[(1, |status| status.state.clone()), (9, |status| status_text::promoting(status).to_owned())],
 };
 
 /// `cluster xenon`
@@ -180,34 +180,34 @@ impl View {
         std::iter::once(answer.id.clone()).chain(cells).collect()
     }
 
-    /// For people.
     pub(crate) fn table(&self, answers: &[Answer]) -> Table {
         let row = |answer: &Answer| {
-            let mut cells = self.row(answer, words::UNKNOWN);
+            let mut cells = self.row(answer, status_text::UNKNOWN);
             for (place, cell) in self.in_table {
                 if let (Some(old), Some(status)) = (cells.get_mut(*place), answer.status()) {
                     *old = cell(status);
                 }
             }
-            cells.iter().map(|cell| broken(cell)).collect()
+            cells.iter().map(|cell| wrap_cell(cell)).collect()
         };
         Table::new(self.columns, answers.iter().map(row).collect())
     }
 
-    /// For programs: `exactly` as the Go tool, every value as the table's text, and none of a node that does not
-    /// answer; else with each node's whole status (`detail`) or why there is none (`error`), and what is known of its
-    /// server then (`server`).
-    pub(crate) fn json(&self, answers: &[Answer], exactly: bool) -> Object {
+    /// Builds the JSON form. With `go_compatible`, it matches the Go tool: all values are strings, empty for unreachable
+    /// nodes. Otherwise each row adds the full status (`detail`), the `error`, and the state of a server whose agent is
+    /// down (`server`).
+    pub(crate) fn json(&self, answers: &[Answer], go_compatible: bool) -> Object {
         let rows = answers.iter().map(|answer| {
-            let silent = if exactly { "" } else { words::UNKNOWN };
-            let texts =
-                self.row(answer, silent).into_iter().map(|text| match exactly && self.name == GTID.name {
+            let silent = if go_compatible { "" } else { status_text::UNKNOWN };
+            let texts = self.row(answer, silent).into_iter().map(|text| {
+                match go_compatible && self.name == GTID.name {
                     // The Go tool has a set on one line, for `GTID_SUBSET` and the like.
                     true => Value::from(text.replace('\n', "")),
                     false => Value::from(text),
-                });
+                }
+            });
             let mut row: Vec<(&str, Value)> = self.keys.iter().copied().zip(texts).collect();
-            if !exactly {
+            if !go_compatible {
                 let error = answer.status.as_ref().err().map(|failure| failure.what().to_owned());
                 row.push(("detail", json!(answer.status())));
                 row.push(("error", json!(error)));
@@ -225,9 +225,9 @@ impl View {
 }
 
 /// Breaks long lines: an error of a server or a job would make the whole table as wide.
-fn broken(cell: &str) -> String {
+fn wrap_cell(cell: &str) -> String {
     let lines = cell.lines().map(|line| match line.chars().count() > CELL_MAX {
-        true => in_lines(line, CELL_MAX),
+        true => wrap_text(line, CELL_MAX),
         false => line.to_owned(),
     });
     lines.collect::<Vec<_>>().join("\n")

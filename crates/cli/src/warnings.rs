@@ -2,7 +2,7 @@
 
 use crate::failure::Failure;
 use crate::session::Answer;
-use crate::words;
+use crate::status_text;
 use xenon_diagnosis::{Cluster, Node, Silence, Symptom, symptoms};
 
 /// Returns the cluster as this host's node `local` sees it.
@@ -29,7 +29,7 @@ pub(crate) fn lines(local: &str, answers: &[Answer]) -> Vec<String> {
     let cluster = cluster(local, answers);
     let mut lines: Vec<String> = no_primary(local, answers).into_iter().collect();
     for answer in answers {
-        let mut tell = |text: String| {
+        let mut add_line = |text: String| {
             let line = format!("{}: {text}", answer.id);
             if !lines.contains(&line) {
                 lines.push(line);
@@ -38,14 +38,18 @@ pub(crate) fn lines(local: &str, answers: &[Answer]) -> Vec<String> {
         match &answer.status {
             Ok(status) => {
                 if cluster.is_foreign(status) {
-                    tell("belongs to another cluster".to_owned());
+                    add_line("belongs to another cluster".to_owned());
                 }
-                symptoms(status).iter().filter_map(line).for_each(&mut tell);
+                symptoms(status).iter().filter_map(line).for_each(&mut add_line);
             }
             Err(failure) => match cluster.agent_down(&answer.id) {
-                _ if let Some(it) = cluster.maintenance(&answer.id) => tell(words::maintenance(it, 0)),
-                Some(down) => tell(format!("{}; restart that agent: systemctl restart xenon", down.words())),
-                None if answer.id != local => tell(silence(answer, failure).to_owned()),
+                _ if let Some(it) = cluster.maintenance(&answer.id) => {
+                    add_line(status_text::maintenance(it, 0))
+                }
+                Some(down) => {
+                    add_line(format!("{}; restart that agent: systemctl restart xenon", down.words()))
+                }
+                None if answer.id != local => add_line(silence(answer, failure).to_owned()),
                 None => {}
             },
         }
@@ -53,13 +57,13 @@ pub(crate) fn lines(local: &str, answers: &[Answer]) -> Vec<String> {
     lines
 }
 
-/// Why a node does not answer, without its name, with which the channel's errors begin.
+/// Returns a node's error without the leading endpoint.
 pub(crate) fn silence<'a>(answer: &Answer, failure: &'a Failure) -> &'a str {
     let what = failure.what();
     what.strip_prefix(answer.id.as_str()).unwrap_or(what).trim_start()
 }
 
-/// The line below the tables of `cluster …`; `None` for what they do not tell.
+/// Formats a symptom, or returns `None` if it has no details to show.
 fn line(symptom: &Symptom) -> Option<String> {
     match symptom {
         Symptom::Down("") | Symptom::NoAnswer("") => None,

@@ -1,4 +1,4 @@
-//! Addresses of nodes: each has its own, on the loopback network or on a host, and all use the same ports.
+//! Allocates an IP address to each node, on loopback or in a network namespace. All nodes use the same ports.
 
 use anyhow::{Result, bail};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
@@ -6,9 +6,9 @@ use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
 /// Pairs of ports that are tried in turn, the usual ones first.
 const PORTS: [(u16, u16); 4] = [(8801, 3306), (18801, 13306), (28801, 23306), (38801, 33306)];
 /// Number of blocks of addresses that are tried.
-const TRIES: usize = 40;
-/// Addresses reserved for a cluster, with room for nodes that are added later.
-const BLOCK: u8 = 16;
+const ATTEMPTS_MAX: usize = 40;
+/// Number of addresses reserved per cluster, including spares for added nodes.
+const BLOCK_SIZE: u8 = 16;
 
 /// The addresses of one cluster.
 #[derive(Debug)]
@@ -19,22 +19,21 @@ pub(crate) struct Block {
     pub(crate) agent_port: u16,
     /// Port of the servers.
     pub(crate) mysql_port: u16,
-    /// Keeps other clusters away while the nodes' own ports are closed. `None` on hosts of their own, where no other
-    /// program listens.
+    /// Reserves the block while the nodes' ports are closed. `None` in network namespaces, which are not shared.
     reserved: Option<TcpListener>,
 }
 
 impl Block {
-    /// A block of which all of the first `nodes` addresses have both ports free.
+    /// Picks a block whose first `nodes` addresses have free ports.
     pub(crate) fn choose(nodes: usize) -> Result<Self> {
-        if nodes == 0 || nodes >= usize::from(BLOCK) {
-            bail!("a local cluster has 1 to {} nodes, not {nodes}", BLOCK - 1);
+        if nodes == 0 || nodes >= usize::from(BLOCK_SIZE) {
+            bail!("a local cluster has 1 to {} nodes, not {nodes}", BLOCK_SIZE - 1);
         }
         for ports in PORTS {
-            for _ in 0..TRIES / PORTS.len() {
+            for _ in 0..ATTEMPTS_MAX / PORTS.len() {
                 // Never 127.0.0.*, where other programs of this machine listen.
                 let third: u8 = rand::random_range(1..=254);
-                let last: u8 = rand::random_range(0..15) * BLOCK;
+                let last: u8 = rand::random_range(0..15) * BLOCK_SIZE;
                 let base = Ipv4Addr::new(127, 0, third, last);
                 let Ok(reserved) = TcpListener::bind((base, ports.0)) else { continue };
                 let block = Self { base, agent_port: ports.0, mysql_port: ports.1, reserved: Some(reserved) };
@@ -44,7 +43,7 @@ impl Block {
             }
         }
         bail!(
-            "no free addresses were found: in {TRIES} places of 127.0.0.0/8, one of the ports {} was taken at each; \
+            "no free addresses were found: in {ATTEMPTS_MAX} places of 127.0.0.0/8, one of the ports {} was taken at each; \
              something listens on these ports on all addresses (see with: ss -ltn)",
             PORTS.map(|(agent, mysql)| format!("{agent}, {mysql}")).join(", ")
         )

@@ -10,14 +10,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// Most examples of one kind that are shown.
-pub(crate) const SHOWN: usize = 8;
-/// Reading the whole table takes at most this.
-const READ: Duration = Duration::from_secs(60);
-/// Between two attempts at a server that is down.
-const AGAIN: Duration = Duration::from_millis(200);
+/// Maximum number of examples per kind of violation.
+pub(crate) const EXAMPLES_MAX: usize = 8;
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What to compare.
+/// The inputs of a consistency check.
 #[derive(Debug, Default)]
 pub struct Check<'a> {
     /// The inserts of the clients, with their answers.
@@ -28,11 +26,11 @@ pub struct Check<'a> {
     pub delays: Vec<Delay>,
     /// Nodes, counted from 0, whose data is not compared: they are down, or known to be INVALID.
     pub without: Vec<usize>,
-    /// Every node must have the primary's transactions within this.
+    /// Time for every node to apply the primary's transactions.
     pub bound: Duration,
 }
 
-/// A broken promise, as a sentence.
+/// The description of a violated guarantee.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation(pub String);
 
@@ -72,17 +70,17 @@ type Rows = BTreeMap<(u32, u64), u32>;
 
 /// The data of one server.
 #[derive(Debug, Default)]
-struct Held {
-    /// How often each client's row is there.
+struct ServerData {
+    /// Number of copies of each row, by client and sequence number.
     rows: Rows,
     /// The other tables: definition and checksum.
     others: BTreeMap<String, String>,
 }
 
-/// Compares the clients' inserts with the data of all servers, and the servers with each other.
+/// Compares the clients' inserts with all servers' data, and the servers with each other.
 ///
 /// # Errors
-/// All violations, with examples, and the whole picture of the cluster; or that a server cannot be asked.
+/// A query fails, or there are violations. The error lists them with examples, statuses and logs.
 pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
     let bound = what.bound;
     let primary = cluster.wait_for_leader(bound).await?.value;
@@ -136,8 +134,8 @@ pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
     })
 }
 
-/// A server that ends itself and is started again meanwhile, as mysqld does after a full disk, is asked again when it
-/// is back; one that stays away fails by `until`.
+/// Connects to a server and waits for it to catch up. Retries until `until`, because mysqld may abort and restart, for
+/// example after a full disk.
 async fn caught_up(
     cluster: &LocalCluster,
     index: usize,
@@ -146,7 +144,7 @@ async fn caught_up(
 ) -> Result<Sql> {
     loop {
         match wait_for(cluster, index, executed, until).await {
-            Err(_) if Instant::now() + AGAIN < until => tokio::time::sleep(AGAIN).await,
+            Err(_) if Instant::now() + RETRY_INTERVAL < until => tokio::time::sleep(RETRY_INTERVAL).await,
             outcome => return outcome,
         }
     }
@@ -159,7 +157,7 @@ async fn wait_for(
     until: Instant,
 ) -> Result<Sql> {
     let mut sql = cluster.admin(index).await?;
-    // The primary has what it has written.
+    // The primary does not need to catch up.
     let Some(executed) = executed else { return Ok(sql) };
     let family = cluster.base().family;
     let left = until.saturating_duration_since(Instant::now());
@@ -173,13 +171,21 @@ async fn wait_for(
 }
 
 /// The data of a server, once it has executed the primary's transactions.
-async fn table(cluster: &LocalCluster, index: usize, executed: Option<&str>, until: Instant) -> Result<Held> {
+async fn table(
+    cluster: &LocalCluster,
+    index: usize,
+    executed: Option<&str>,
+    until: Instant,
+) -> Result<ServerData> {
     let mut sql = caught_up(cluster, index, executed, until).await?;
     let rows: Vec<(u32, u64, u32)> = sql
-        .rows("SELECT client, seq, CAST(COUNT(*) AS UNSIGNED) FROM app.history GROUP BY client, seq", READ)
+        .rows(
+            "SELECT client, seq, CAST(COUNT(*) AS UNSIGNED) FROM app.history GROUP BY client, seq",
+            READ_TIMEOUT,
+        )
         .await?;
     let rows = rows.into_iter().map(|(client, seq, count)| ((client, seq), count)).collect();
-    Ok(Held { rows, others: other_tables(&mut sql).await? })
+    Ok(ServerData { rows, others: other_tables(&mut sql).await? })
 }
 
 /// Tables of the application that no [`History`] covers, with definition and checksum.
@@ -187,13 +193,15 @@ async fn other_tables(sql: &mut Sql) -> Result<BTreeMap<String, String>> {
     let names: Vec<String> = sql
         .rows(
             "SELECT table_name FROM information_schema.tables WHERE table_schema = 'app' AND table_name <> 'history'",
-            READ,
+            READ_TIMEOUT,
         )
         .await?;
     let mut others = BTreeMap::new();
     for name in names {
-        let (_, shape): (String, String) = sql.row(&format!("SHOW CREATE TABLE app.{name}"), READ).await?;
-        let (_, sum): (String, Option<u64>) = sql.row(&format!("CHECKSUM TABLE app.{name}"), READ).await?;
+        let (_, shape): (String, String) =
+            sql.row(&format!("SHOW CREATE TABLE app.{name}"), READ_TIMEOUT).await?;
+        let (_, sum): (String, Option<u64>) =
+            sql.row(&format!("CHECKSUM TABLE app.{name}"), READ_TIMEOUT).await?;
         others.insert(name, format!("checksum {}, {shape}", sum.unwrap_or_default()));
     }
     Ok(others)
@@ -263,12 +271,12 @@ fn compare(
 
 fn found(what: &str, place: &str, mut examples: Vec<String>) -> Option<Violation> {
     let count = examples.len();
-    examples.truncate(SHOWN);
-    let more = if count > SHOWN { " …" } else { "" };
+    examples.truncate(EXAMPLES_MAX);
+    let more = if count > EXAMPLES_MAX { " …" } else { "" };
     (count > 0).then(|| Violation(format!("{count} {what} {place}: {}{more}", examples.join(", "))))
 }
 
-/// Every change of primary is a term of its own.
+/// Reports more primaries than terms: each change of primary needs a new term.
 fn too_many_turns(histories: &[&History], terms: u64) -> Option<Violation> {
     let turns = turns(histories);
     (turns > terms).then(|| {

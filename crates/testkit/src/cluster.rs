@@ -3,11 +3,11 @@
 use crate::address::Block;
 use crate::caller::Caller;
 use crate::data::{LOOPBACK, Template};
+use crate::directory::{check_space, chown_node, clear, make_private, take_lock};
 use crate::disk::{self, Disk, Volume};
 use crate::files::{self, Accounts, Settings, random_text};
-use crate::folder::{check_space, clear, give_away, make_private, take_lock};
 use crate::guard::Guard;
-use crate::network::{EVERYBODY, Network};
+use crate::network::{CLIENT_SUBNET, Network};
 use crate::node::{Account, Node};
 use crate::orphans::Reaper;
 use crate::process::{Process, Signal};
@@ -25,53 +25,49 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeStatus, Request};
 
-/// The system's limit for a socket's path, bytes, its end mark included.
-const LONGEST_SOCKET: usize = 108;
-/// A killed agent is gone within this.
-const KILLED: Duration = Duration::from_secs(10);
-/// Between two checks whether an agent has ended.
+/// Maximum length of a Unix socket path in bytes, including the NUL.
+const SOCKET_PATH_MAX: usize = 108;
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
-/// A request that forms a cluster, or changes its members, is answered within this.
-const CHANGE: Duration = Duration::from_secs(30);
+const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What to make.
+/// Options for creating a local cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// How many nodes.
     pub nodes: usize,
-    /// Where; `None` for a new folder among the temporary files.
+    /// The cluster's directory, or `None` for a new temporary one.
     pub dir: Option<PathBuf>,
-    /// Leave the data behind.
+    /// Whether to keep the data after shutdown.
     pub keep: bool,
-    /// The server.
+    /// The server installation.
     pub base: Base,
-    /// The agent.
+    /// The Xenon executables.
     pub bins: Bins,
     /// More lines for the servers' option files.
     pub server_lines: Vec<String>,
     /// More keys for the agents' configurations: section, key, value.
     pub agent_keys: Vec<(String, String, serde_json::Value)>,
-    /// The agents lead clients: [`Node::clients`], [`Node::readers`].
+    /// Enables the agents' client ports: [`Node::clients`] and [`Node::readers`].
     pub leads_clients: bool,
-    /// A short name for the cluster; with it the nodes have theirs, [`Node::name`].
+    /// The cluster's short name. If set, each agent is also configured with its [`Node::name`].
     pub cluster_name: Option<String>,
     /// Variables of the agents' environment.
     pub environment: Vec<(String, String)>,
-    /// Hosts of their own, instead of loopback addresses. Whoever asks the cluster runs on the clients' host of it:
-    /// [`Network::run_client`].
+    /// Network namespaces to use instead of loopback addresses. Clients must run inside [`Network::run_client`].
     pub network: Option<Arc<Network>>,
-    /// What lies on a disk of its own, on every node.
+    /// The volumes that get a separate file system on every node.
     pub disks: Vec<Volume>,
-    /// The caller writes the agents' configurations again, as those of the Go tool are: without a secret, so that
-    /// the agents derive theirs from the replication account.
+    /// Derives the secret from the replication account. The caller must rewrite the agents' configurations without a
+    /// secret, like those of the Go tool.
     pub without_secret: bool,
-    /// Agents and servers run as this user, who owns the nodes' folders; only root can wish that. Disks are mounted
-    /// in folders of root, as usual, and server and programs must be where that user may read them.
+    /// The user that runs agents and servers and owns the node directories. Requires root, who still owns the mount
+    /// points. The user must be able to read the server installation and the executables.
     pub user: Option<u32>,
 }
 
 impl Options {
-    /// A cluster among the temporary files that is removed afterwards.
+    /// Returns the options for a temporary cluster.
     pub fn new(nodes: usize, base: Base, bins: Bins) -> Self {
         Self {
             nodes,
@@ -92,7 +88,7 @@ impl Options {
     }
 }
 
-/// A cluster that this process made; its end is the end of all its processes.
+/// A cluster owned by this process. Dropping it stops all its processes.
 #[derive(Debug)]
 pub struct LocalCluster {
     folder: PathBuf,
@@ -113,11 +109,11 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Makes folders, data and files; starts nothing yet. Blocking: up to some seconds when a server version is used
-    /// for the first time.
+    /// Creates the directories, data and configuration, but starts no node. Blocks for several seconds on the first use
+    /// of a server version.
     ///
     /// # Errors
-    /// An existing cluster, no space or no free ports; with what to do about it.
+    /// A cluster already exists, or disk space or free ports are lacking.
     pub fn create(options: Options) -> Result<Self> {
         if !options.disks.is_empty() {
             disk::sweep();
@@ -134,7 +130,7 @@ impl LocalCluster {
         clear(&folder, temporary)?;
         check_space(&folder)?;
         let (block, clients) = match options.network {
-            Some(_) => (Block::on_hosts(), EVERYBODY),
+            Some(_) => (Block::on_hosts(), CLIENT_SUBNET),
             None => (Block::choose(options.nodes)?, LOOPBACK),
         };
         let nodes = (0..options.nodes)
@@ -198,13 +194,13 @@ impl LocalCluster {
         make_private(&node.meta())?;
         self.fill(node)?;
         files::write(node, &self.accounts(), &self.base, &self.settings)?;
-        self.settings.user.map_or(Ok(()), |user| give_away(node, user))
+        self.settings.user.map_or(Ok(()), |user| chown_node(node, user))
     }
 
-    /// Gives a node data with the accounts and no transaction.
+    /// Creates a node's data directory, with the accounts and no transactions.
     ///
     /// # Errors
-    /// It has a data folder, or none can be written.
+    /// The directory already exists or cannot be written.
     pub fn fill(&self, node: &Node) -> Result<()> {
         if let Some(binlog) = node.binlog() {
             make_private(&binlog)?;
@@ -240,7 +236,7 @@ impl LocalCluster {
         state.write(&self.folder)
     }
 
-    /// The cluster's folder.
+    /// The cluster's directory.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
@@ -250,7 +246,7 @@ impl LocalCluster {
         &self.base
     }
 
-    /// Our programs.
+    /// The Xenon executables.
     pub fn bins(&self) -> &Bins {
         &self.bins
     }
@@ -260,15 +256,15 @@ impl LocalCluster {
         lock(&self.state).nodes.clone()
     }
 
-    /// One node, counted from 0.
+    /// Returns the node at a zero-based index.
     ///
     /// # Errors
-    /// There are fewer.
+    /// The index is out of range.
     pub fn node(&self, index: usize) -> Result<Node> {
         lock(&self.state).nodes.get(index).cloned().ok_or_else(|| anyhow!("there is no node {}", index + 1))
     }
 
-    /// The hosts, when the nodes have some of their own.
+    /// The virtual network, if the nodes run in network namespaces.
     pub fn network(&self) -> Option<&Network> {
         self.network.as_deref()
     }
@@ -278,7 +274,7 @@ impl LocalCluster {
         lock(&self.state).accounts.clone()
     }
 
-    /// Asks agents.
+    /// Returns a client for the agents.
     pub fn caller(&self) -> Caller {
         self.caller.clone()
     }
@@ -320,18 +316,18 @@ impl LocalCluster {
         (0..self.nodes().len()).try_for_each(|index| self.start_agent(index))
     }
 
-    /// Starts one agent. That it serves is seen by asking it.
+    /// Starts an agent without waiting for it to answer.
     ///
     /// # Errors
-    /// It runs already, or its program does not run.
+    /// The agent is already running or cannot be spawned.
     pub fn start_agent(&self, index: usize) -> Result<()> {
         self.start_agent_of(&self.bins.xenon, index)
     }
 
-    /// The same with an agent of another version.
+    /// Starts an agent from another executable, such as an older release.
     ///
     /// # Errors
-    /// As [`LocalCluster::start_agent`].
+    /// See [`LocalCluster::start_agent`].
     pub fn start_agent_of(&self, program: &Path, index: usize) -> Result<()> {
         let node = self.node(index)?;
         self.reap(index);
@@ -376,9 +372,9 @@ impl LocalCluster {
         self.reap(index)
     }
 
-    /// Waits until the last thread of an agent has ended, and takes note of it. A process counts as dead a moment
-    /// before, when another thread may still hold the lock on the agent's record: on a slow disk for seconds.
-    pub(crate) fn note_end(&self, index: usize, bound: Duration) -> Result<()> {
+    /// Waits for an agent's last thread to exit, and reaps it. The process looks dead earlier, while another thread may
+    /// still lock the agent's record, for seconds on a slow disk.
+    pub(crate) fn wait_for_agent_exit(&self, index: usize, bound: Duration) -> Result<()> {
         let until = Instant::now() + bound;
         while lock(&self.agents).contains_key(&index) && self.reap(index).is_none() {
             if Instant::now() > until {
@@ -409,14 +405,14 @@ impl LocalCluster {
     /// # Errors
     /// It does not run.
     pub fn kill_agent(&self, index: usize) -> Result<()> {
-        self.end_agent(index, Signal::KILL, KILLED)
+        self.end_agent(index, Signal::KILL, KILL_TIMEOUT)
     }
 
     fn end_agent(&self, index: usize, signal: Signal, bound: Duration) -> Result<()> {
         let node = self.node(index)?;
         let agent = node.agent().ok_or_else(|| anyhow!("the agent of {} does not run", node.name))?;
         agent.signal(signal)?;
-        self.note_end(index, bound)
+        self.wait_for_agent_exit(index, bound)
     }
 
     /// The server of a node.
@@ -444,22 +440,21 @@ impl LocalCluster {
         self.caller.status(&self.node(index)?.endpoint, Duration::from_secs(1)).await
     }
 
-    /// Makes one cluster of all nodes; returns when the first agent has taken it on.
+    /// Forms a cluster of all nodes. Returns when the first agent accepts the request.
     ///
     /// # Errors
-    /// It refuses, or does not answer.
+    /// The agent refuses or does not answer.
     pub async fn form(&self) -> Result<()> {
         let nodes = self.nodes();
         let Some((first, others)) = nodes.split_first() else { return Ok(()) };
         let request = Request::ClusterAdd { nodes: others.iter().map(Node::id).collect(), idle: false };
-        self.caller.demand(&first.endpoint, request, CHANGE).await.map(drop)
+        self.caller.demand(&first.endpoint, request, MEMBERSHIP_TIMEOUT).await.map(drop)
     }
 
-    /// Starts the agents, forms the cluster, and waits until it serves: the usual beginning of a test. Gives the
-    /// index of the leader's node.
+    /// Starts the agents, forms the cluster and waits for replication. Returns the leader's index.
     ///
     /// # Errors
-    /// It does not come up within the bound; with the logs.
+    /// The cluster is not ready within `bound`. The error includes the logs.
     pub async fn serve(&self, bound: Duration) -> Result<usize> {
         self.start_agents()?;
         self.wait_for_agents(bound).await?;
@@ -467,11 +462,10 @@ impl LocalCluster {
         Ok(self.wait_all_following(self.nodes().len() - 1, bound).await?.value)
     }
 
-    /// Ends all processes of the cluster and, unless the data is to be kept, removes it. Dropping does the same,
-    /// without a word about what goes wrong.
+    /// Stops all processes and removes the data, unless it is kept. `Drop` does the same but only prints errors.
     ///
     /// # Errors
-    /// Something does not end, or cannot be removed.
+    /// A process does not exit, or a file cannot be removed.
     pub fn end(&self) -> Result<()> {
         let mut ended = lock(&self.ended);
         if *ended {
@@ -497,7 +491,7 @@ impl LocalCluster {
 impl Drop for LocalCluster {
     fn drop(&mut self) {
         if let Err(error) = self.end() {
-            // The only place left to say it.
+            // `Drop` cannot return the error.
             eprintln!("the cluster in {} did not end cleanly: {error:#}", self.folder.display());
         }
     }
@@ -520,7 +514,7 @@ fn node(folder: &Path, block: &Block, index: usize, disks: &[Volume]) -> Result<
         disks: disks.to_vec(),
     };
     let socket = node.socket();
-    if socket.as_os_str().len() >= LONGEST_SOCKET {
+    if socket.as_os_str().len() >= SOCKET_PATH_MAX {
         bail!(
             "{} is too long for the path of a socket; choose a folder with a shorter path",
             socket.display()

@@ -1,9 +1,8 @@
-//! Data folders: made once for each server version, kept in the user's cache folder, and copied for every node.
+//! Data directory templates, initialized once per server version, cached, and copied for each node.
 //!
-//! Making one takes five seconds, copying it a fraction of one. The accounts are made together with it, while the
-//! server initialises itself: outside any binlog, so that no node begins with transactions of its own. Their
-//! passwords are random, kept beside the data in a file that only its owner can read, and so are shared by the
-//! clusters of one user.
+//! Initialization takes five seconds, and a copy less than one. Accounts are created during initialization, outside the
+//! binlog, so no node starts with errant transactions. Their random passwords are stored in a private file beside the
+//! template, so all clusters of one user share them.
 
 use crate::family::Family;
 use crate::files::{own_tmpdir, random_text, write_private};
@@ -24,13 +23,12 @@ pub(crate) const REDO_CAPACITY: &str = "32M";
 
 /// Version of the templates' content, so that an older template is not used.
 const LAYOUT: u32 = 1;
-/// Longest that a server may take to make its data.
-const INITIALISE: Duration = Duration::from_secs(180);
+const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(180);
 /// A half-made template this old was left behind by a process that is gone.
-const ABANDONED: Duration = Duration::from_secs(900);
-/// Holes are found in steps of this size, bytes.
-const STEP: usize = 64 << 10;
-/// What MariaDB's system tables are made of, in this order.
+const ABANDONED_AGE: Duration = Duration::from_secs(900);
+/// Chunk size in bytes for detecting holes in a sparse copy.
+const CHUNK_BYTES: usize = 64 << 10;
+/// The scripts that create MariaDB's system tables, in order.
 const SYSTEM_TABLES: [&str; 5] = [
     "mysql_system_tables.sql",
     "mysql_performance_tables.sql",
@@ -41,7 +39,7 @@ const SYSTEM_TABLES: [&str; 5] = [
 /// Clients on this machine come from these addresses.
 pub(crate) const LOOPBACK: &str = "127.0.0.0/255.0.0.0";
 
-/// A folder with fresh data of one server version.
+/// A directory with fresh data of one server version.
 #[derive(Debug, Clone)]
 pub(crate) struct Template {
     folder: PathBuf,
@@ -57,10 +55,10 @@ pub(crate) struct Logins {
 }
 
 impl Template {
-    /// The template for this server, with accounts that log in from the addresses `clients`: from the cache folder,
-    /// else made there; without a cache folder, made in `spare`.
+    /// Returns the cached template for this server and the account host `clients`, creating it if needed. Uses `spare`
+    /// if there is no cache directory.
     pub(crate) fn obtain(base: &Base, clients: &str, spare: &Path) -> Result<Self> {
-        let cache = cache_folder().filter(|cache| private_folder(cache).is_ok());
+        let cache = cache_dir().filter(|cache| create_private_dir(cache).is_ok());
         let parent = cache.as_deref().unwrap_or(spare);
         let from = clients.split('/').next().unwrap_or_default();
         let version = match base.family {
@@ -83,7 +81,7 @@ impl Template {
         if fs::rename(&made, &folder).is_err() {
             let found = Self::at(&folder);
             if found.is_none() {
-                // Something that is no template has its name.
+                // An invalid template occupies the path.
                 let _ = fs::remove_dir_all(&folder);
                 fs::rename(&made, &folder).with_context(|| format!("{} cannot be made", folder.display()))?;
             } else {
@@ -94,20 +92,20 @@ impl Template {
     }
 
     fn at(folder: &Path) -> Option<Self> {
-        // Written last, so its presence says that the rest is whole.
+        // This file is written last, so it marks a complete template.
         let text = fs::read_to_string(folder.join("logins.json")).ok()?;
         let logins = serde_json::from_str(&text).ok()?;
         Some(Self { folder: folder.to_owned(), logins })
     }
 
-    /// Copies the data to a new folder.
+    /// Copies the data to a new directory.
     pub(crate) fn copy_to(&self, data: &Path) -> Result<()> {
-        copy_folder(&self.folder.join("data"), data)
+        copy_dir(&self.folder.join("data"), data)
             .with_context(|| format!("the data folder {} cannot be filled", data.display()))
     }
 }
 
-fn cache_folder() -> Option<PathBuf> {
+fn cache_dir() -> Option<PathBuf> {
     let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     from("XENON_CACHE")
         .or_else(|| from("XDG_CACHE_HOME").map(|folder| folder.join("xenon")))
@@ -115,7 +113,7 @@ fn cache_folder() -> Option<PathBuf> {
         .filter(|folder| folder.is_absolute())
 }
 
-fn private_folder(folder: &Path) -> std::io::Result<()> {
+fn create_private_dir(folder: &Path) -> std::io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
@@ -125,7 +123,7 @@ fn remove_abandoned(parent: &Path, name: &str) {
         let old = entry
             .metadata()
             .and_then(|metadata| metadata.modified())
-            .is_ok_and(|made| SystemTime::now().duration_since(made).is_ok_and(|age| age > ABANDONED));
+            .is_ok_and(|made| SystemTime::now().duration_since(made).is_ok_and(|age| age > ABANDONED_AGE));
         if old && entry.file_name().to_string_lossy().starts_with(&prefix) {
             let _ = fs::remove_dir_all(entry.path());
         }
@@ -144,7 +142,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         .arg(with_path("--datadir=", &data))
         .args(own_tmpdir(folder).map(|option| format!("--{option}")))
         .arg("--innodb-buffer-pool-size=64M")
-        // After a loss of power the folder is made again, so nothing has to be durable.
+        // After a loss of power the directory is made again, so nothing has to be durable.
         .arg("--innodb-flush-log-at-trx-commit=2");
     let what = match base.family {
         Family::MySql => {
@@ -158,7 +156,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         }
         Family::MariaDb => {
             write_private(&init, &(system_tables(&base.dir)? + &accounts))?;
-            private_folder(&data)?;
+            create_private_dir(&data)?;
             command.arg(format!("--innodb-log-file-size={REDO_CAPACITY}")).stdin(File::open(&init)?);
             "--bootstrap"
         }
@@ -175,7 +173,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         .spawn()
         .with_context(|| format!("{} does not run", base.mysqld.display()))?;
     let program = base.family.program();
-    let until = Instant::now() + INITIALISE;
+    let until = Instant::now() + INITIALIZE_TIMEOUT;
     let status = loop {
         if let Some(status) = child.try_wait()? {
             break status;
@@ -183,7 +181,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         if Instant::now() > until {
             child.kill()?;
             child.wait()?;
-            bail!("{program} {what} did not end within {} s", INITIALISE.as_secs());
+            bail!("{program} {what} did not end within {} s", INITIALIZE_TIMEOUT.as_secs());
         }
         std::thread::sleep(Duration::from_millis(20));
     };
@@ -193,14 +191,13 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         let last: Vec<&str> = last.into_iter().rev().collect();
         bail!("{program} {what} failed ({status}); its last words:\n{}", last.join("\n"));
     }
-    // Every copy is a server of its own.
+    // Each copy must generate its own server_uuid.
     fs::remove_file(data.join("auto.cnf")).ok();
     fs::remove_file(&init)?;
     write_private(&folder.join("logins.json"), &serde_json::to_string(&logins)?)
 }
 
-/// The statements that make MariaDB's system tables: files of its own, whose place and names depend on version and
-/// package.
+/// Reads MariaDB's bootstrap scripts, whose paths depend on the version and the package.
 fn system_tables(base: &Path) -> Result<String> {
     let folders = ["share/mysql", "share/mariadb", "share"].map(|folder| base.join(folder));
     let mut statements = "CREATE DATABASE mysql;\nUSE mysql;\n".to_owned();
@@ -229,13 +226,13 @@ fn with_path(option: &str, path: &Path) -> std::ffi::OsString {
     argument
 }
 
-/// One statement a line: that is what a server reads from such a file.
+/// Returns the account statements, one per line as an init file requires.
 fn init_statements(family: Family, logins: &Logins, clients: &str) -> String {
     let Logins { admin, app } = logins;
     let own = match family {
         Family::MySql => format!("ALTER USER 'root'@'localhost' IDENTIFIED BY '{}';\n", admin.password),
-        // Its tables begin with a root without a password for each name of this host. The one that stays also lets
-        // the system's root in by the socket, as packages set it up.
+        // MariaDB starts with a passwordless root for each host name. Keep only root@localhost, and allow socket
+        // authentication as distribution packages do.
         Family::MariaDb => format!(
             "DELETE FROM mysql.global_priv WHERE User = 'root' AND Host <> 'localhost';\n\
              DELETE FROM mysql.proxies_priv WHERE Host <> 'localhost';\n\
@@ -258,14 +255,14 @@ fn init_statements(family: Family, logins: &Logins, clients: &str) -> String {
     )
 }
 
-fn copy_folder(from: &Path, to: &Path) -> Result<()> {
+fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     fs::DirBuilder::new().mode(0o700).create(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         let kind = entry.file_type()?;
         if kind.is_dir() {
-            copy_folder(&entry.path(), &target)?;
+            copy_dir(&entry.path(), &target)?;
         } else if kind.is_file() {
             copy_file(&entry.path(), &target)?;
         }
@@ -273,8 +270,8 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Leaves out what is zero, which is most of a fresh server's data; except in the redo log, where every commit would
-/// have to wait until the file system has found room for the hole that it writes to.
+/// Copies a file sparsely, since fresh data is mostly zeros. Redo logs are copied in full: otherwise each commit would
+/// wait for block allocation.
 fn copy_file(from: &Path, to: &Path) -> Result<()> {
     let mut source = File::open(from)?;
     let metadata = source.metadata()?;
@@ -283,7 +280,7 @@ fn copy_file(from: &Path, to: &Path) -> Result<()> {
     let mut target =
         File::options().write(true).create_new(true).mode(metadata.permissions().mode() & 0o777).open(to)?;
     target.set_len(metadata.size())?;
-    let mut buffer = vec![0_u8; STEP];
+    let mut buffer = vec![0_u8; CHUNK_BYTES];
     // Slices are compared by memcmp; a loop over bytes takes most of a second a node where it is not optimised.
     let zeros = buffer.clone();
     loop {
@@ -306,13 +303,13 @@ mod tests {
         let folder = tempfile::tempdir().expect("folder");
         let from = folder.path().join("from");
         fs::create_dir_all(from.join("inner")).expect("folder");
-        let mut bytes = vec![0_u8; 3 * STEP + 17];
-        bytes[STEP + 5] = 7;
+        let mut bytes = vec![0_u8; 3 * CHUNK_BYTES + 17];
+        bytes[CHUNK_BYTES + 5] = 7;
         fs::write(from.join("inner/holes"), &bytes).expect("write");
         fs::write(from.join("zeros"), vec![0_u8; 100]).expect("write");
         fs::write(from.join("empty"), b"").expect("write");
         let to = folder.path().join("to");
-        copy_folder(&from, &to).expect("copy");
+        copy_dir(&from, &to).expect("copy");
         assert_eq!(fs::read(to.join("inner/holes")).expect("read"), bytes);
         assert_eq!(fs::read(to.join("zeros")).expect("read"), vec![0_u8; 100]);
         assert_eq!(fs::read(to.join("empty")).expect("read"), b"");

@@ -1,8 +1,7 @@
-//! Disks that can fail: a file system of its own below a node's folder, in a file of limited size.
+//! Disk fault injection, using size-limited ext4 file systems on loop devices.
 //!
-//! They are real ones (ext4 on a loop device), so a full one says `ENOSPC` in the middle of a transaction, a stalled
-//! one keeps whoever writes to it in the kernel where not even SIGKILL helps, and one that has turned read-only does
-//! so under the files that are open on it.
+//! The faults are real. A full disk returns `ENOSPC` during a transaction, a stalled disk blocks writers even against
+//! SIGKILL, and a read-only disk rejects writes to files that are already open.
 
 use crate::state::State;
 use anyhow::{Context, Result, anyhow, bail};
@@ -13,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// A killed process has closed its files within this; and the pause between two checks.
-const CLOSED: Duration = Duration::from_secs(20);
-const TRY_AGAIN: Duration = Duration::from_millis(50);
+/// Time for a killed process to close its files.
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The file that takes up the free space of a full disk.
 const FILLER: &str = "filler";
 
@@ -31,10 +30,10 @@ pub enum Volume {
 }
 
 impl Volume {
-    /// All of them.
+    /// All volumes.
     pub const ALL: [Self; 3] = [Self::Data, Self::Binlog, Self::Record];
 
-    /// Its name, which is that of the folder on it.
+    /// The name of the volume's directory.
     pub fn name(self) -> &'static str {
         match self {
             Self::Data => "data",
@@ -56,7 +55,7 @@ impl Volume {
         folder.join(format!("{}-disk", self.name()))
     }
 
-    /// Where it lies in a node's folder when it has a disk of its own.
+    /// Returns the volume's path when it has a separate disk.
     pub(crate) fn on_disk(self, folder: &Path) -> PathBuf {
         self.mount_point(folder).join(self.name())
     }
@@ -69,11 +68,11 @@ pub enum Damage {
     Full,
     /// Writes wait.
     Stalled,
-    /// It is read-only after an error. Repaired by mounting it again, for which nothing may use it.
+    /// The file system is read-only after an error. The repair remounts it, so no process may be using it.
     ReadOnly,
 }
 
-/// A disk below a node's folder.
+/// A disk below a node's directory.
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
     volume: Volume,
@@ -81,16 +80,15 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// The one of a node, by the node's folder.
     pub(crate) fn of(volume: Volume, folder: &Path) -> Self {
         Self { volume, folder: folder.to_owned() }
     }
 
-    /// Makes and mounts it.
+    /// Formats and mounts the disk image.
     pub(crate) fn create(&self) -> Result<()> {
         let image = self.image();
         File::create(&image)?.set_len(self.volume.size_mib() << 20)?;
-        // Nothing kept back for root, who is who fills it here; nothing written that nobody asked for.
+        // Reserve no blocks for root, which fills the disk here, and skip writing the inode tables.
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-E", "lazy_itable_init=1"]).arg(&image))?;
         fs::create_dir(self.place())?;
         self.mount()
@@ -107,7 +105,7 @@ impl Disk {
             Damage::Stalled => run(Command::new("fsfreeze").arg("--freeze").arg(self.place())),
             Damage::ReadOnly => {
                 let place = self.place();
-                // The files that the node was made of are older than its fault in any story: they are durable.
+                // The node's initial files would be durable before any real fault.
                 rustix::fs::syncfs(File::open(&place)?)?;
                 let device = device(&place)?;
                 let trigger = PathBuf::from("/sys/fs/ext4").join(device).join("trigger_fs_error");
@@ -124,7 +122,7 @@ impl Disk {
             Damage::Stalled => run(Command::new("fsfreeze").arg("--unfreeze").arg(self.place())),
             Damage::ReadOnly => {
                 unmount(&self.place())?;
-                // 1 = there were errors, and they are mended.
+                // Exit code 1 means that errors were corrected.
                 let status = Command::new("e2fsck").args(["-p", "-f"]).arg(self.image()).output()?.status;
                 if !matches!(status.code(), Some(0 | 1)) {
                     bail!("the disk {} is beyond repair: e2fsck {status}", self.image().display());
@@ -147,7 +145,7 @@ impl Disk {
         run(Command::new("perl").args(["-e", shut_down]).arg(self.place()))
     }
 
-    /// Mounts it again with the data that was durable. Nothing may use it meanwhile.
+    /// Remounts the disk with only its durable data. No process may be using it.
     pub(crate) fn power_up(&self) -> Result<()> {
         unmount(&self.place())?;
         self.mount()
@@ -157,8 +155,8 @@ impl Disk {
         let filler = File::create(self.place().join(FILLER))?;
         let space = statvfs(self.place())?;
         let free = space.f_bavail.saturating_mul(space.f_frsize);
-        // By reserving, which takes no time. What is free may be less by what the reserving itself takes, and others
-        // write meanwhile: so in halves, until not one block is left.
+        // `fallocate` is instant. Metadata and concurrent writers also take space, so halve the request after each
+        // failure until no block is left.
         let mut piece = free;
         while piece >= space.f_frsize {
             let length = filler.metadata()?.len();
@@ -178,7 +176,7 @@ impl Disk {
     }
 }
 
-/// Mount points below a folder, the innermost first.
+/// Mount points below a directory, the innermost first.
 pub(crate) fn mounts_below(folder: &Path) -> Vec<PathBuf> {
     let mut points: Vec<PathBuf> =
         mount_points().into_iter().filter(|point| point != folder && point.starts_with(folder)).collect();
@@ -192,39 +190,38 @@ pub(crate) fn mount_points() -> Vec<PathBuf> {
     text.lines().filter_map(|line| line.split(' ').nth(4)).map(PathBuf::from).collect()
 }
 
-/// Ends the stall of all disks below a folder: a process that waits for one cannot even be killed.
+/// Ends the stall of all disks below a directory: a process that waits for one cannot even be killed.
 pub(crate) fn thaw_below(folder: &Path) {
     for point in mounts_below(folder) {
-        // One that is not stalled says so.
+        // The command fails harmlessly on a disk that is not frozen.
         let _ = Command::new("fsfreeze").arg("--unfreeze").arg(&point).output();
     }
 }
 
-/// Ends what is left of clusters with disks whose owner is gone, and whose guard is gone too: a mount outlives
-/// everybody.
+/// Cleans up abandoned clusters with disks. Their mounts outlive both the owner and the guard.
 pub(crate) fn sweep() {
     for point in mount_points() {
         let Some(folder) = point.parent().and_then(Path::parent) else { continue };
         if let Ok(Some(state)) = State::read(folder)
             && !state.is_owned()
         {
-            // What cannot be ended now may be by the next one; this cluster does not need it.
+            // A failure does not affect the new cluster, and the next sweep retries.
             let _ = state.end_abandoned(folder);
         }
     }
 }
 
-/// Unmounts all disks below a folder.
+/// Unmounts all disks below a directory.
 pub(crate) fn unmount_below(folder: &Path) -> Result<()> {
     mounts_below(folder).iter().try_for_each(|point| unmount(point))
 }
 
-/// A killed process counts as ended a moment before the last of its threads has closed its files.
+/// Unmounts with retries: a killed process looks dead before its last thread has closed its files.
 fn unmount(point: &Path) -> Result<()> {
-    let until = Instant::now() + CLOSED;
+    let until = Instant::now() + UNMOUNT_TIMEOUT;
     loop {
         match run(Command::new("umount").arg(point)) {
-            Err(_) if Instant::now() < until => std::thread::sleep(TRY_AGAIN),
+            Err(_) if Instant::now() < until => std::thread::sleep(RETRY_INTERVAL),
             outcome => return outcome,
         }
     }
@@ -258,30 +255,30 @@ mod tests {
     use std::io::ErrorKind;
 
     /// Unmounts the disk when the test fails, too.
-    struct Out(PathBuf);
+    struct UnmountGuard(PathBuf);
 
-    impl Drop for Out {
+    impl Drop for UnmountGuard {
         fn drop(&mut self) {
             unmount_below(&self.0).expect("unmount");
         }
     }
 
     #[test]
-    fn one_is_filled_turned_read_only_mended_and_taken_out() {
+    fn injects_and_repairs_disk_faults() {
         if !rustix::process::geteuid().is_root() {
             eprintln!("SKIPPED: disks of their own need root");
             return;
         }
         let folder = tempfile::tempdir().expect("folder");
-        let _out = Out(folder.path().to_owned());
+        let _out = UnmountGuard(folder.path().to_owned());
         let disk = Disk::of(Volume::Record, folder.path());
         disk.create().expect("a disk");
         let place = disk.place();
         assert_eq!(mounts_below(folder.path()), std::slice::from_ref(&place));
-        // A thousand bytes may still fit into what a file already has; so many do not.
+        // A small write could fit into already allocated space.
         let write = |name: &str| fs::write(place.join(name), vec![7; 100_000]).map_err(|error| error.kind());
         assert_eq!(write("before"), Ok(()));
-        // What nobody has synced may be lost with the disk.
+        // Unsynced data may be lost in the faults below.
         File::open(place.join("before")).and_then(|file| file.sync_all()).expect("sync");
         disk.damage(Damage::Full).expect("fill");
         assert_eq!(write("full"), Err(ErrorKind::StorageFull));

@@ -1,9 +1,8 @@
-//! What differs between clusters of MySQL and of MariaDB: names of programs, and the few statements of the checker and
-//! the clients.
+//! Program names and SQL statements that differ between MySQL and MariaDB.
 
 use std::fmt;
 
-/// Whose server it is.
+/// The server family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Family {
     /// MySQL.
@@ -13,7 +12,7 @@ pub enum Family {
     MariaDb,
 }
 
-/// The names of a server's process. That of MariaDB may have either.
+/// Process names of servers. MariaDB may use either.
 pub(crate) const SERVERS: [&str; 2] = ["mysqld", "mariadbd"];
 
 impl fmt::Display for Family {
@@ -26,7 +25,7 @@ impl fmt::Display for Family {
 }
 
 impl Family {
-    /// The variable that names its base folder.
+    /// The environment variable that names the base directory.
     pub fn variable(self) -> &'static str {
         match self {
             Self::MySql => "MYSQL_BASEDIR",
@@ -34,7 +33,7 @@ impl Family {
         }
     }
 
-    /// Its program, as it is called on `PATH`.
+    /// The name of the server executable.
     pub fn program(self) -> &'static str {
         match self {
             Self::MySql => "mysqld",
@@ -42,7 +41,7 @@ impl Family {
         }
     }
 
-    /// The series from which on agents run it; the agents themselves know the releases.
+    /// The oldest supported release series. The agents check the exact release.
     pub fn oldest(self) -> (u32, u32) {
         match self {
             Self::MySql => (5, 7),
@@ -66,7 +65,7 @@ impl Family {
         }
     }
 
-    /// Asks a server, twice if it has one lock only, whether it is closed: two numbers, 0 when it is open.
+    /// A query that returns `(0, 0)` on a writable server. MariaDB lacks `super_read_only`.
     pub(crate) fn closed(self) -> &'static str {
         match self {
             Self::MySql => "SELECT @@read_only, @@super_read_only",
@@ -74,7 +73,7 @@ impl Family {
         }
     }
 
-    /// Asks a primary for its last transaction, as [`Family::wait_for`] wants it.
+    /// A query for the primary's GTID position, as input for [`Family::wait_for`].
     pub(crate) fn executed(self) -> &'static str {
         match self {
             Self::MySql => "SELECT @@GLOBAL.gtid_executed",
@@ -82,7 +81,7 @@ impl Family {
         }
     }
 
-    /// Asks a replica for the same.
+    /// A query for a replica's applied GTID position.
     pub(crate) fn applied(self) -> &'static str {
         match self {
             Self::MySql => "SELECT @@GLOBAL.gtid_executed",
@@ -90,7 +89,7 @@ impl Family {
         }
     }
 
-    /// Waits on a replica until it has applied that; gives 0 when it has.
+    /// A query that waits for a replica to apply `executed`, and returns 0 on success.
     pub(crate) fn wait_for(self, executed: &str, seconds: u64) -> String {
         match self {
             Self::MySql => format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', {seconds})"),

@@ -1,4 +1,4 @@
-//! Faults as data: caused in a cluster, described in a sentence, and ended.
+//! Injects and heals network, process, disk and client faults in a local cluster.
 
 use crate::cluster::LocalCluster;
 use crate::disk::{Damage, Disk, Volume};
@@ -11,15 +11,13 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// A killed process is gone within this, unless its disk is stalled.
-const KILLED: Duration = Duration::from_secs(30);
-/// A server refuses one more connection within this.
-const REFUSES: Duration = Duration::from_secs(10);
-/// More connections than this are not tried.
-const MANY: usize = 2_000;
-/// A lock is got, behind whatever statement runs, within this.
-const LOCKED: Duration = Duration::from_secs(20);
-/// So often the removal of a folder in which a server works is begun.
+const KILL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time to keep retrying the first connection.
+const FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECTIONS_MAX: usize = 2_000;
+/// Time to acquire a table lock behind running statements.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of attempts to remove a running server's data directory.
 const REMOVAL_PASSES_MAX: usize = 20;
 
 /// Processes of a node.
@@ -36,17 +34,17 @@ pub enum Whom {
 /// A fault on one node, counted from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// Its packets are lost. Needs hosts.
+    /// The node's packets are dropped. Requires network namespaces.
     Cut(usize, Way, Reach),
     /// Processes hang, and keep their locks and connections (SIGSTOP).
     Stop(usize, Whom),
-    /// Processes are killed. Taken back by starting the agent again, which starts the server.
+    /// Processes are killed. Healing restarts the agent, which starts the server.
     Kill(usize, Whom),
     /// A disk fails. Needs disks.
     Disk(usize, Volume, Damage),
-    /// The data folder is moved away under the running server, and later back.
+    /// The data directory is moved away under the running server, and later back.
     DataMoved(usize),
-    /// The data folder is removed under the running server. Taken back by an empty one, with the accounts only.
+    /// The running server's data directory is deleted. Healing provides a fresh one with only the accounts.
     DataDeleted(usize),
     /// Clients hold every connection that the server gives them.
     Connections(usize),
@@ -69,7 +67,7 @@ impl Fault {
         }
     }
 
-    /// An answer that the server has given may reach a client only when the fault is taken back.
+    /// Returns whether the fault can delay the server's replies until it is healed.
     pub fn delays_answers(&self) -> bool {
         matches!(
             self,
@@ -122,11 +120,11 @@ impl fmt::Display for Fault {
 /// A fault that was caused in a cluster.
 #[derive(Debug)]
 pub struct Struck {
-    /// What it is.
+    /// The injected fault.
     pub fault: Fault,
-    /// When it began.
+    /// The time at which the fault began.
     pub at: Instant,
-    /// When it was surely in effect: cutting off a host takes a moment.
+    /// The time by which the fault was certainly in effect. A partition takes a moment to set up.
     pub there: Instant,
     held: Held,
 }
@@ -141,10 +139,10 @@ enum Held {
 }
 
 impl LocalCluster {
-    /// Causes a fault.
+    /// Injects a fault.
     ///
     /// # Errors
-    /// It cannot be done: the process does not run, the cluster has no hosts, or no such disk.
+    /// The target process, network namespace or disk does not exist.
     pub async fn strike(&self, fault: Fault) -> Result<Struck> {
         let node = self.node(fault.node())?;
         let mut at = Instant::now();
@@ -166,7 +164,7 @@ impl LocalCluster {
                     process.signal(Signal::KILL)?;
                 }
                 if whom != Whom::Mysqld {
-                    self.note_end(index, KILLED)?;
+                    self.wait_for_agent_exit(index, KILL_TIMEOUT)?;
                 }
                 Held::Nothing
             }
@@ -182,8 +180,8 @@ impl LocalCluster {
                 Held::Folder(away)
             }
             Fault::DataDeleted(_) => {
-                // One pass ends at the first folder in which the running server has made a file meanwhile, as it does
-                // with its spare redo logs soon after a start, and leaves the rest.
+                // A pass fails if the server creates a file concurrently, as it does with spare redo logs soon after
+                // startup.
                 let mut passes = (0..REMOVAL_PASSES_MAX).map(|_| std::fs::remove_dir_all(node.data()));
                 ensure!(passes.any(|removed| removed.is_ok()), "{} cannot be removed", node.data().display());
                 Held::Nothing
@@ -195,7 +193,7 @@ impl LocalCluster {
             }
             Fault::Behind(index) => {
                 let mut sql = self.admin(index).await?;
-                sql.run("FLUSH TABLES app.history WITH READ LOCK", LOCKED).await?;
+                sql.run("FLUSH TABLES app.history WITH READ LOCK", LOCK_TIMEOUT).await?;
                 Held::Connections(vec![sql])
             }
         };
@@ -205,7 +203,7 @@ impl LocalCluster {
     /// Ends a fault. Damage that the agents can repair is left to them.
     ///
     /// # Errors
-    /// It cannot be taken back.
+    /// The fault cannot be reverted.
     pub async fn heal(&self, struck: Struck) -> Result<()> {
         let node = self.node(struck.fault.node())?;
         match (struck.fault, struck.held) {
@@ -227,13 +225,13 @@ impl LocalCluster {
             (Fault::Disk(_, volume, damage), _) => disk(&node, volume)?.mend(damage),
             (Fault::DataMoved(index), Held::Folder(away)) => {
                 self.switch_off(index)?;
-                remove_folder(&node.data())?;
+                remove_dir_if_exists(&node.data())?;
                 std::fs::rename(&away, node.data())?;
                 self.start_agent(index)
             }
             (Fault::DataDeleted(index), _) => self.give_fresh_data(index),
             (Fault::Connections(_) | Fault::Behind(_), Held::Connections(held)) => {
-                // The server sees their end, and gives back what they held.
+                // Closing the connections releases their slots and locks.
                 drop(held);
                 Ok(())
             }
@@ -251,9 +249,9 @@ impl LocalCluster {
             self.kill_agent(index)?;
         }
         for mysqld in node.mysqlds().into_iter().chain(node.scratch_servers()) {
-            // One that ended meanwhile is what is wanted.
+            // The process may already have exited.
             let _ = mysqld.signal(Signal::KILL);
-            if !mysqld.wait_dead(KILLED) {
+            if !mysqld.wait_dead(KILL_TIMEOUT) {
                 bail!("the mysqld of {} does not end, though it was killed", node.name);
             }
         }
@@ -281,7 +279,7 @@ impl LocalCluster {
         if disks.is_empty() {
             bail!("{} has no disk of its own", node.name);
         }
-        // All disks at one moment: nobody goes on between the first and the last.
+        // Suspend the processes first, so that all disks appear to fail at once.
         for process in node.agent().into_iter().chain(node.mysqlds()).chain(node.scratch_servers()) {
             let _ = process.signal(Signal::STOP);
         }
@@ -290,19 +288,17 @@ impl LocalCluster {
         disks.iter().try_for_each(Disk::power_up)
     }
 
-    /// What an operator does with a node whose data is of no use any more: switches it off, gives it data without any
-    /// transaction, starts its agent. It gets everything from the others' binlogs, which nobody purges here; with a
-    /// new server id, because a server never takes back by replication what it has written itself under its present
-    /// one.
+    /// Restarts a node with fresh data. It catches up from the other nodes' binlogs, which are not purged here. It
+    /// needs a new server_id, because a replica skips events that carry its own.
     ///
     /// # Errors
-    /// Something does not end, or files cannot be written.
+    /// A process does not exit, or files cannot be written.
     fn give_fresh_data(&self, index: usize) -> Result<()> {
         self.switch_off(index)?;
         let node = self.node(index)?;
-        remove_folder(&node.data())?;
+        remove_dir_if_exists(&node.data())?;
         if let Some(binlog) = node.binlog() {
-            remove_folder(&binlog)?;
+            remove_dir_if_exists(&binlog)?;
         }
         self.renumber(index)?;
         self.fill(&self.node(index)?)?;
@@ -316,7 +312,7 @@ impl LocalCluster {
     fn processes(&self, node: &Node, whom: Whom) -> Result<Vec<Process>> {
         let agent = || node.agent().ok_or_else(|| anyhow!("the agent of {} does not run", node.name));
         let mysqld = || node.mysqld().ok_or_else(|| anyhow!("the mysqld of {} does not run", node.name));
-        // Both are found before either is touched: finding takes milliseconds, in which the other would react.
+        // Find both before signalling either: a lookup takes milliseconds, in which the other would react.
         Ok(match whom {
             Whom::Mysqld => vec![mysqld()?],
             Whom::Agent => vec![agent()?],
@@ -327,8 +323,8 @@ impl LocalCluster {
     async fn take_connections(&self, node: &Node) -> Result<Vec<Sql>> {
         let account = self.accounts().app;
         let mut held = Vec::new();
-        let until = Instant::now() + REFUSES;
-        while held.len() < MANY {
+        let until = Instant::now() + FIRST_CONNECTION_TIMEOUT;
+        while held.len() < CONNECTIONS_MAX {
             match Sql::connect(node, &account).await {
                 Ok(sql) => held.push(sql),
                 Err(_) if !held.is_empty() => return Ok(held),
@@ -336,7 +332,7 @@ impl LocalCluster {
                 Err(_) => {}
             }
         }
-        bail!("{} refuses no connection, not even the {MANY}th", node.name)
+        bail!("{} refuses no connection, not even the {CONNECTIONS_MAX}th", node.name)
     }
 }
 
@@ -347,7 +343,7 @@ fn disk(node: &Node, volume: Volume) -> Result<Disk> {
     Ok(Disk::of(volume, &node.folder))
 }
 
-fn remove_folder(folder: &std::path::Path) -> Result<()> {
+fn remove_dir_if_exists(folder: &std::path::Path) -> Result<()> {
     match std::fs::remove_dir_all(folder) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(error).with_context(|| format!("{} cannot be removed", folder.display()))

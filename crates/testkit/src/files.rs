@@ -14,11 +14,11 @@ use xenon_options::option_name;
 /// The accounts of a cluster's servers and agents.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Accounts {
-    /// The agents' own, with all rights.
+    /// The agents' account, with all privileges.
     pub admin: Account,
-    /// A client's, with all rights on the database `app`.
+    /// The application account, with all privileges on the database `app`.
     pub app: Account,
-    /// Replication; made by the agents.
+    /// The replication account, which the agents create.
     pub replication: Account,
     /// The cluster's secret.
     pub secret: String,
@@ -48,13 +48,13 @@ pub(crate) struct Settings {
     pub(crate) server: Vec<String>,
     /// More keys for the agent's configuration: section, key, value.
     pub(crate) agent: Vec<(String, String, serde_json::Value)>,
-    /// The agents lead clients.
+    /// Enables the agents' client ports.
     pub(crate) leads_clients: bool,
     /// Variables of the agents' environment.
     pub(crate) environment: Vec<(String, String)>,
-    /// The cluster's short name; with it the nodes have theirs.
+    /// The cluster's short name. If set, the nodes are named too.
     pub(crate) cluster_name: Option<String>,
-    /// Agents and servers run as this user, and not as whoever runs this.
+    /// The user that runs agents and servers, if not the current one.
     pub(crate) user: Option<u32>,
 }
 
@@ -64,8 +64,8 @@ impl Settings {
     }
 }
 
-/// The option that keeps a server's temporary tables in `folder`: one that starts removes those of all that share
-/// its own. `None` for a path with a colon, which the server reads as two.
+/// Returns a private `tmpdir` option, because a starting server deletes all temporary tables in its `tmpdir`. Returns
+/// `None` for a path with a colon, which the server treats as a separator.
 pub(crate) fn own_tmpdir(folder: &Path) -> Option<String> {
     folder.to_str().filter(|path| !path.contains(':')).map(|path| format!("tmpdir={path}"))
 }
@@ -104,21 +104,21 @@ fn host_lines(node: &Node, base: &Base, settings: &Settings) -> Vec<String> {
         Family::MySql => lines.extend([
             "loose-mysqlx=0".to_owned(),
             format!("loose-innodb-redo-log-capacity={REDO_CAPACITY}"),
-            // With their defaults a start clears 200 MB more.
+            // With the defaults, startup zeroes 200 MB more memory.
             "innodb-log-buffer-size=4M".to_owned(),
             "performance-schema-digests-size=100".to_owned(),
             "performance-schema-events-statements-history-long-size=0".to_owned(),
             "loose-performance-schema-error-size=0".to_owned(),
         ]),
         Family::MariaDb => lines.extend([
-            // The server that a checkout fetches is not where it was built for.
+            // A downloaded server is not at its compiled-in prefix.
             format!("basedir={}", base.dir.display()),
             "relay-log=relay".to_owned(),
             format!("innodb-log-file-size={REDO_CAPACITY}"),
         ]),
     }
     if settings.as_root() {
-        // mysqld refuses root unless it is asked for; all of this is a toy in root's own folder.
+        // mysqld runs as root only on request. That is acceptable for a disposable cluster in root's directory.
         lines.push("user=root".to_owned());
     }
     lines
@@ -175,7 +175,7 @@ fn login(node: &Node, account: &Account) -> String {
 /// Writes a file that only its owner can read, in place of what was there.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<()> {
     let context = || format!("{} cannot be written", path.display());
-    // A name of its own, renamed: a reader sees the old file or the new one, and nobody ever sees it world-readable.
+    // Rename a private temporary file, so the change is atomic and the file is never world-readable.
     let beside = path.with_extension(format!("{}.tmp", rustix::process::getpid().as_raw_nonzero()));
     let mut file = OpenOptions::new()
         .write(true)

@@ -1,4 +1,4 @@
-//! Cleaning up after a process that had no chance to: killed, or ended by its test runner.
+//! Starts a watchdog process that cleans up the cluster if its owner is killed.
 
 use anyhow::{Context, Result};
 use std::os::unix::process::CommandExt;
@@ -8,16 +8,15 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 /// The subcommand of `xenoncli playground` that waits for the end of its standard input, then ends the cluster.
 pub(crate) const SUBCOMMAND: &str = "guard";
 
-/// A process that ends the cluster in a folder as soon as this one is gone, in whatever way.
+/// A child process that stops the cluster when this process exits for any reason.
 #[derive(Debug)]
 pub(crate) struct Guard {
     child: Child,
-    /// Held open: its end is what the guard waits for.
+    /// Held open, because the guard waits for EOF.
     _line: Option<ChildStdin>,
 }
 
 impl Guard {
-    /// Starts one.
     pub(crate) fn start(xenoncli: &Path, folder: &Path) -> Result<Self> {
         let mut command = Command::new(xenoncli);
         command.args(["playground", SUBCOMMAND, "--dir"]).arg(folder);
@@ -33,9 +32,9 @@ impl Guard {
         Ok(Self { child, _line: line })
     }
 
-    /// Tells it that there is nothing left to do.
+    /// Stops the guard after a normal shutdown.
     pub(crate) fn dismiss(mut self) {
-        // It may have ended by itself; and it holds nothing.
+        // The guard may already have exited, and it holds no resources.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -16,7 +16,7 @@ pub enum Outcome {
 /// One insert.
 #[derive(Debug, Clone)]
 pub struct Attempt {
-    /// Its number; with the client's number the row's key.
+    /// The sequence number. Together with the client ID, it identifies the row.
     pub seq: u64,
     /// Index of the node that it was sent to.
     pub node: usize,
@@ -38,7 +38,7 @@ impl Attempt {
 /// All inserts of one client, in the order of the answers.
 #[derive(Debug, Clone, Default)]
 pub struct History {
-    /// Tells its rows from those of other clients.
+    /// The client ID stored in each row.
     pub client: u32,
     /// The inserts.
     pub attempts: Vec<Attempt>,
@@ -50,11 +50,10 @@ impl History {
         self.attempts.iter().filter(|attempt| attempt.is_ok())
     }
 
-    /// The gap that a client sees around a fault: from the last OK before it to the first OK after that one that was
-    /// not already under way when the fault came, or was answered by another node.
+    /// Returns the write outage around a fault. It runs from the last OK before the fault to the first later OK for an
+    /// insert sent after the fault or to another node.
     ///
-    /// An OK for an insert that was sent before the fault to the same node only says that its answer was already on
-    /// its way; the clock stops at the first one that needed a working cluster.
+    /// Other OKs were already in flight, so they do not prove that the cluster works.
     pub fn gap(&self, fault: Instant) -> Option<Duration> {
         let last = self.acknowledged().rfind(|attempt| attempt.end <= fault)?;
         let next = self
@@ -63,8 +62,8 @@ impl History {
         Some(next.end.duration_since(last.end))
     }
 
-    /// The gap around a change of primary that begins some time after `begun`, such as a planned one: from the last OK
-    /// before the first OK of another node to that one.
+    /// Returns the write outage of the first primary change after `begun`, such as a switchover: from the old primary's
+    /// last OK to the new primary's first.
     pub fn takeover(&self, begun: Instant) -> Option<Duration> {
         let last = self.acknowledged().rfind(|attempt| attempt.end <= begun)?;
         let mut latest = last.end;
@@ -117,7 +116,7 @@ mod tests {
             &[
                 (1, 0, 0, 1, Outcome::Ok),
                 (2, 0, 10, 11, Outcome::Ok),
-                // Sent before the fault at 20, its answer was on its way.
+                // Sent before the fault at 20 ms, so the reply was in flight.
                 (3, 0, 19, 21, Outcome::Ok),
                 (4, 1, 22, 23, refused),
                 (5, 1, 60, 61, Outcome::Ok),

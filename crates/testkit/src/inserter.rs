@@ -1,11 +1,10 @@
 //! A client that inserts a row every few milliseconds and follows the primary.
 //!
-//! It has a connection to every node, open all the time, so that finding the new primary costs one round trip. While
-//! the node that took its rows last answers, it asks no other. When that one refuses, breaks or does not answer
-//! within the pause between two inserts, it sends a row to every node that is not busy, each with a key of its own,
-//! until one says OK. No key is ever sent twice, so a row that is there twice was applied twice.
+//! The client stays connected to every node, so finding a new primary takes one round trip. If the current primary
+//! refuses, disconnects or misses the insert interval, the client sends a row to every idle node until one succeeds. No
+//! key is sent twice, so a duplicate row was applied twice.
 //!
-//! Now and then it also tempts the nodes that should refuse: a second writer shows itself by an OK.
+//! The client also probes the replicas with inserts. An OK from one of them reveals a split brain.
 
 use crate::cluster::LocalCluster;
 use crate::family::Family;
@@ -21,21 +20,19 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-/// Pause between two temptations.
-const TEMPT_EVERY: Duration = Duration::from_millis(50);
-/// Pause between two tries to connect.
-const RECONNECT_EVERY: Duration = Duration::from_millis(10);
-/// Longest wait for a connection; a server that hangs must not keep it for long.
-const CONNECT: Duration = Duration::from_millis(500);
-/// A client that is started waits so long for a primary.
-const LEADS: Duration = Duration::from_secs(10);
+/// Interval between probe inserts on replicas.
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(10);
+/// Short, so that a hung server does not block reconnection.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Another table of the same shape may be there already.
 const SCHEMA: &str = "CREATE TABLE IF NOT EXISTS app.history (\
      id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, client INT UNSIGNED NOT NULL, seq BIGINT UNSIGNED NOT NULL, \
      written_by CHAR(36) NOT NULL, KEY (client, seq))";
 
-/// Server errors after which the statement has surely done nothing: read-only (two numbers), no such table or
-/// database, offline mode, no rights.
+/// Errors that guarantee the insert had no effect: read-only (two codes), unknown table or database, offline mode and
+/// access denied.
 const REFUSALS: [u16; 7] = [1290, 1836, 1146, 1049, 3032, 1044, 1142];
 
 /// How a client inserts.
@@ -45,9 +42,9 @@ pub struct InserterOptions {
     pub every: Duration,
     /// Pause between two rounds that ask all nodes.
     pub search_every: Duration,
-    /// After this long without an answer the client gives up on it, and its outcome stays unknown.
+    /// Timeout of one insert, after which its outcome is unknown.
     pub patience: Duration,
-    /// Whether it tempts the nodes that should refuse.
+    /// Whether to probe replicas with inserts that they must refuse.
     pub tempts: bool,
 }
 
@@ -63,9 +60,8 @@ impl Default for InserterOptions {
 }
 
 impl InserterOptions {
-    /// For one of many: nothing is measured with it, and all of them together leave the machine to the servers. Were
-    /// 64 to tempt as one does, the replicas would refuse 2,500 rows a second and have no time left to apply
-    /// anything.
+    /// Returns low-load options for running many clients without measuring. With 64 probing clients, the replicas would
+    /// refuse 2,500 rows per second and have no time to apply transactions.
     pub fn one_of_many() -> Self {
         Self {
             every: Duration::from_millis(200),
@@ -91,19 +87,19 @@ struct Shared {
 }
 
 impl Inserter {
-    /// Makes the table on the primary, and begins to insert.
+    /// Creates the table on the primary and starts inserting.
     ///
     /// # Errors
-    /// There is no primary that takes the table.
+    /// There is no primary, or it rejects the table.
     pub async fn start(cluster: &LocalCluster, options: InserterOptions) -> Result<Self> {
-        let primary = cluster.wait_for_leader(LEADS).await?.value;
+        let primary = cluster.wait_for_leader(LEADER_TIMEOUT).await?.value;
         Self::start_at(cluster, primary, options).await
     }
 
-    /// As [`Inserter::start`], where no agents say which node is the primary.
+    /// Starts inserting at a given primary, without asking the agents.
     ///
     /// # Errors
-    /// That node does not take the table.
+    /// The node rejects the table.
     pub async fn start_at(cluster: &LocalCluster, primary: usize, options: InserterOptions) -> Result<Self> {
         static CLIENTS: AtomicU32 = AtomicU32::new(1);
         cluster.admin(primary).await?.run(SCHEMA, Duration::from_secs(10)).await?;
@@ -114,7 +110,7 @@ impl Inserter {
             acknowledged: AtomicU64::new(0),
         });
         let (nodes, family, account) = (cluster.nodes(), cluster.base().family, cluster.accounts().app);
-        // On a thread and runtime of its own: what else the test does must not be measured.
+        // A separate thread and runtime keep the test's other work out of the measurements.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let state = shared.clone();
         let work = move || runtime.block_on(run(state, nodes, family, account, options, client, primary));
@@ -129,10 +125,10 @@ impl Inserter {
         self.shared.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Waits until so many more inserts are acknowledged.
+    /// Waits for `more` additional acknowledged inserts.
     ///
     /// # Errors
-    /// The bound passes.
+    /// The timeout expires.
     pub async fn wait_acknowledged(&self, more: u64, bound: Duration) -> Result<()> {
         let wanted = self.acknowledged() + more;
         let what = format!("{more} more inserts are acknowledged");
@@ -151,18 +147,18 @@ impl Inserter {
         read(&self.shared.history.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Stops, waits for outstanding answers as long as the client is patient, and gives the history.
+    /// Stops the client, waits for outstanding replies up to the insert timeout, and returns the history.
     ///
     /// # Errors
-    /// The client's thread has panicked.
+    /// The client's thread panicked.
     pub fn finish(mut self) -> Result<History> {
         self.stop()
     }
 
-    /// As [`Inserter::finish`], for one that is kept.
+    /// Like [`Inserter::finish`], without consuming the client.
     ///
     /// # Errors
-    /// As there.
+    /// The client's thread panicked.
     pub fn stop(&mut self) -> Result<History> {
         self.shared.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
@@ -175,11 +171,11 @@ impl Inserter {
 impl Drop for Inserter {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
-        // Not waited for: it may be patient with a server that hangs.
+        // Do not join the thread: it may be waiting for a hung server.
     }
 }
 
-/// One connection's side of the client.
+/// The handle of one node's connection worker.
 struct Lane {
     jobs: mpsc::Sender<u64>,
     ready: Arc<AtomicBool>,
@@ -235,8 +231,8 @@ async fn run(
     let mut outstanding = 0_usize;
     let mut tick = interval(options.every);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut tempt = interval(TEMPT_EVERY);
-    tempt.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut probe = interval(PROBE_INTERVAL);
+    probe.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !shared.stop.load(Ordering::Relaxed) {
         let search = async {
             match current {
@@ -250,7 +246,7 @@ async fn run(
                 outstanding = outstanding.saturating_sub(1);
                 let (node, ok) = (attempt.node, attempt.is_ok());
                 if ok {
-                    // A late answer of a node that was given up must not draw the client back to it.
+                    // A late reply from a former primary must not redirect the client.
                     if current.is_none() {
                         tick.reset();
                     }
@@ -258,7 +254,7 @@ async fn run(
                     shared.acknowledged.fetch_add(1, Ordering::Relaxed);
                 } else if current == Some(node) {
                     current = None;
-                    outstanding += others(&lanes, node, &mut seq);
+                    outstanding += send_to_others(&lanes, node, &mut seq);
                 }
                 shared.history.lock().unwrap_or_else(PoisonError::into_inner).attempts.push(attempt);
             }
@@ -267,15 +263,15 @@ async fn run(
                 if sent {
                     outstanding += 1;
                 } else {
-                    // It is still busy with the last one, or has no connection: somebody else may be the primary.
+                    // The node is busy or disconnected, so another node may be the primary.
                     let silent = current.take();
-                    outstanding += others(&lanes, silent.unwrap_or(usize::MAX), &mut seq);
+                    outstanding += send_to_others(&lanes, silent.unwrap_or(usize::MAX), &mut seq);
                 }
             }
-            _ = tempt.tick(), if options.tempts && current.is_some() => {
-                outstanding += others(&lanes, current.unwrap_or(usize::MAX), &mut seq);
+            _ = probe.tick(), if options.tempts && current.is_some() => {
+                outstanding += send_to_others(&lanes, current.unwrap_or(usize::MAX), &mut seq);
             }
-            () = search => outstanding += others(&lanes, usize::MAX, &mut seq),
+            () = search => outstanding += send_to_others(&lanes, usize::MAX, &mut seq),
         }
     }
     drop(lanes);
@@ -287,7 +283,7 @@ async fn run(
     tasks.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
-fn others(lanes: &[Lane], but: usize, seq: &mut u64) -> usize {
+fn send_to_others(lanes: &[Lane], but: usize, seq: &mut u64) -> usize {
     lanes.iter().enumerate().filter(|(index, lane)| *index != but && lane.send(seq)).count()
 }
 
@@ -305,8 +301,8 @@ struct Worker {
 impl Worker {
     async fn run(self, mut inbox: mpsc::Receiver<u64>) {
         loop {
-            let Ok(mut sql) = Sql::connect_within(&self.node, &self.account, CONNECT).await else {
-                sleep(RECONNECT_EVERY).await;
+            let Ok(mut sql) = Sql::connect_within(&self.node, &self.account, CONNECT_TIMEOUT).await else {
+                sleep(RECONNECT_INTERVAL).await;
                 if inbox.is_closed() {
                     return;
                 }

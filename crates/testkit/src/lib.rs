@@ -1,30 +1,30 @@
-//! Local clusters of real servers, and the client and checker that watch them.
+//! Local clusters of real servers, with fault injection and consistency checks.
 //!
-//! - [`LocalCluster`]: agents and servers on loopback addresses of this machine, each in a folder of its own. The
-//!   playground, the tests and the benches all use it.
-//! - [`Network`]: hosts of their own for the nodes (network namespaces on a bridge), which can be cut off.
-//! - [`Fault`]: what can go wrong with a node's network, processes, disks and clients, as data.
-//! - [`Inserter`]: a client that inserts a row every few milliseconds, follows the primary, and keeps its [`History`].
-//! - [`check()`]: compares histories with what the servers hold: nothing acknowledged is lost, one writer at a time.
-//! - [`WriterWatch`]: asks all servers, all the time, whether clients may write to them.
+//! - [`LocalCluster`]: agents and servers on this machine, for the playground, tests and benchmarks.
+//! - [`Network`]: a network namespace for each node, on a bridge that can partition them.
+//! - [`Fault`]: network, process, disk and client faults.
+//! - [`Inserter`]: a client that follows the primary and records its inserts in a [`History`].
+//! - [`check()`]: verifies that no acknowledged row is lost and that there was one writer at a time.
+//! - [`WriterWatch`]: polls all servers to detect two writable ones.
 //!
-//! Nothing here ever ends a process that it did not start: a process is known by the option file or configuration in
-//! its arguments, which is in the cluster's own folder, and by the moment of its start.
+//! The crate signals only the cluster's own processes. It identifies them by their start time, and by a configuration
+//! path or working directory inside the cluster's directory.
 
 mod address;
 mod caller;
 mod checker;
 mod cluster;
 mod data;
+mod dialect;
+mod directory;
 mod disk;
+mod dns;
 mod family;
 mod fault;
 mod files;
-mod folder;
 mod guard;
 mod history;
 mod inserter;
-mod names;
 mod namespace;
 mod network;
 mod node;
@@ -36,19 +36,18 @@ mod sql;
 mod state;
 mod wait;
 mod watch;
-mod words;
 mod writers;
 
 pub use caller::Caller;
 pub use checker::{Check, Checked, Violation, check};
 pub use cluster::{LocalCluster, Options};
 pub use disk::{Damage, Volume};
+pub use dns::Names;
 pub use family::Family;
 pub use fault::{Fault, Struck, Whom};
 pub use files::{Accounts, random_text};
 pub use history::{Attempt, History, Outcome};
 pub use inserter::{Inserter, InserterOptions};
-pub use names::Names;
 pub use network::{Network, Reach, Wall, Way};
 pub use node::{Account, Node};
 pub use plain::PlainServer;

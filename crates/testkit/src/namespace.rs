@@ -1,8 +1,7 @@
-//! A network of its own, as a host has one: addresses, routes, filters, ports.
+//! Anonymous Linux network namespaces.
 //!
-//! Namespaces here have no name in the file system: each lives as long as a process runs in it or somebody holds it
-//! open. So when this process ends, in whatever way, and the processes that it started are ended, nothing is left to
-//! clean up.
+//! A namespace exists only while a process runs in it or holds it open, so it needs no cleanup after this process and
+//! its children exit.
 
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
@@ -19,10 +18,10 @@ pub(crate) struct Namespace {
 }
 
 impl Namespace {
-    /// Makes one, with nothing in it but a loopback device that is down.
+    /// Creates a namespace that has only a loopback device, which is down.
     pub(crate) fn create() -> Result<Self> {
-        // A child makes it: for this process, doing so would be `unsafe`. It says when it is there, then waits for
-        // the end of its standard input, so that it ends with this process at the latest.
+        // A child calls `unshare`, which would need `unsafe` here. The child reports success and waits for EOF on
+        // standard input, so it cannot outlive this process.
         let mut child = Command::new("unshare")
             .args(["--net", "sh", "-c", "echo made; read -r end"])
             .stdin(Stdio::piped())
@@ -41,13 +40,13 @@ impl Namespace {
         Ok(Self { file: file.context("the new network cannot be opened")? })
     }
 
-    /// Moves the calling thread into it, and with it every thread and process that it starts from now on.
+    /// Moves the calling thread into the namespace. Threads and processes that it starts inherit the namespace.
     pub(crate) fn enter(&self) -> Result<()> {
         move_into_link_name_space(self.file.as_fd(), Some(LinkNameSpaceType::Network))
             .context("a thread cannot change its network")
     }
 
-    /// Does something inside, on a thread of its own; processes that are started there stay there.
+    /// Runs `work` on a new thread in the namespace. Processes that it starts stay there.
     pub(crate) fn within<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let inside = scope.spawn(|| {
@@ -58,7 +57,7 @@ impl Namespace {
         })
     }
 
-    /// Runs a program inside that reads what to do from its standard input.
+    /// Runs a program in the namespace, with `input` on standard input.
     pub(crate) fn run(&self, program: &str, arguments: &[&str], input: &str) -> Result<()> {
         let output = self.within(|| {
             let mut child = Command::new(program)
@@ -69,7 +68,7 @@ impl Namespace {
                 .spawn()
                 .with_context(|| format!("{program} does not run (scripts/setup installs it)"))?;
             if let Some(mut line) = child.stdin.take() {
-                // One that ends before it has read everything says why.
+                // If the program exits early, its own error is reported below.
                 let _ = line.write_all(input.as_bytes());
             }
             Ok(child.wait_with_output()?)
@@ -80,7 +79,7 @@ impl Namespace {
         Ok(())
     }
 
-    /// By which another process of this machine finds it, as long as this one holds it.
+    /// Returns a path that other processes can open while this value lives.
     pub(crate) fn path(&self) -> PathBuf {
         format!("/proc/{}/fd/{}", std::process::id(), self.file.as_raw_fd()).into()
     }

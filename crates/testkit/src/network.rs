@@ -1,6 +1,5 @@
-//! Hosts on one machine: each a network namespace with an address, all on one bridge, with the clients on a host of
-//! their own. What a switch and its cables can do to them is done at the bridge, so that a host sees silence and no
-//! error.
+//! Virtual hosts for partition tests. Each node has a network namespace on a shared bridge, and the clients have
+//! another. The bridge drops the packets, so a host sees timeouts instead of errors.
 //!
 //! ```text
 //!   node1 10.77.0.1 ──┐
@@ -10,7 +9,7 @@
 //!
 //! The addresses exist in these namespaces only, so any number of such networks can be there at the same time.
 
-use crate::names::{self, Names, name_servers};
+use crate::dns::{self, Names, name_servers};
 use crate::namespace::Namespace;
 use anyhow::{Context, Result, anyhow};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,29 +21,29 @@ use std::sync::{Mutex, PoisonError};
 /// The last octet of the clients' address; the nodes' begin at 1.
 const CLIENTS: u8 = 250;
 /// The hosts that accounts may connect from: all on such a network.
-pub(crate) const EVERYBODY: &str = "10.77.0.0/255.255.255.0";
+pub(crate) const CLIENT_SUBNET: &str = "10.77.0.0/255.255.255.0";
 
 /// Which packets of a host are lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
-    /// Those that it sends and those that it should get.
+    /// Packets in both directions.
     Both,
-    /// Those that it should get: others hear it, it hears nobody.
+    /// Packets to the host.
     Incoming,
-    /// Those that it sends: it hears others, nobody hears it.
+    /// Packets from the host.
     Outgoing,
 }
 
-/// From whom a host is cut off.
+/// The extent of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
-    /// From the other nodes; clients still reach it, and it them: the one that might go on alone.
+    /// The host is isolated from the other nodes but not from clients, which risks a split brain.
     Nodes,
     /// From the other nodes and the clients: the host is gone.
     Everybody,
 }
 
-/// A bridge with hosts. Dropping it is the end of its namespaces once nothing runs in them any more.
+/// A bridge with hosts. After it is dropped, each namespace disappears with its last process.
 #[derive(Debug)]
 pub struct Network {
     bridge: Namespace,
@@ -60,12 +59,12 @@ struct Hosts {
     is_relayed: bool,
 }
 
-/// A firewall that lets one host not reach one port of another; all else passes.
+/// A firewall rule that blocks traffic from one host to one port of another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wall {
-    /// The host that does not get there, counted from 0.
+    /// The index of the source host.
     pub from: usize,
-    /// The host that is not reached.
+    /// The index of the destination host.
     pub to: usize,
     /// Its TCP port.
     pub port: u16,
@@ -99,7 +98,7 @@ impl Network {
         Ok(network)
     }
 
-    /// Lays a cable from the bridge to a host.
+    /// Connects a host to the bridge with a veth pair.
     fn connect(&self, port: &str, host: &Namespace, octet: u8) -> Result<()> {
         let path = host.path();
         let cable = format!(
@@ -108,8 +107,8 @@ impl Network {
         );
         self.bridge.run("ip", &["-batch", "-"], &cable)?;
         let address = Ipv4Addr::new(10, 77, 0, octet);
-        // A host reaches its own address through its loopback device. Nobody else can have its IPv6 address: no
-        // second of looking for a duplicate.
+        // A host reaches its own address through loopback. The IPv6 address is unique, so skip duplicate address
+        // detection, which takes a second.
         let inside = format!(
             "link set lo up\n\
              address add {address}/24 dev eth0\n\
@@ -134,11 +133,10 @@ impl Network {
         host.within(|| Ok(command.spawn()?))
     }
 
-    /// Runs something on the clients' host, on a runtime and threads of its own: every thread and process that it
-    /// starts is there, too.
+    /// Runs `work` on a new runtime in the clients' namespace, which its threads and processes inherit.
     ///
     /// # Errors
-    /// What the work fails with; or no runtime can be made.
+    /// The work fails, or the runtime cannot be created.
     pub fn run_client<T: Send>(&self, work: impl AsyncFnOnce() -> Result<T> + Send) -> Result<T> {
         self.clients.within(|| {
             let runtime =
@@ -158,7 +156,7 @@ impl Network {
         namespace.within(work)
     }
 
-    /// Cuts a host off. Connections that are there stay, and nothing arrives on them.
+    /// Partitions a host. Existing connections stay open, but their packets are dropped.
     ///
     /// # Errors
     /// The rules cannot be set.
@@ -168,7 +166,7 @@ impl Network {
         })
     }
 
-    /// Takes back a cut.
+    /// Heals a partition.
     ///
     /// # Errors
     /// The rules cannot be set.
@@ -178,7 +176,7 @@ impl Network {
         })
     }
 
-    /// Has these firewalls and no others; connections through them stand still.
+    /// Replaces all firewall rules. Affected connections stall.
     ///
     /// # Errors
     /// The rules cannot be set.
@@ -186,11 +184,11 @@ impl Network {
         self.change(|hosts| hosts.walls = walls.iter().copied().collect())
     }
 
-    /// Starts a program at the bridge, with the nodes' ports as its arguments. From now on it carries what they send
-    /// each other, and the bridge only what goes to the clients or comes from them.
+    /// Starts a relay program with the nodes' bridge ports as arguments. The relay then carries traffic between nodes,
+    /// and the bridge forwards only client traffic.
     ///
     /// # Errors
-    /// It cannot be started, or the rules cannot be set.
+    /// The program cannot be started, or the rules cannot be set.
     pub fn relay(&self, command: &mut Command) -> Result<Child> {
         command.args(self.lock().namespaces.keys().copied().map(port));
         let relay = self.bridge.within(|| Ok(command.spawn()?))?;
@@ -198,18 +196,17 @@ impl Network {
         Ok(relay)
     }
 
-    /// Name servers on every host that a node has by now. Without them a lookup fails at once, since no way leads to
-    /// any.
+    /// Starts mock DNS servers on all existing node hosts. Without them, lookups fail at once for lack of a route.
     ///
     /// # Errors
-    /// They cannot be made.
+    /// A server cannot be started.
     pub fn serve_names(&self) -> Result<Names> {
         let hosts = self.lock();
         let mut names = Names::default();
         for server in name_servers() {
             for host in hosts.namespaces.values() {
                 host.run("ip", &["-batch", "-"], &format!("address replace {server}/32 dev lo\n"))?;
-                names.serve(host.within(|| Ok(UdpSocket::bind((server, names::PORT))?))?)?;
+                names.serve(host.within(|| Ok(UdpSocket::bind((server, dns::PORT))?))?)?;
             }
         }
         Ok(names)
@@ -218,7 +215,7 @@ impl Network {
     fn change(&self, change: impl FnOnce(&mut Hosts)) -> Result<()> {
         let mut hosts = self.lock();
         change(&mut hosts);
-        // One transaction: no packet ever meets half of the rules.
+        // One nftables transaction replaces the rules atomically.
         self.bridge.run("nft", &["-f", "-"], &rules(&hosts)).context("hosts cannot be cut off")
     }
 
@@ -268,7 +265,7 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     #[test]
-    fn rules_say_who_is_not_heard() {
+    fn generates_drop_rules() {
         let cuts = BTreeSet::from([(0, Way::Both, Reach::Everybody), (1, Way::Outgoing, Reach::Nodes)]);
         let walls = BTreeSet::from([Wall { from: 0, to: 2, port: 3306 }]);
         assert_eq!(
@@ -289,7 +286,7 @@ mod tests {
         }
         let network = Network::create().expect("a network");
         network.add_host(0).expect("a host");
-        // A process on the host answers nothing but that it is there: its address takes connections.
+        // Any response to a connection attempt proves that the host is reachable.
         let reached = |network: &Network| {
             network.run_client(async || {
                 let connected =

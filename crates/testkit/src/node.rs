@@ -9,7 +9,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use xenon_election::NodeId;
 
-/// An account of a server, and the option file that logs in with it.
+/// The credentials of a MySQL account.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
     /// Its name.
@@ -31,13 +31,13 @@ pub struct Node {
     pub name: String,
     /// The agent's endpoint, which is the node's name in the cluster.
     pub endpoint: String,
-    /// The node's folder.
+    /// The node's directory.
     pub folder: PathBuf,
     /// The address of agent and server.
     pub address: Ipv4Addr,
     /// The server's port.
     pub mysql_port: u16,
-    /// Tells the server apart in replication.
+    /// The server's `server_id`.
     pub server_id: u32,
     /// The data that has a disk of its own.
     #[serde(default)]
@@ -52,21 +52,21 @@ impl Node {
 
     /// Where the agent's HTTP API listens when `server.enable-apis` is on: the port after the agent's own.
     pub fn http(&self) -> String {
-        self.beside(1)
+        self.address_at_offset(1)
     }
 
     /// Where clients reach the primary through the agent, if the cluster has such ports.
     pub fn clients(&self) -> String {
-        self.beside(2)
+        self.address_at_offset(2)
     }
 
-    /// Where they reach a replica.
+    /// The address at which clients reach a replica through the agent.
     pub fn readers(&self) -> String {
-        self.beside(3)
+        self.address_at_offset(3)
     }
 
     /// A port after the agent's own.
-    fn beside(&self, distance: u16) -> String {
+    fn address_at_offset(&self, distance: u16) -> String {
         let port =
             self.endpoint.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).unwrap_or_default();
         format!("{}:{}", self.address, port.saturating_add(distance))
@@ -148,8 +148,7 @@ impl Node {
         Process::of_any(&SERVERS, &defaults_argument(&self.defaults_file()))
     }
 
-    /// Servers that its agent has made for a moment, to receive or prove a copy: they work somewhere below the node's
-    /// folder.
+    /// Returns the temporary servers that receive or verify a copy, found by their working directory.
     pub(crate) fn scratch_servers(&self) -> Vec<Process> {
         Process::working_below(&SERVERS, &self.folder)
     }

@@ -1,9 +1,8 @@
-//! Reaps processes whose parent is gone.
+//! Reaps orphaned server processes.
 //!
-//! A server outlives the agent that started it. When it ends later, somebody has to take note of that (wait for it),
-//! or it stays a zombie, and its successor refuses to start while the old number exists (MY-010259). A machine's
-//! first process does so, but not that of every container. So the process that owns a local cluster becomes the
-//! parent of its agents' orphans, and reaps them.
+//! A server outlives its agent. Unless it is reaped when it exits, it remains a zombie, and its successor refuses to
+//! start while the PID exists (MY-010259). PID 1 does not reap orphans in every container, so the cluster's owner
+//! becomes a subreaper.
 
 use crate::family::SERVERS;
 use crate::process::Stat;
@@ -15,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Between two rounds: well under the time that a server takes until it checks for its predecessor.
-const EVERY: Duration = Duration::from_millis(20);
+/// Much shorter than the time a starting server takes to check its predecessor's PID.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Reaps until it is dropped.
 #[derive(Debug)]
@@ -26,8 +25,7 @@ pub(crate) struct Reaper {
 }
 
 impl Reaper {
-    /// Reaps ended servers that have become this process's children; never another child, which its starter waits for.
-    /// Where the system does not allow it, nothing is done: the machine's first process may do it as well.
+    /// Starts reaping adopted servers, but no other children. If subreaping is unavailable, leaves the job to PID 1.
     pub(crate) fn start() -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         if set_child_subreaper(Some(getpid())).is_err() {
@@ -37,7 +35,7 @@ impl Reaper {
         let work = move || {
             while !seen.load(Ordering::Relaxed) {
                 reap();
-                std::thread::sleep(EVERY);
+                std::thread::sleep(POLL_INTERVAL);
             }
         };
         let thread = std::thread::Builder::new().name("orphans".to_owned()).spawn(work).ok();
@@ -49,7 +47,7 @@ impl Drop for Reaper {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
-            // It ends within its pause; a panic in it has been printed.
+            // The thread exits within one interval. Any panic has already been printed.
             let _ = thread.join();
         }
         reap();
@@ -57,7 +55,7 @@ impl Drop for Reaper {
 }
 
 fn reap() {
-    // One cheap question first: going through all processes twenty times a second would be seen in measurements.
+    // Check cheaply first: scanning /proc in every round would distort benchmarks.
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     if !matches!(waitid(WaitId::All, options), Ok(Some(_))) {
         return;
@@ -69,11 +67,11 @@ fn reap() {
         if stat.parent == own
             && stat.has_ended()
             && SERVERS.contains(&stat.name.as_str())
-            // As agents start it. One that a test has started itself is in the test's own group.
+            // Agents start a server as a process group leader. A test's own server is in the test's group.
             && stat.group == number
             && let Some(pid) = Pid::from_raw(number)
         {
-            // Somebody else may have been quicker.
+            // Another thread may have reaped it already.
             let _ = waitpid(Some(pid), WaitOptions::NOHANG);
         }
     }

@@ -13,27 +13,27 @@ pub use rustix::process::Signal;
 /// Between two checks of [`Process::wait_dead`].
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
 
-/// One process, for good: a number that the system gives out again is another process.
+/// A process, identified by PID and start time to guard against PID reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
-    /// Its number.
+    /// The process ID.
     pub pid: i32,
     /// When it started, clock ticks since boot.
     pub start_ticks: u64,
 }
 
 impl Process {
-    /// The process that has this number now.
+    /// Returns the process that currently has this PID.
     pub fn of(pid: i32) -> Option<Self> {
         Some(Self { pid, start_ticks: Stat::read(pid)?.start_ticks })
     }
 
-    /// This very process.
+    /// Returns the current process.
     pub fn own() -> Option<Self> {
         Self::of(rustix::process::getpid().as_raw_nonzero().get())
     }
 
-    /// All processes of these programs that work in a folder or below it.
+    /// All processes of these programs that work in a directory or below it.
     pub(crate) fn working_below(programs: &[&str], folder: &std::path::Path) -> Vec<Self> {
         let Ok(processes) = std::fs::read_dir("/proc") else { return Vec::new() };
         let pids = processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
@@ -51,7 +51,7 @@ impl Process {
         Self::of_any(&[program], argument)
     }
 
-    /// The same, of any of these programs.
+    /// Returns the live processes of any of `programs` that have this argument.
     pub(crate) fn of_any(programs: &[&str], argument: &OsStr) -> Vec<Self> {
         let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
         entries
@@ -62,7 +62,7 @@ impl Process {
             .collect()
     }
 
-    /// It exists and has not ended; one that waits for its parent to take note of its end has ended.
+    /// Returns whether the process exists and is not a zombie.
     pub fn is_alive(&self) -> bool {
         Stat::read(self.pid).is_some_and(|stat| stat.start_ticks == self.start_ticks && !stat.has_ended())
     }
@@ -75,7 +75,7 @@ impl Process {
         let gone = || io::Error::new(io::ErrorKind::NotFound, format!("process {} is gone", self.pid));
         let pid = Pid::from_raw(self.pid).ok_or_else(gone)?;
         let handle = pidfd_open(pid, PidfdFlags::empty()).map_err(|_| gone())?;
-        // Looked at only after the handle is held: whatever has the number now keeps it from here on.
+        // Check the identity after opening the pidfd, which pins the process against PID reuse.
         if !self.is_alive() {
             return Err(gone());
         }
@@ -83,7 +83,7 @@ impl Process {
         Ok(())
     }
 
-    /// Waits until it has ended; says whether it has.
+    /// Waits up to `bound`, and returns whether the process has exited.
     pub fn wait_dead(&self, bound: Duration) -> bool {
         let until = Instant::now() + bound;
         while self.is_alive() {
@@ -96,7 +96,7 @@ impl Process {
     }
 }
 
-/// What `/proc/PID/stat` says.
+/// Fields of `/proc/PID/stat`.
 pub(crate) struct Stat {
     pub(crate) name: String,
     pub(crate) state: u8,

@@ -1,4 +1,4 @@
-//! Where the programs are: a server's, and our own.
+//! Locates the server installation and the Xenon executables.
 
 use crate::family::{Family, SERVERS};
 use anyhow::{Context, Result, anyhow, bail};
@@ -6,33 +6,33 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use xenon_options::Flavor;
 
-/// Names the folder of `xenon` and `xenoncli`.
+/// Names the directory of `xenon` and `xenoncli`.
 const XENON_BIN_DIR: &str = "XENON_BIN_DIR";
-/// The folders of a base folder in which the server may be.
-const FOLDERS: [&str; 3] = ["bin", "sbin", "libexec"];
+/// The subdirectories that may contain the server executable.
+const BIN_DIRS: [&str; 3] = ["bin", "sbin", "libexec"];
 
 /// A server's installation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Base {
-    /// Its base folder.
+    /// Its base directory.
     pub dir: PathBuf,
-    /// The server.
+    /// The server executable.
     pub mysqld: PathBuf,
-    /// Whose it is.
+    /// MySQL or MariaDB.
     pub family: Family,
     /// Its version, such as `9.7.4`.
     pub version: String,
 }
 
 impl Base {
-    /// The server in a base folder.
+    /// Inspects the installation in `dir`.
     ///
     /// # Errors
-    /// There is none there that runs, or it is older than those that agents run.
+    /// The server is missing, does not run, or is too old.
     pub fn at(dir: &Path) -> Result<Self> {
         let dir = dir.canonicalize().with_context(|| format!("{} cannot be entered", dir.display()))?;
         let mut candidates =
-            SERVERS.iter().flat_map(|name| FOLDERS.map(|folder| dir.join(folder).join(name)));
+            SERVERS.iter().flat_map(|name| BIN_DIRS.map(|folder| dir.join(folder).join(name)));
         let mysqld = candidates
             .find(|path| path.is_file())
             .ok_or_else(|| anyhow!("{} holds no bin/mysqld, sbin/mysqld or bin/mariadbd", dir.display()))?;
@@ -40,10 +40,10 @@ impl Base {
         Ok(Self { dir, mysqld, family, version })
     }
 
-    /// The same, of this family.
+    /// Like [`Base::at`], but requires the given family.
     ///
     /// # Errors
-    /// As there, and when it is the other family's.
+    /// The installation is unusable or of the other family.
     pub fn of(family: Family, dir: &Path) -> Result<Self> {
         let base = Self::at(dir)?;
         if base.family != family {
@@ -57,11 +57,10 @@ impl Base {
         Ok(base)
     }
 
-    /// The server that the family's variable ([`Family::variable`]) names, else the one on `PATH`; `None` when there is
-    /// neither.
+    /// Finds a server through [`Family::variable`], or else on `PATH`, where unusable servers are skipped.
     ///
     /// # Errors
-    /// The variable names something else than such a server. What is on `PATH` is passed over when it is of no use.
+    /// The variable names an unusable installation.
     pub fn from_environment(family: Family) -> Result<Option<Self>> {
         let variable = family.variable();
         if let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) {
@@ -78,10 +77,10 @@ impl Base {
         Ok(found)
     }
 
-    /// As [`Base::from_environment`], else what the workspace's script for that family finds or fetches.
+    /// Like [`Base::from_environment`], but falls back to the workspace's download script.
     ///
     /// # Errors
-    /// That script fails; its own words are in the error.
+    /// The script fails. The error includes its output.
     pub fn for_workspace(family: Family, workspace: &Path) -> Result<Self> {
         if let Some(found) = Self::from_environment(family)? {
             return Ok(found);
@@ -98,7 +97,7 @@ impl Base {
         Self::of(family, Path::new(String::from_utf8_lossy(&output.stdout).trim()))
     }
 
-    /// A server of MySQL 5.7, which has less than later ones.
+    /// Returns whether the server is MySQL 5.7.
     pub fn is_57(&self) -> bool {
         self.family == Family::MySql && self.version.starts_with("5.7.")
     }
@@ -141,7 +140,7 @@ fn version_of(mysqld: &Path) -> Result<(Family, String)> {
     Ok((family, version))
 }
 
-/// Family and version, when agents run such a server.
+/// Parses `--version` output. Returns `None` for unsupported servers.
 fn version_in(text: &str) -> Option<(Family, String)> {
     let family = if text.contains("MariaDB") { Family::MariaDb } else { Family::MySql };
     let (_, rest) = text.split_once("Ver ")?;
@@ -151,7 +150,7 @@ fn version_in(text: &str) -> Option<(Family, String)> {
     (series >= family.oldest()).then_some((family, version))
 }
 
-/// Our own two programs.
+/// The paths of the Xenon executables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bins {
     /// The agent.
@@ -161,11 +160,11 @@ pub struct Bins {
 }
 
 impl Bins {
-    /// `XENON_BIN_DIR`; else beside the running program; else the nearest folder above it that has them, which is
+    /// `XENON_BIN_DIR`; else beside the running program; else the nearest directory above it that has them, which is
     /// where cargo puts them for its tests.
     ///
     /// # Errors
-    /// They are not there; the error names the folders that were searched.
+    /// They are not there; the error names the directories that were searched.
     pub fn find() -> Result<Self> {
         if let Some(dir) = std::env::var_os(XENON_BIN_DIR).filter(|dir| !dir.is_empty()) {
             return Self::at(Path::new(&dir)).ok_or_else(|| {
@@ -194,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_are_known_by_what_they_say() {
+    fn parses_server_versions() {
         for (text, found) in [
             ("/b/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", Some((Family::MySql, "9.7.4"))),
             ("mysqld  Ver 5.7.44 for Linux on x86_64 (MySQL)", Some((Family::MySql, "5.7.44"))),

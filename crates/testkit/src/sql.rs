@@ -1,4 +1,4 @@
-//! A connection to one server, with a deadline on everything, that is dropped when a deadline passes.
+//! A MySQL connection with a timeout on every operation. A timeout closes the connection.
 
 use anyhow::{Context, Result, anyhow};
 use mysql_async::prelude::{FromRow, Queryable};
@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use crate::node::{Account, Node};
 
-/// Longest wait for a connection.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A connection.
 #[derive(Debug)]
@@ -24,7 +23,7 @@ impl Sql {
     /// # Errors
     /// It is not there, refuses the account, or takes longer than three seconds.
     pub async fn connect(node: &Node, account: &Account) -> Result<Self> {
-        Self::connect_within(node, account, CONNECT)
+        Self::connect_within(node, account, CONNECT_TIMEOUT)
             .await
             .with_context(|| format!("connecting to {}", node.name))
     }
@@ -82,7 +81,7 @@ impl Sql {
     /// It is no replica; else as [`Sql::rows`].
     pub async fn source(&mut self, deadline: Duration) -> Result<String> {
         let row: mysql_async::Row = self.row("SHOW REPLICA STATUS", deadline).await?;
-        // The names of the columns differ between servers, their places do not.
+        // Column names differ between servers, but their positions do not.
         let [host, port, receives] =
             [1, 3, 10].map(|column| row.get::<String, _>(column).unwrap_or_default());
         Ok(format!("{host}:{port} {}", if receives == "Yes" { "ON" } else { "OFF" }))
@@ -104,7 +103,7 @@ impl Sql {
         let Some(open) = conn.0.as_mut() else {
             return Err(mysql_async::DriverError::ConnectionClosed.into());
         };
-        let statement = crate::words::of(open.server_version(), statement);
+        let statement = crate::dialect::translate(open.server_version(), statement);
         match tokio::time::timeout(deadline, open.query(statement)).await {
             Ok(Err(mysql_async::Error::Server(error))) => {
                 self.conn = conn.0.take();
@@ -119,7 +118,6 @@ impl Sql {
         }
     }
 
-    /// It may be used again.
     pub(crate) fn is_usable(&self) -> bool {
         self.conn.is_some()
     }
@@ -131,8 +129,8 @@ impl Drop for Sql {
     }
 }
 
-/// Drops a connection on a thread outside the runtime: there it just closes its socket. Inside, a task would stay
-/// behind that first reads the rest of the answer, for ever if the server hangs.
+/// Drops a connection on a thread outside the runtime, which just closes the socket. Inside the runtime, a task would
+/// first drain the result, and never finish if the server hangs.
 struct Hangup(Option<Conn>);
 
 impl Drop for Hangup {
@@ -156,7 +154,7 @@ fn options(node: &Node, account: &Account) -> Opts {
         .user(Some(account.user.clone()))
         .pass(Some(account.password.clone()))
         .prefer_socket(false)
-        // With these two given, connecting asks the server nothing.
+        // Setting both avoids a query during connection setup.
         .max_allowed_packet(Some(64 << 20))
         .wait_timeout(Some(28_800))
         .stmt_cache_size(0)

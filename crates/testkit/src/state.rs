@@ -1,8 +1,8 @@
 //! The state file of a local cluster, with which another process can show it and end it.
 
+use crate::directory::LOCK_FILE;
 use crate::disk;
 use crate::files::{Accounts, write_private};
-use crate::folder::LOCK_FILE;
 use crate::node::Node;
 use crate::process::{Process, Signal};
 use anyhow::{Context, Result, bail};
@@ -11,31 +11,30 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The file in a cluster's folder that says what is there.
+/// The name of the state file in a cluster's directory.
 pub const STATE_FILE: &str = "playground.json";
 
 /// Version of the file's format.
 const VERSION: u32 = 1;
 /// A clean stop of all servers may take this long before they are killed.
-const CLEAN_STOP: Duration = Duration::from_secs(30);
-/// A killed process is gone within this, unless its disk hangs.
-const KILLED: Duration = Duration::from_secs(30);
-/// A guard whose agent is gone ends by itself within a lease, unless a story has stopped it.
-const GUARD_ENDS: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+const KILL_TIMEOUT: Duration = Duration::from_secs(30);
+/// An address guard exits within one lease of its agent's death, unless a test has suspended it.
+const GUARD_EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The content of a local cluster's state file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct State {
     version: u32,
-    /// The process that started it and ends it.
+    /// The process that owns the cluster.
     pub owner: Option<Process>,
-    /// The phase of its start, for people.
+    /// A description of the current startup phase.
     pub phase: String,
-    /// It is complete, and serves.
+    /// Whether startup has completed.
     pub ready: bool,
-    /// Its data stays when it ends.
+    /// Whether to keep the data after shutdown.
     pub keep: bool,
-    /// Base folder of its servers.
+    /// Base directory of its servers.
     pub basedir: PathBuf,
     /// The nodes.
     pub nodes: Vec<Node>,
@@ -46,7 +45,7 @@ pub struct State {
 /// What becomes of the data when a cluster ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Data {
-    /// The servers are killed and their folders removed.
+    /// The servers are killed and their directories removed.
     Removed,
     /// The servers are stopped cleanly; everything stays.
     Kept,
@@ -66,10 +65,10 @@ impl State {
         }
     }
 
-    /// What a folder says; `None` when no local cluster was ever made there.
+    /// Reads the state file, or returns `None` if there is none.
     ///
     /// # Errors
-    /// The file cannot be read, or is no such file.
+    /// The file is unreadable, invalid or of another version.
     pub fn read(folder: &Path) -> Result<Option<Self>> {
         let path = folder.join(STATE_FILE);
         let text = match fs::read_to_string(&path) {
@@ -96,7 +95,7 @@ impl State {
         write_private(&folder.join(STATE_FILE), &(serde_json::to_string_pretty(self)? + "\n"))
     }
 
-    /// What becomes of its data.
+    /// Returns whether shutdown keeps or removes the data.
     pub fn data(&self) -> Data {
         if self.keep { Data::Kept } else { Data::Removed }
     }
@@ -118,79 +117,78 @@ impl State {
         Self { owner: None, ready: false, phase, ..self.clone() }.write(folder)
     }
 
-    /// The owner still runs.
+    /// Returns whether the owner is alive.
     pub fn is_owned(&self) -> bool {
         self.owner.is_some_and(|owner| owner.is_alive())
     }
 
-    /// Any agent or server of it runs.
+    /// Returns whether any agent or server is running.
     pub fn is_running(&self) -> bool {
         self.nodes.iter().any(|node| node.agent().is_some() || node.mysqld().is_some())
     }
 
-    /// Ends every agent and server of it.
+    /// Stops all agents and servers.
     ///
     /// # Errors
-    /// Something cannot be ended: what, and as which process.
+    /// A process cannot be stopped. The error names it.
     pub fn end_processes(&self, data: Data) -> Result<()> {
         for node in &self.nodes {
             disk::thaw_below(&node.folder);
         }
-        // Agents first: they would start their servers again. Without ceremony, because a hand-over from the first to
-        // the second and the third would only take time.
+        // Kill the agents first, or they would restart their servers. A graceful stop would waste time on handovers.
         for agent in self.nodes.iter().filter_map(Node::agent) {
-            end(agent, Signal::KILL, "agent", KILLED)?;
+            end(agent, Signal::KILL, "agent", KILL_TIMEOUT)?;
         }
         let servers: Vec<Process> = self.nodes.iter().flat_map(Node::mysqlds).collect();
         if data == Data::Kept {
             for server in &servers {
-                // It may hang, and then is killed below.
+                // A server that hangs is killed below.
                 let _ = server.signal(Signal::TERM);
                 let _ = server.signal(Signal::CONT);
             }
-            let until = Instant::now() + CLEAN_STOP;
+            let until = Instant::now() + SHUTDOWN_TIMEOUT;
             for server in &servers {
                 server.wait_dead(until.saturating_duration_since(Instant::now()));
             }
         }
         for server in servers.iter().filter(|server| server.is_alive()) {
-            // One that ended meanwhile is what is wanted.
+            // The process may already have exited.
             let _ = server.signal(Signal::KILL);
         }
         for server in servers.into_iter().chain(self.nodes.iter().flat_map(Node::scratch_servers)) {
-            end(server, Signal::KILL, "mysqld", KILLED)?;
+            end(server, Signal::KILL, "mysqld", KILL_TIMEOUT)?;
         }
-        // Each takes its address away and leaves a note in the node's folder, which is removed next.
+        // Wait for the guards: each releases its address and writes into the node directory, which is removed next.
         for guard in self.nodes.iter().flat_map(Node::address_guards) {
-            if !guard.wait_dead(GUARD_ENDS) {
-                end(guard, Signal::KILL, "the guard of the address", KILLED)?;
+            if !guard.wait_dead(GUARD_EXIT_TIMEOUT) {
+                end(guard, Signal::KILL, "the guard of the address", KILL_TIMEOUT)?;
             }
         }
         Ok(())
     }
 
-    /// Removes what was made in a folder, and the folder when nothing else is in it.
+    /// Removes what was made in a directory, and the directory when nothing else is in it.
     ///
     /// # Errors
     /// Something cannot be removed.
     pub fn remove(&self, folder: &Path) -> Result<()> {
         self.remove_files(folder)?;
         remove(fs::remove_file(folder.join(LOCK_FILE)), &folder.join(LOCK_FILE))?;
-        // Another's file may be in it, and then it stays.
+        // The directory stays if it contains unrelated files.
         let _ = fs::remove_dir(folder);
         Ok(())
     }
 
-    /// As [`State::remove`], but for the folder and the lock on it.
+    /// Like [`State::remove`], but keeps the directory and its lock file.
     pub(crate) fn remove_files(&self, folder: &Path) -> Result<()> {
         for node in &self.nodes {
-            // Only what is below: the file could have been changed by hand.
+            // Remove only direct children, because the state file may have been edited.
             if node.folder.parent() == Some(folder) {
                 disk::unmount_below(&node.folder)?;
                 remove(fs::remove_dir_all(&node.folder), &node.folder)?;
             }
         }
-        // The state last: without it nobody would know what else to remove.
+        // Remove the state file last, because it lists what else to remove.
         for file in [LOG_FILE, STATE_FILE] {
             remove(fs::remove_file(folder.join(file)), &folder.join(file))?;
         }

@@ -9,27 +9,24 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_api::{NodeStatus, Reply, Request};
 
-/// Between two checks of the condition.
-const EVERY: Duration = Duration::from_millis(20);
-/// One node's answer must come within this.
-const ASK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The end of each log that is shown, bytes.
 const TAIL_BYTES: u64 = 6_000;
 
-/// What a wait ended with: the value, and how long it took.
+/// The result of a successful wait.
 #[derive(Debug, Clone)]
 pub struct Waited<T> {
-    /// What was waited for.
+    /// The value that the condition returned.
     pub value: T,
-    /// How long that took.
+    /// The elapsed time.
     pub took: Duration,
 }
 
-/// Checks a condition until it returns a value: every 20 ms, and up to every 100 in a long wait, whose questions
-/// would slow down what it waits for.
+/// Polls a condition until it returns a value. The interval grows from 20 to 100 ms to limit the load.
 ///
 /// # Errors
-/// The bound passes; `what` says what was waited for.
+/// The timeout expires. The error includes `what`.
 pub async fn wait_until<T>(
     bound: Duration,
     what: &str,
@@ -43,7 +40,7 @@ pub async fn wait_until<T>(
         if started.elapsed() >= bound {
             return Err(anyhow!("{what}: not within {} s", bound.as_secs_f64()));
         }
-        tokio::time::sleep((started.elapsed() / 20).clamp(EVERY, 5 * EVERY)).await;
+        tokio::time::sleep((started.elapsed() / 20).clamp(POLL_INTERVAL, 5 * POLL_INTERVAL)).await;
     }
 }
 
@@ -51,7 +48,7 @@ impl LocalCluster {
     /// As [`wait_until`]; the error shows the status of all nodes and the ends of their logs.
     ///
     /// # Errors
-    /// The bound passes.
+    /// The timeout expires.
     pub async fn wait_until<T>(
         &self,
         bound: Duration,
@@ -67,7 +64,7 @@ impl LocalCluster {
     /// Waits until every agent that was started answers.
     ///
     /// # Errors
-    /// The bound passes.
+    /// The timeout expires.
     pub async fn wait_for_agents(&self, bound: Duration) -> Result<Waited<()>> {
         self.wait_until(bound, "every agent that was started answers", async || {
             let started = self.started();
@@ -81,7 +78,7 @@ impl LocalCluster {
     /// Waits for a leader with writes open; gives the index of its node.
     ///
     /// # Errors
-    /// The bound passes.
+    /// The timeout expires.
     pub async fn wait_for_leader(&self, bound: Duration) -> Result<Waited<usize>> {
         self.wait_until(bound, "one node leads, and clients may write to it", async || self.leader().await)
             .await
@@ -90,21 +87,21 @@ impl LocalCluster {
     /// Waits until one node leads and every other running node, of which there are `followers`, replicates from it.
     ///
     /// # Errors
-    /// The bound passes.
+    /// The timeout expires.
     pub async fn wait_all_following(&self, followers: usize, bound: Duration) -> Result<Waited<usize>> {
         let what = format!("one node leads and {followers} replicate from it");
         self.wait_until(bound, &what, async || self.followed_by(followers).await).await
     }
 
-    /// Waits until the leader knows somebody that could take over: it hears with the next heartbeat what a replica has.
+    /// Waits until the leader knows a switchover candidate. It learns replica positions from heartbeats.
     ///
     /// # Errors
-    /// The bound passes.
+    /// The timeout expires.
     pub async fn wait_for_successor(&self, bound: Duration) -> Result<Waited<()>> {
         let request = || Request::Switchover { target: None, dry_run: true, wait_ms: 0 };
         self.wait_until(bound, "a replica could take over", async || {
             let leader = self.nodes().get(self.leader().await?)?.endpoint.clone();
-            let reply = self.caller().call(&leader, request(), ASK).await.ok()?;
+            let reply = self.caller().call(&leader, request(), REQUEST_TIMEOUT).await.ok()?;
             matches!(reply, Reply::Ok(_)).then_some(())
         })
         .await
@@ -132,7 +129,7 @@ impl LocalCluster {
             .into_iter()
             .map(|node| {
                 let caller = caller.clone();
-                tokio::spawn(async move { caller.status(&node.endpoint, ASK).await.ok() })
+                tokio::spawn(async move { caller.status(&node.endpoint, REQUEST_TIMEOUT).await.ok() })
             })
             .collect();
         let mut statuses = Vec::with_capacity(asked.len());
@@ -142,7 +139,7 @@ impl LocalCluster {
         statuses
     }
 
-    /// The state of the cluster, to find out what is wrong: all statuses, and the ends of all logs.
+    /// Returns all statuses and log tails, for failure messages.
     pub async fn picture(&self) -> String {
         let mut text = String::new();
         for (node, status) in self.nodes().iter().zip(self.statuses().await) {

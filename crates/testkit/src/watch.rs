@@ -12,23 +12,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Pause between two rounds.
-const EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A server that does not answer within this is not asked again in this round.
-const ANSWER: Duration = Duration::from_millis(100);
-/// A server that hangs at connecting gets this long.
-const CONNECT: Duration = Duration::from_millis(300);
-/// Most sightings that are kept.
-const KEPT: usize = 1_000;
+const QUERY_TIMEOUT: Duration = Duration::from_millis(100);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+const SIGHTINGS_MAX: usize = 1_000;
 
 /// Two servers were writable at the same time.
 #[derive(Debug, Clone)]
 pub struct Sighting {
-    /// When, since the watch began.
+    /// The time since the watch began.
     pub after: Duration,
-    /// At what moment.
+    /// The time of the observation.
     pub at: Instant,
-    /// Their names.
+    /// The names of the two nodes.
     pub nodes: (String, String),
 }
 
@@ -56,14 +53,14 @@ impl WriterWatch {
         let stop = Arc::new(AtomicBool::new(false));
         let seen = Arc::new(Mutex::new(Vec::new()));
         let family = cluster.base().family;
-        let eyes: Vec<Eye> = cluster
+        let probes: Vec<Probe> = cluster
             .nodes()
             .into_iter()
-            .map(|node| Eye { node, family, account: cluster.accounts().app, sql: None })
+            .map(|node| Probe { node, family, account: cluster.accounts().app, sql: None })
             .collect();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (ends, sightings) = (stop.clone(), seen.clone());
-        let work = move || runtime.block_on(watch(eyes, &ends, &sightings));
+        let work = move || runtime.block_on(watch(probes, &ends, &sightings));
         let thread = std::thread::Builder::new().name("writer-watch".to_owned()).spawn(work)?;
         Ok(Self { stop, seen, thread: Some(thread) })
     }
@@ -87,80 +84,84 @@ impl Drop for WriterWatch {
     }
 }
 
-struct Eye {
+struct Probe {
     node: Node,
     family: Family,
     account: Account,
     sql: Option<Sql>,
 }
 
-impl Eye {
-    /// Whether clients may write; no when it does not answer.
+impl Probe {
+    /// Returns whether the server answers and is writable.
     async fn is_writable(&mut self) -> bool {
         let usable = self.sql.take().filter(Sql::is_usable);
         let mut sql = match usable {
             Some(sql) => sql,
-            None => match Sql::connect_within(&self.node, &self.account, CONNECT).await {
+            None => match Sql::connect_within(&self.node, &self.account, CONNECT_TIMEOUT).await {
                 Ok(sql) => sql,
                 Err(_) => return false,
             },
         };
-        let answer = sql.row::<(u8, u8)>(self.family.closed(), ANSWER).await;
+        let answer = sql.row::<(u8, u8)>(self.family.closed(), QUERY_TIMEOUT).await;
         self.sql = Some(sql);
         matches!(answer, Ok((0, 0)))
     }
 }
 
-async fn watch(mut eyes: Vec<Eye>, stop: &AtomicBool, seen: &Mutex<Vec<Sighting>>) {
+async fn watch(mut probes: Vec<Probe>, stop: &AtomicBool, seen: &Mutex<Vec<Sighting>>) {
     let began = Instant::now();
     while !stop.load(Ordering::Relaxed) {
-        let writable = all(&mut eyes).await;
+        let writable = all(&mut probes).await;
         if writable.len() > 1 {
-            // One may have closed and another opened between the questions: only one that is open before and after the
-            // other was seen open was open together with it.
+            // The primary may change between queries. An overlap counts only if one server is writable both before and
+            // after the other is seen writable.
             let indices: Vec<usize> = writable.into_iter().collect();
             for pair in indices.windows(2) {
                 let [one, two] = pair else { continue };
-                if ask(&mut eyes, *one).await && ask(&mut eyes, *two).await && ask(&mut eyes, *one).await {
-                    let name =
-                        |index: usize| eyes.get(index).map_or(String::new(), |eye| eye.node.name.clone());
+                if ask(&mut probes, *one).await
+                    && ask(&mut probes, *two).await
+                    && ask(&mut probes, *one).await
+                {
+                    let name = |index: usize| {
+                        probes.get(index).map_or(String::new(), |probe| probe.node.name.clone())
+                    };
                     let nodes = (name(*one), name(*two));
                     let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
-                    if seen.len() < KEPT {
+                    if seen.len() < SIGHTINGS_MAX {
                         seen.push(Sighting { after: began.elapsed(), at: Instant::now(), nodes });
                     }
                 }
             }
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn ask(eyes: &mut [Eye], index: usize) -> bool {
-    match eyes.get_mut(index) {
-        Some(eye) => eye.is_writable().await,
+async fn ask(probes: &mut [Probe], index: usize) -> bool {
+    match probes.get_mut(index) {
+        Some(probe) => probe.is_writable().await,
         None => false,
     }
 }
 
-/// All at once, so that one that hangs delays the others by no more than its own deadline.
-async fn all(eyes: &mut Vec<Eye>) -> BTreeSet<usize> {
-    let asked: Vec<_> = std::mem::take(eyes)
+/// Returns the writable servers. Queries run concurrently, so a hung server costs only its own timeout.
+async fn all(probes: &mut Vec<Probe>) -> BTreeSet<usize> {
+    let asked: Vec<_> = std::mem::take(probes)
         .into_iter()
-        .map(|mut eye| {
+        .map(|mut probe| {
             tokio::spawn(async move {
-                let writable = eye.is_writable().await;
-                (eye, writable)
+                let writable = probe.is_writable().await;
+                (probe, writable)
             })
         })
         .collect();
     let mut found = BTreeSet::new();
     for (index, answer) in asked.into_iter().enumerate() {
-        let Ok((eye, writable)) = answer.await else { continue };
+        let Ok((probe, writable)) = answer.await else { continue };
         if writable {
             found.insert(index);
         }
-        eyes.push(eye);
+        probes.push(probe);
     }
     found
 }

@@ -1,28 +1,26 @@
 //! Finds second writers: two servers must never acknowledge in overlapping terms (I3).
 
-use crate::checker::{SHOWN, Violation};
+use crate::checker::{EXAMPLES_MAX, Violation};
 use crate::history::{Attempt, History};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// A late answer counts as one of a second writer when it comes this long after the first OK of the next primary:
-/// below this, the order in which a client's own thread sees two answers says nothing.
-const REORDERED: Duration = Duration::from_millis(20);
-/// Two changes of the primary, there and back, take longer than this.
-const IN_TURN: Duration = Duration::from_millis(60);
+/// An old primary's OK may follow the new primary's first by this much, because the client can reorder replies.
+const REORDER_TOLERANCE: Duration = Duration::from_millis(20);
+/// Minimum time for a switchover and a switch back.
+const SWITCH_BACK_MIN: Duration = Duration::from_millis(60);
 
-/// A time in which a node's answers did not reach the clients: it was cut off from them, or its server was stopped.
+/// A period in which a partition or a suspended server delayed a node's replies.
 ///
-/// An OK that was on its way then arrives when the fault is taken back, long after the next primary's first, and says
-/// nothing of two writers. It is known by this: its row was sent before the fault. That the row is there is checked
-/// all the same.
+/// An OK in flight arrives after healing, long after the new primary's first OK. It is no evidence of split brain if
+/// its insert was sent before the fault. The checker still requires the row to exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delay {
     /// The node, counted from 0.
     pub node: usize,
-    /// When the fault was surely there.
+    /// The time by which the fault was certainly in effect.
     pub from: Instant,
-    /// When it was taken back.
+    /// The time at which the fault was healed.
     pub until: Instant,
 }
 
@@ -32,7 +30,7 @@ impl Delay {
     }
 }
 
-/// OKs of a node that come after the first OK of the next one, and OKs of two nodes in turn.
+/// Reports OKs from a replaced primary, and OKs that alternate between two nodes.
 pub(crate) fn second_writers(
     history: &History,
     delays: &[Delay],
@@ -40,7 +38,7 @@ pub(crate) fn second_writers(
 ) -> Vec<Violation> {
     let mut violations = Vec::new();
     let mut current: Option<&Attempt> = None;
-    // When each node's turn ended: its own last OK then, and the next one's first.
+    // For each former primary: the times of its last OK and of its successor's first.
     let mut former: BTreeMap<usize, (Instant, Instant)> = BTreeMap::new();
     for attempt in history.acknowledged() {
         let Some(last) = current.replace(attempt).filter(|last| last.node != attempt.node) else { continue };
@@ -48,9 +46,9 @@ pub(crate) fn second_writers(
         if let Some((own, others)) = former.get(&attempt.node).copied() {
             let late = attempt.end.saturating_duration_since(others);
             if attempt.start < others {
-                // Sent before it was replaced. A node that is the primary again got its row sent later.
+                // The insert predates the change of primary, so this node has not been elected again.
                 current = Some(last);
-                if late > REORDERED && !delays.iter().any(|delay| delay.explains(attempt)) {
+                if late > REORDER_TOLERANCE && !delays.iter().any(|delay| delay.explains(attempt)) {
                     violations.push(Violation(format!(
                         "{} acknowledged {row} {} ms after {} had acknowledged its first",
                         name(attempt.node),
@@ -60,7 +58,7 @@ pub(crate) fn second_writers(
                 }
                 continue;
             }
-            if attempt.start.saturating_duration_since(own) < IN_TURN {
+            if attempt.start.saturating_duration_since(own) < SWITCH_BACK_MIN {
                 violations.push(Violation(format!(
                     "{} and {} acknowledged rows in turn, the last of them {row}",
                     name(last.node),
@@ -70,19 +68,19 @@ pub(crate) fn second_writers(
         }
         former.insert(last.node, (last.end, attempt.end));
     }
-    violations.truncate(SHOWN);
+    violations.truncate(EXAMPLES_MAX);
     violations
 }
 
-/// The least number of turns that the nodes must have taken at acknowledging: the length of a chain of OKs, each of
-/// another node than the one before, and each asked for after the one before was there.
+/// Returns a lower bound on the number of successive primaries: the length of a chain of OKs in which each insert went
+/// to another node and was sent after the previous OK.
 pub(crate) fn turns(histories: &[&History]) -> u64 {
     let mut acknowledged: Vec<&Attempt> =
         histories.iter().flat_map(|history| history.acknowledged()).collect();
     acknowledged.sort_by_key(|attempt| attempt.end);
     let mut turns = 0;
     let mut last: Option<&Attempt> = None;
-    // Of every turn the OK that came first, which leaves most room for the next ones.
+    // Taking the earliest OK each time leaves the most time for later links.
     for attempt in acknowledged {
         if last.is_none_or(|last| last.node != attempt.node && attempt.start > last.end) {
             turns += 1;
@@ -147,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ok_that_a_fault_has_kept_is_no_second_writer() {
+    fn delayed_ok_is_not_a_second_writer() {
         let told = history(&[
             (1, 0, 0, 1, Outcome::Ok),
             (3, 1, 50, 51, Outcome::Ok),
@@ -161,7 +159,7 @@ mod tests {
             until: zero + Duration::from_millis(until),
         };
         assert_eq!(second_writers(&told, &[delay(0, 11, 190)], name), []);
-        // Sent after the fault had come, answered before it went, or another node's fault: not by that.
+        // A fault does not explain an insert sent after it began, answered before it ended, or on another node.
         for other in [delay(0, 9, 190), delay(0, 11, 210), delay(1, 11, 190)] {
             assert_eq!(second_writers(&told, &[other], name).len(), 1);
         }

@@ -1,4 +1,4 @@
-//! Arguments of the daily commands, which stand at the top level.
+//! Arguments of `status`, and the `--yes` option of commands that interrupt clients.
 
 use clap::Args;
 use std::io::IsTerminal;
@@ -24,7 +24,7 @@ pub(crate) struct Confirmed<T: Args> {
 }
 
 impl<T: Args> Confirmed<T> {
-    /// Whether to ask first: somebody is there who can answer, and has not agreed yet.
+    /// Returns whether to prompt: the command runs on a terminal, without `--yes`.
     pub(crate) fn asks(&self) -> bool {
         !self.yes && std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
     }

@@ -77,7 +77,7 @@ pub(crate) struct MaintenanceArguments {
 #[derive(Debug, Args)]
 pub(crate) struct EndArguments {
     /// How long: 30m, 2h or 1d.
-    #[arg(long = "for", value_name = "TIME", value_parser = crate::when::duration, conflicts_with = "until")]
+    #[arg(long = "for", value_name = "TIME", value_parser = crate::local_time::duration, conflicts_with = "until")]
     pub(crate) duration: Option<Duration>,
     /// Until when: 15:00, 'tomorrow 04:00' or 2026-11-29T04:00:00+01:00, at most 30 days from now.
     #[arg(long, value_name = "TIME", value_parser = crate::start_time::parse)]
@@ -88,7 +88,7 @@ impl EndArguments {
     /// Milliseconds since 1970.
     pub(crate) fn unix_ms(&self) -> Option<u64> {
         let span = self.duration.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
-        let after = span.map(|ms| crate::when::now_ms().saturating_add(ms));
+        let after = span.map(|ms| crate::local_time::now_ms().saturating_add(ms));
         after.or(self.until.as_ref().map(When::unix_ms))
     }
 }

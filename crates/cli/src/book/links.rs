@@ -1,4 +1,4 @@
-//! Every relative link leads somewhere, and the table of contents to every document.
+//! Checks that relative links resolve, and that the table of contents reaches every document.
 
 use super::root;
 use super::shell::{Document, code_spans, documents};
@@ -11,7 +11,7 @@ fn links(text: &str) -> Vec<(usize, String)> {
     let mut text = prose.clone();
     for (at, span) in code_spans(&prose) {
         let begin = at + prose.get(at..).unwrap_or_default().find(span).unwrap_or_default();
-        // As long as it was, so that what comes behind it stays where it is.
+        // Masking keeps the byte length, so later offsets stay valid.
         let blank =
             |letter: char| if letter == '\n' { "\n".to_owned() } else { "x".repeat(letter.len_utf8()) };
         text.replace_range(begin..begin + span.len(), &span.chars().map(blank).collect::<String>());
@@ -25,7 +25,7 @@ fn links(text: &str) -> Vec<(usize, String)> {
     all
 }
 
-/// As GitHub makes the anchor of a heading.
+/// Converts a heading to its GitHub anchor.
 fn anchor(heading: &str) -> String {
     let kept = heading
         .trim_start_matches('#')
@@ -39,7 +39,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
     Document::of(text).prose.iter().filter(|line| line.starts_with('#')).map(|line| anchor(line)).collect()
 }
 
-/// The file or folder that a link leads to; `None` for another site.
+/// The file or directory that a link leads to; `None` for another site.
 fn target_of(from: &Path, target: &str) -> Option<(PathBuf, Option<String>)> {
     if target.contains("://") || target.starts_with("mailto:") {
         return None;
@@ -71,7 +71,7 @@ fn dead(path: &Path, text: &str) -> Vec<String> {
 }
 
 #[test]
-fn no_link_leads_nowhere() {
+fn relative_links_resolve() {
     let wrong: Vec<String> =
         documents(&root()).unwrap().iter().flat_map(|(path, text)| dead(path, text)).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -87,7 +87,7 @@ fn every_document_is_reached_from_the_table_of_contents() {
         for (_, target) in links(&text) {
             let Some((to, _)) = target_of(&path, &target) else { continue };
             let Ok(to) = to.canonicalize() else { continue };
-            // A folder shows its files.
+            // A link to a directory counts for all its files.
             let files: Vec<PathBuf> = match std::fs::read_dir(&to) {
                 Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
                 Err(_) => vec![to],

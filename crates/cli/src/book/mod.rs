@@ -1,5 +1,4 @@
-//! The manual against the program: every command that a document shows is one that the command line understands,
-//! every target of make exists, and no link leads nowhere.
+//! Tests of the manual: documented commands parse, make targets exist, and links resolve.
 
 mod links;
 mod quotes;
@@ -15,7 +14,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
 }
 
-/// Why a command is none, if it is one of ours.
+/// Returns the error in a documented `xenoncli` or `make` command.
 fn mistake(shown: &Shown, makefile: &str) -> Option<String> {
     match shown.words.first().map(String::as_str) {
         Some("xenoncli") => wrong_words(shown),
@@ -109,7 +108,7 @@ subtract`; a row `cat xenoncli` is none.
 }
 
 #[test]
-fn blocks_that_are_run_are_told_from_those_that_are_shown() {
+fn recognizes_runnable_blocks() {
     let document = Document::of("```sh run\na\n```\n```sh\nb\n```\n````md\n```sh run\nc\n```\n````\n");
     let run: Vec<&str> =
         document.blocks.iter().filter(|block| block.is_run()).map(|block| block.text.as_str()).collect();
@@ -117,7 +116,7 @@ fn blocks_that_are_run_are_told_from_those_that_are_shown() {
 }
 
 #[test]
-fn what_is_shown_below_a_command_belongs_to_it() {
+fn attaches_output_to_its_command() {
     let text = "```console\nnobody's\n$ a \\\n  b   # why\none\n\n  two\n# c\n```\n```sh\nd\ne\n```\n";
     let typed = Document::of(text).typed();
     let seen: Vec<_> =

@@ -1,11 +1,11 @@
-//! The texts that the manual quotes are texts that the programs say.
+//! Checks that messages quoted in the manual occur in the source code.
 
 use super::root;
 use super::shell::{Document, code_spans};
 use std::path::Path;
 
-/// Shorter pieces between two placeholders say nothing.
-const TELLING: usize = 14;
+/// Shorter fragments between placeholders are too generic to check.
+const FRAGMENT_LENGTH_MIN: usize = 14;
 
 /// All source text of the crates, with the lines of a text joined as the compiler does.
 fn sources(folder: &Path, into: &mut String) {
@@ -21,7 +21,7 @@ fn sources(folder: &Path, into: &mut String) {
     }
 }
 
-/// What stands between the placeholders: `…`, and `N`, `M`, `X` as words.
+/// Splits a quotation at its placeholders: `…`, `N`, `M` and `X`.
 fn fragments(span: &str) -> Vec<String> {
     let words = span.split(' ').map(|word| {
         let bare = word.trim_matches(|letter: char| ".,;:()".contains(letter));
@@ -30,13 +30,13 @@ fn fragments(span: &str) -> Vec<String> {
     let text = words.collect::<Vec<_>>().join(" ");
     let pieces =
         text.split('…').map(|piece| piece.trim_matches(|letter| " ,;:()".contains(letter)).to_owned());
-    pieces.filter(|piece| piece.len() >= TELLING && piece.contains(' ')).collect()
+    pieces.filter(|piece| piece.len() >= FRAGMENT_LENGTH_MIN && piece.contains(' ')).collect()
 }
 
-fn unsaid(text: &str, said: &str) -> Vec<String> {
+fn missing_quotes(text: &str, said: &str) -> Vec<String> {
     let mut all = Vec::new();
     for (index, line) in Document::of(text).prose.iter().enumerate() {
-        // The first column of a table quotes; the others are ours.
+        // Only the first column of a table holds quotations.
         let quoted = line.strip_prefix('|').and_then(|row| row.split('|').next()).unwrap_or(line);
         for (_, span) in code_spans(quoted).into_iter().filter(|(_, span)| !span.starts_with("xenoncli")) {
             let missing = fragments(span).into_iter().filter(|piece| !said.contains(piece.as_str()));
@@ -47,14 +47,14 @@ fn unsaid(text: &str, said: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_is_quoted_of_the_programs_is_said_by_them() {
+fn quoted_messages_exist_in_source() {
     let mut said = String::new();
     for folder in std::fs::read_dir(root().join("crates")).unwrap() {
         sources(&folder.unwrap().path().join("src"), &mut said);
     }
     for page in ["docs/troubleshooting.md", "docs/node-not-back.md"] {
         let text = std::fs::read_to_string(root().join(page)).unwrap();
-        let wrong = unsaid(&text, &said);
+        let wrong = missing_quotes(&text, &said);
         assert!(wrong.is_empty(), "{page} quotes what nobody says:\n{}", wrong.join("\n"));
     }
 }
@@ -64,5 +64,5 @@ fn a_planted_quote_is_found() {
     let said = "the applier has stopped: {error}. This node falls behind";
     let text = "| `the applier has stopped: … This node falls behind` | `whatever we say here` |\n| `the applier went away` | |\n\
                 `mysqld has eaten N files within M s`\n";
-    assert_eq!(unsaid(text, said), ["2: the applier went away", "3: mysqld has eaten"]);
+    assert_eq!(missing_quotes(text, said), ["2: the applier went away", "3: mysqld has eaten"]);
 }

@@ -1,4 +1,4 @@
-//! The commands that the documents show: taken out of their blocks of shell, and out of the text between them.
+//! Extracts shell commands from the code blocks and inline code of Markdown documents.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 pub(crate) struct Block {
     /// Line of its first line, counted from 1.
     pub(crate) line: usize,
-    /// What stands behind the opening fence, as words: `sh`, `run`.
+    /// The words after the opening fence, such as `sh` and `run`.
     pub(crate) info: Vec<String>,
     /// Its text, without the indent of its fence.
     pub(crate) text: String,
@@ -18,35 +18,35 @@ impl Block {
         self.info.first().is_some_and(|word| word == language)
     }
 
-    /// To be run by a test, in order, in one shell for all blocks of a document.
+    /// Returns whether a test executes this block. A document's blocks run in order, in one shell.
     pub(crate) fn is_run(&self) -> bool {
         self.is("sh") && self.info.iter().any(|word| word == "run")
     }
 }
 
-/// A line for the shell, as it stands in a block.
+/// A command line in a code block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Typed {
-    /// Where it begins, counted from 1.
+    /// The first line number, counted from 1.
     pub(crate) line: usize,
-    /// All of it, comment included.
+    /// The full text, including any comment.
     pub(crate) text: String,
-    /// What the block shows below it.
+    /// The output shown below the command.
     pub(crate) shown: String,
 }
 
 /// One command with its arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Shown {
-    /// Where it stands, counted from 1.
+    /// The line number, counted from 1.
     pub(crate) line: usize,
     /// The program and its arguments, without quotes.
     pub(crate) words: Vec<String>,
-    /// Only a part of it is shown: an ellipsis stood in it, or it stands in the text.
+    /// The command may be incomplete: it contains an ellipsis, or it is inline code.
     pub(crate) cut: bool,
 }
 
-/// A document: its blocks, and what is left of its lines when they are taken out (empty lines in their place).
+/// A document split into code blocks and prose. Empty lines replace the blocks in the prose.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Document {
     /// Its blocks, in order.
@@ -95,7 +95,7 @@ impl Document {
         document
     }
 
-    /// What its blocks tell to type: all lines of `sh`, the lines behind a prompt of all others.
+    /// Returns all lines of `sh` blocks, and the lines after a prompt in console blocks.
     pub(crate) fn typed(&self) -> Vec<Typed> {
         let mut all: Vec<Typed> = Vec::new();
         for block in &self.blocks {
@@ -136,7 +136,7 @@ impl Document {
         commands.collect()
     }
 
-    /// What stands between two backticks in the text and begins with one of these programs.
+    /// Returns the inline code that starts with one of `programs`.
     pub(crate) fn mentioned(&self, programs: &[&str]) -> Vec<Shown> {
         let mut all = Vec::new();
         // A span may go over the end of a line, but not over the end of a paragraph.
@@ -194,7 +194,7 @@ pub(crate) fn code_spans(text: &str) -> Vec<(usize, &str)> {
     spans
 }
 
-/// Without what stands before the program: variables, `sudo`, another program that runs it.
+/// Builds a command without its prefix: variable assignments, `sudo` or a wrapper program.
 fn shown(line: usize, mut words: Vec<String>) -> Option<Shown> {
     let name = |word: &String| word.rsplit('/').next().unwrap_or_default().to_owned();
     let before =
@@ -225,7 +225,7 @@ fn is_variable((name, _): (&str, &str)) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Piece {
     Word(String),
-    /// The word behind it is a file.
+    /// The next word is a file name.
     Redirection,
     /// `|`, `&`, `;`, a parenthesis.
     End,
@@ -253,7 +253,7 @@ fn pieces(line: &str) -> Vec<Piece> {
     let mut pieces = Vec::new();
     let mut word: Option<String> = None;
     let mut quote: Option<char> = None;
-    // Of parentheses of a substitution.
+    // Nesting depth inside `$(…)`.
     let mut depth = 0_usize;
     let mut letters = line.chars();
     while let Some(letter) = letters.next() {
@@ -281,7 +281,7 @@ fn pieces(line: &str) -> Vec<Piece> {
             }
             (None, '|' | '&' | ';' | '(' | ')' | '<' | '>') => {
                 let redirects = matches!(letter, '<' | '>');
-                // 2>: the number belongs to it.
+                // In `2>`, the descriptor is part of the redirection.
                 let number = begun.chars().all(|digit| digit.is_ascii_digit());
                 pieces.extend(word.take().filter(|_| !(redirects && number)).map(Piece::Word));
                 pieces.push(if redirects { Piece::Redirection } else { Piece::End });
@@ -297,7 +297,7 @@ fn pieces(line: &str) -> Vec<Piece> {
 /// Every Markdown file that people read: those at the root, and all below `docs`.
 ///
 /// # Errors
-/// A folder or a file cannot be read.
+/// A directory or a file cannot be read.
 pub(crate) fn documents(root: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
     let mut folders = vec![root.join("docs")];
     let mut files: Vec<PathBuf> =

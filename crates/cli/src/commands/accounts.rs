@@ -1,10 +1,10 @@
-//! `mysql createuser` and its relatives. Done by the leader's agent on the primary, whichever node is asked.
+//! Account commands such as `mysql createuser`. The leader applies all changes on the primary.
 
 use crate::arguments::{GrantArguments, NewAccountArguments, PasswordArguments, YesNo};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::password::PasswordSource;
-use crate::session::{self, DO, Session};
+use crate::session::{self, REQUEST_TIMEOUT, Session};
 use crate::table::Table;
 use crate::views::Object;
 use serde::Serialize;
@@ -14,7 +14,6 @@ use std::path::PathBuf;
 use tokio::time::Instant;
 use xenon_api::{Account, NewAccount, Password, Request, Response, Rights, check_privileges};
 
-/// The option that passwords of accounts come by.
 const OPTION: &str = "--passwd";
 
 /// An account as the Go tool lists it.
@@ -33,11 +32,11 @@ impl<'a> From<&'a Account> for OldAccount<'a> {
     }
 }
 
-/// `wanted`: the output format, if given. A script that gives none is one for the Go tool, which had one format.
+/// Lists the accounts. Without `--output` (`wanted`) and without a terminal, prints the Go tool's JSON.
 pub(crate) async fn list(session: &Session, wanted: Option<Output>) -> Outcome {
     let node = session.local();
-    let Response::Accounts { accounts } = session.ask(node, Request::Accounts, DO).await? else {
-        return Err(session::strange(node));
+    let Response::Accounts { accounts } = session.ask(node, Request::Accounts, REQUEST_TIMEOUT).await? else {
+        return Err(session::unexpected_response(node));
     };
     if wanted.is_none() && !std::io::stdout().is_terminal() {
         let old: Vec<OldAccount> = accounts.iter().map(OldAccount::from).collect();
@@ -82,7 +81,7 @@ pub(crate) async fn create(
     let require_tls = require_ssl.or(ssl) == Some(YesNo::Yes);
     let PasswordArguments { password, passwd_file, passwd_stdin } = password;
     let password = read(&user, &host, password, passwd_file, passwd_stdin)?;
-    tell(session, Request::CreateAccount(NewAccount { user, host, password, require_tls, rights }), output)
+    execute(session, Request::CreateAccount(NewAccount { user, host, password, require_tls, rights }), output)
         .await
 }
 
@@ -93,16 +92,16 @@ pub(crate) async fn create_with_grants(
 ) -> Outcome {
     let GrantArguments { user, host, passwd, passwd_file, passwd_stdin, database, table, privs, ssl } =
         options;
-    // Before anybody types a password in vain.
+    // Validate before prompting for a password.
     let privileges = check_privileges(&privs, &database, &table).map_err(|why| {
         Failure::new(format!("--privs: {why}")).hint("xenoncli mysql createuserwithgrants --help").usage()
     })?;
-    // `--host=`: to the server, no host is every host.
+    // The server treats an empty host as `%`.
     let host = if host.is_empty() { "%".to_owned() } else { host };
     let password = read(&user, &host, passwd, passwd_file, passwd_stdin)?;
     let rights = Rights::Some { privileges, database, table };
     let require_tls = ssl == YesNo::Yes;
-    tell(session, Request::CreateAccount(NewAccount { user, host, password, require_tls, rights }), output)
+    execute(session, Request::CreateAccount(NewAccount { user, host, password, require_tls, rights }), output)
         .await
 }
 
@@ -115,13 +114,13 @@ pub(crate) async fn change_password(
 ) -> Outcome {
     let PasswordArguments { password, passwd_file, passwd_stdin } = password;
     let password = read(&user, &host, password, passwd_file, passwd_stdin)?;
-    tell(session, Request::ChangePassword { user, host, password }, output).await
+    execute(session, Request::ChangePassword { user, host, password }, output).await
 }
 
-/// Sends a request to this host's agent, or to the leader that it names; while it does not run, to another member.
-pub(crate) async fn tell(session: &Session, request: Request, output: Output) -> Outcome {
+/// Sends a change to the leader through the local agent, or through another member if that agent is down.
+pub(crate) async fn execute(session: &Session, request: Request, output: Output) -> Outcome {
     let entry = session.entry().await?;
-    let (by, message) = session.tell(entry.id.as_str(), request, Instant::now() + DO).await?;
+    let (by, message) = session.execute(entry.id.as_str(), request, Instant::now() + REQUEST_TIMEOUT).await?;
     output::done(output, &by, &message)
 }
 

@@ -1,4 +1,4 @@
-//! `backup` and `restore`, also below `mysql`: begun at this host's agent, which does the work, and shown until they end.
+//! `backup` and `restore`: start the job on the agent and show its progress.
 
 use crate::arguments::{BackupArguments, Confirmed, RestoreArguments};
 use crate::commands::rebuild::watch;
@@ -8,24 +8,24 @@ use crate::session::{self, Session};
 use std::time::Duration;
 use xenon_api::{BackupOptions, JobKind, Request, Response, RestoreOptions};
 
-/// The agent checks the folder and measures the data within this.
-const CHECK: Duration = Duration::from_secs(29);
+/// Time for the agent to check the directory and measure the data.
+const PRECHECK_TIMEOUT: Duration = Duration::from_secs(29);
 
 pub(crate) async fn backup(session: &Session, options: BackupArguments, output: Output) -> Outcome {
     let BackupArguments { to, throttle, detach } = options;
-    let to = whole(session, to);
+    let to = absolute_if_local(session, to);
     let request = Request::Backup(BackupOptions { to, throttle_mib_s: throttle });
     begin(session, request, JobKind::Backup, detach, output).await
 }
 
 pub(crate) async fn restore(session: &Session, options: RestoreArguments, output: Output) -> Outcome {
     let RestoreArguments { from, force, detach } = options;
-    let from = whole(session, from);
+    let from = absolute_if_local(session, from);
     let request = Request::Restore(RestoreOptions { from, force });
     begin(session, request, JobKind::Restore, detach, output).await
 }
 
-/// The same, after a question on a terminal.
+/// Restores after asking for confirmation on a terminal.
 pub(crate) async fn restore_confirmed(
     options: Confirmed<RestoreArguments>,
     session: &Session,
@@ -41,18 +41,18 @@ pub(crate) async fn restore_confirmed(
     restore(session, options.command, output).await
 }
 
-/// A folder of this host as its agent, which works elsewhere, finds it. What is wrong with one of another host its agent
-/// says.
-fn whole(session: &Session, folder: String) -> String {
+/// Makes a local path absolute, because the agent has another working directory. A path on a remote node is left for
+/// that node's agent to validate.
+fn absolute_if_local(session: &Session, folder: String) -> String {
     let absolute = session.config_path().and_then(|_| std::path::absolute(&folder).ok());
     absolute.and_then(|path| path.into_os_string().into_string().ok()).unwrap_or(folder)
 }
 
 async fn begin(session: &Session, request: Request, kind: JobKind, detach: bool, output: Output) -> Outcome {
     let node = session.local();
-    let message = match session.ask(node, request, CHECK).await? {
+    let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message } => message,
-        _ => return Err(session::strange(node)),
+        _ => return Err(session::unexpected_response(node)),
     };
     if detach {
         return output::done(output, node, &message);

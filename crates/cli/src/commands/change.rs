@@ -10,15 +10,14 @@ use tokio::time::Instant;
 use xenon_api::{NodeStatus, Request};
 use xenon_election::{NodeId, Standing};
 
-/// How long it may take until every node knows.
-const WAIT: Duration = Duration::from_secs(10);
-/// Between two requests for the status of all nodes.
-const PAUSE: Duration = Duration::from_millis(100);
-/// After this long the command says what it waits for.
-const SAY_AFTER: Duration = Duration::from_secs(1);
-/// Members with data that vote where servers run MariaDB.
+/// Time for every node to learn of the change.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Delay before the command reports what it is waiting for.
+const PROGRESS_DELAY: Duration = Duration::from_secs(1);
+/// Maximum number of data-bearing voters in a MariaDB cluster.
 const MARIADB_VOTERS_MAX: usize = 3;
-/// Agents that are started at the same time as the command is given answer within this. Others join when they run.
+/// Grace period for agents that are still starting. Slower agents join later by themselves.
 const SILENT_GRACE: Duration = Duration::from_secs(3);
 
 /// A change of members.
@@ -87,19 +86,20 @@ async fn carry_out(
         Some(keep) => Some(session.node(&keep).await?),
         None => None,
     };
-    let until = Instant::now() + WAIT;
+    let until = Instant::now() + PROPAGATION_TIMEOUT;
     let own = session.status(session.local()).await?;
     if !is_member(&own) {
-        // The node that is asked begins the new cluster.
+        // The addressed node bootstraps the new cluster.
         session.must_name_node().await?;
     }
     let is_known = |node: &NodeId| own.members.iter().any(|member| member.id == *node);
-    let nodes = if nodes.iter().all(is_known) { nodes } else { session.own_names(nodes).await };
+    let nodes = if nodes.iter().all(is_known) { nodes } else { session.canonical_endpoints(nodes).await };
     let Some(plan) = plan(&session, change, nodes, &own).await? else {
         return output::done(output, session.local(), "this node belongs to no cluster: nothing was changed");
     };
     let retry_until = if options.no_wait { Instant::now() } else { until };
-    let (by, mut message) = session.tell(&plan.ask, change.request(plan.request, keep), retry_until).await?;
+    let (by, mut message) =
+        session.execute(&plan.ask, change.request(plan.request, keep), retry_until).await?;
     // Removing nodes that are not members changes nothing.
     let changes_nothing = !change.adds() && !plan.must_know.iter().any(is_known);
     if !options.no_wait && !changes_nothing {
@@ -110,13 +110,13 @@ async fn carry_out(
         asked.dedup();
         message = wait(&session, change, &plan.must_know, &asked, &by, message, until).await?;
     }
-    output::done(output, &by, &session.names_of([&*own]).tell(&message))
+    output::done(output, &by, &session.names_of([&*own]).substitute(&message))
 }
 
-/// Forms a cluster of this host's node and others, or takes them into its cluster, and waits for nothing.
+/// Forms a cluster with `others`, or adds them to the local node's cluster, without waiting.
 pub(crate) async fn form(session: &Session, others: Vec<NodeId>) -> Outcome<String> {
     let request = Change::Add.request(others, None);
-    Ok(session.tell(session.local(), request, Instant::now()).await?.1)
+    Ok(session.execute(session.local(), request, Instant::now()).await?.1)
 }
 
 /// `None` when there is nothing to do.
@@ -201,8 +201,8 @@ async fn wait(
         let now = Instant::now();
         if missing.is_empty() && (silent.is_empty() || now >= begun + SILENT_GRACE) {
             let sentences = match change.adds() {
-                true => vec![message, formed(nodes, &answers), to_join(&silent, &answers)],
-                false => vec![message, let_go(nodes, &answers)],
+                true => vec![message, addition_summary(nodes, &answers), pending_summary(&silent, &answers)],
+                false => vec![message, removal_summary(nodes, &answers)],
             };
             let sentences = sentences.into_iter().filter(|sentence| !sentence.is_empty());
             return Ok(sentences.collect::<Vec<_>>().join("\n"));
@@ -212,17 +212,17 @@ async fn wait(
             missing.iter().cloned().chain(silent).collect::<Vec<_>>().join("; ")
         };
         if now >= until {
-            let what = format!("{message}; but after {} s: {}", WAIT.as_secs(), waits_for());
+            let what = format!("{message}; but after {} s: {}", PROPAGATION_TIMEOUT.as_secs(), waits_for());
             return Err(Failure::new(what).hint(
                 "it continues by itself once the nodes answer; see xenoncli status, and the logs of these \
                  agents",
             ));
         }
-        if now >= begun + SAY_AFTER && !said {
+        if now >= begun + PROGRESS_DELAY && !said {
             said = true;
             output::advise(&format!("waiting: {}", waits_for()));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -231,8 +231,7 @@ fn leading(answers: &[Answer]) -> Option<&NodeStatus> {
     leaders.max_by_key(|status| status.view_id)
 }
 
-/// New members whose agents do not run yet, or cannot be reached, each with what was found. The agent that made the
-/// change is none of them.
+/// Returns the unreachable new members, each with its error. Excludes `by`, the agent that made the change.
 fn silent_members<'a>(nodes: &'a [NodeId], by: &str, answers: &'a [Answer]) -> Vec<(&'a NodeId, &'a str)> {
     let why = |node: &NodeId| {
         let answer = answers.iter().find(|answer| answer.id == node.as_str())?;
@@ -241,7 +240,7 @@ fn silent_members<'a>(nodes: &'a [NodeId], by: &str, answers: &'a [Answer]) -> V
     nodes.iter().filter(|node| node.as_str() != by).filter_map(|node| Some((node, why(node)?))).collect()
 }
 
-/// The voters that are needed for a majority beside those that answer; 0 where these can elect a leader.
+/// Returns how many more voters must answer to form a quorum.
 fn needed_voters(answers: &[Answer]) -> usize {
     let told = answers.iter().filter_map(Answer::status).max_by_key(|status| status.epoch_id);
     let members = told.into_iter().flat_map(|status| &status.members);
@@ -255,8 +254,8 @@ fn needed_voters(answers: &[Answer]) -> usize {
     (voters.len() / 2 + 1).saturating_sub(voters.iter().filter(answers).count())
 }
 
-/// What becomes of the members that have not answered.
-fn to_join(silent: &[(&NodeId, &str)], answers: &[Answer]) -> String {
+/// Describes what will happen to the members that have not answered.
+fn pending_summary(silent: &[(&NodeId, &str)], answers: &[Answer]) -> String {
     if silent.is_empty() {
         return String::new();
     }
@@ -284,13 +283,13 @@ fn to_join(silent: &[(&NodeId, &str)], answers: &[Answer]) -> String {
     format!("{described} {are} not answered yet. {join}{rest}")
 }
 
-/// The nodes that do not know yet that they are members, and whether clients cannot write yet. Those that do not answer
-/// are not among them.
+/// Lists what an addition still waits for: nodes unaware of their membership, and a writable primary. Unreachable
+/// members are not listed.
 fn missing_members(nodes: &[NodeId], by: &str, answers: &[Answer]) -> Vec<String> {
     let of = |id: &str| answers.iter().find(|answer| answer.id == id);
     let changed = of(by).and_then(Answer::status);
     let cluster = changed.and_then(|status| status.cluster);
-    let counts =
+    let has_member =
         |node: &NodeId| changed.is_some_and(|status| status.members.iter().any(|member| member.id == *node));
     let mut missing = Vec::new();
     for node in nodes {
@@ -304,7 +303,7 @@ fn missing_members(nodes: &[NodeId], by: &str, answers: &[Answer]) -> Vec<String
             Some(Err(failure)) if !failure.is_silence() || node.as_str() == by => {
                 missing.push(failure.what().to_owned());
             }
-            Some(Err(_)) if !counts(node) => missing.push(format!("{node} is not a member yet")),
+            Some(Err(_)) if !has_member(node) => missing.push(format!("{node} is not a member yet")),
             Some(_) => {}
             None => missing.push(format!("{node} was not asked")),
         }
@@ -327,9 +326,8 @@ fn lingering_members(nodes: &[NodeId], answers: &[Answer]) -> Vec<String> {
     }
     for node in nodes {
         let own = answers.iter().find(|answer| answer.id == node.as_str()).and_then(Answer::status);
-        if leader.is_some_and(|leader| counts(leader, node)) {
-            // L4: commits may be acknowledged to clients because this server has them, which its disabled agent does
-            // not stop.
+        if leader.is_some_and(|leader| has_member(leader, node)) {
+            // L4: the server still sends semi-sync acknowledgements, and its disabled agent does not stop it.
             let off = own.is_some_and(|own| own.state == "STOPPED" && own.mysql.alive);
             let why = if off {
                 ": its agent takes no part, and its server still acknowledges commits (run there: xenoncli raft \
@@ -341,23 +339,23 @@ fn lingering_members(nodes: &[NodeId], answers: &[Answer]) -> Vec<String> {
             continue;
         }
         // A disabled agent takes no messages.
-        if own.is_some_and(|own| own.state != "STOPPED" && counts(own, node)) {
+        if own.is_some_and(|own| own.state != "STOPPED" && has_member(own, node)) {
             missing.push(format!("{node} does not know yet that it was removed"));
         }
     }
     missing
 }
 
-/// This node takes the other one, or itself, for a member.
-fn counts(status: &NodeStatus, node: &NodeId) -> bool {
+/// Returns whether `status` lists `node` as a member.
+fn has_member(status: &NodeStatus, node: &NodeId) -> bool {
     status.members.iter().any(|member| member.id == *node)
 }
 
-fn let_go(nodes: &[NodeId], answers: &[Answer]) -> String {
+fn removal_summary(nodes: &[NodeId], answers: &[Answer]) -> String {
     let off = |node: &&NodeId| {
         let own = answers.iter().find(|answer| answer.id == node.as_str()).and_then(Answer::status);
-        // One that has learnt of it takes no part either.
-        own.is_some_and(|own| own.state == "STOPPED" && counts(own, node))
+        // A node that knows of its removal is STOPPED too, so check its member list.
+        own.is_some_and(|own| own.state == "STOPPED" && has_member(own, node))
     };
     let mut text = format!("{} removed from the cluster", listed(nodes));
     for node in nodes.iter().filter(off) {
@@ -374,8 +372,8 @@ fn listed(nodes: &[NodeId]) -> String {
     format!("{} {verb}", names.join(", "))
 }
 
-/// Which of those that join will vote. MariaDB's commits wait for one replica only, so no more than three members vote
-/// there (L4).
+/// Describes which joining nodes will vote. MariaDB waits for one acknowledgement only, so at most three members vote
+/// (L4).
 fn future_voters(joining: &str, count: usize, leader: &NodeStatus) -> String {
     let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter).count();
     let limit = if leader.mysql.version.contains("MariaDB") { MARIADB_VOTERS_MAX } else { usize::MAX };
@@ -387,7 +385,7 @@ fn future_voters(joining: &str, count: usize, leader: &NodeStatus) -> String {
     }
 }
 
-fn formed(nodes: &[NodeId], answers: &[Answer]) -> String {
+fn addition_summary(nodes: &[NodeId], answers: &[Answer]) -> String {
     let Some(leader) = leading(answers) else { return String::new() };
     let joining: Vec<String> = leader
         .members

@@ -6,7 +6,7 @@ use crate::commands::change::{self, Change};
 use crate::commands::{events, majority, switchover};
 use crate::failure::Outcome;
 use crate::output::{self, Output};
-use crate::session::{Answer, DO, Session};
+use crate::session::{Answer, REQUEST_TIMEOUT, Session};
 use crate::views::{self, View};
 use crate::warnings;
 use tokio::time::Instant;
@@ -29,21 +29,27 @@ pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output
                 Some(until_unix_ms) => Request::PauseUntil { until_unix_ms },
                 None => Request::Pause,
             };
-            return tell(request, &Session::open(access).await?, output).await;
+            return execute(request, &Session::open(access).await?, output).await;
         }
         ClusterCommand::SkipFencing => {
-            return tell(Request::SkipFencing, &Session::open(access).await?, output).await;
+            return execute(Request::SkipFencing, &Session::open(access).await?, output).await;
         }
-        ClusterCommand::Resume => return tell(Request::Resume, &Session::open(access).await?, output).await,
+        ClusterCommand::Resume => {
+            return execute(Request::Resume, &Session::open(access).await?, output).await;
+        }
         ClusterCommand::Set { rejoin: Some(rejoin), .. } => {
-            return tell(Request::SetRejoin { rejoin: rejoin.into() }, &Session::open(access).await?, output)
-                .await;
+            return execute(
+                Request::SetRejoin { rejoin: rejoin.into() },
+                &Session::open(access).await?,
+                output,
+            )
+            .await;
         }
         ClusterCommand::Set { node, priority, rejoin: None } => {
             let session = Session::open(access).await?;
             let node = session.node(&node.unwrap_or_default()).await?;
             let priority = priority.and_then(|priority| priority.0);
-            return tell(Request::SetPriority { node, priority }, &session, output).await;
+            return execute(Request::SetPriority { node, priority }, &session, output).await;
         }
         ClusterCommand::Events(options) => return events::run(options, access, output).await,
         ClusterCommand::Log(options) => return events::log(options, access, output).await,
@@ -56,21 +62,21 @@ pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output
     show(view, format, &Session::open(access).await?, output).await
 }
 
-/// Sends a request to this host's agent, or to the leader that it names; while it does not run, to another member.
-pub(super) async fn tell(request: Request, session: &Session, output: Output) -> Outcome {
+/// Sends a change to the leader through the local agent, or through another member if that agent is down.
+pub(super) async fn execute(request: Request, session: &Session, output: Output) -> Outcome {
     let entry = session.entry().await?;
     if entry.leader.is_none() && request == Request::Resume {
-        // It resumes the asked node alone.
+        // Without a leader, only the addressed node resumes.
         session.must_name_node().await?;
     }
-    let (by, message) = session.tell(entry.id.as_str(), request, Instant::now() + DO).await?;
-    output::done(output, &by, &session.names_of([&*entry]).tell(&message))
+    let (by, message) = session.execute(entry.id.as_str(), request, Instant::now() + REQUEST_TIMEOUT).await?;
+    output::done(output, &by, &session.names_of([&*entry]).substitute(&message))
 }
 
 /// Shows the status of every node. Warnings go to standard error.
 async fn show(view: &View, format: FormatArguments, session: &Session, output: Output) -> Outcome {
     let answers = session.cluster().await;
-    // The table is one of the Go tool, with nothing around it.
+    // The title goes to standard error, to keep the Go tool's table format.
     let names = session.names_of(answers.iter().filter_map(Answer::status));
     names.title().iter().for_each(|title| output::advise(title));
     output::answer(format.over(output), || view.table(&answers), || view.json(&answers, format.is_given()))?;

@@ -1,4 +1,4 @@
-//! `complete`: what the completion scripts ask for while somebody types. Silent whenever it does not know.
+//! `__complete`: prints node and context names for shell completion, and nothing if the lookup fails.
 
 use crate::access::Access;
 use crate::arguments::Arguments;
@@ -11,7 +11,7 @@ use crate::session::Session;
 use clap::CommandFactory;
 use std::time::Duration;
 
-/// Somebody waits for the answer with a finger on a key.
+/// Short, because the user is waiting at the shell prompt.
 const TIMEOUT: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(words: Vec<String>) -> Outcome {
@@ -37,7 +37,7 @@ pub(crate) async fn run(words: Vec<String>) -> Outcome {
     output::print(&lines.join("\n"))
 }
 
-/// The members, as far as they are known in time.
+/// Returns the members' names, or none after the timeout.
 async fn names(access: &Access) -> Names {
     let asked = async {
         let session = Session::open(access).await?;

@@ -1,7 +1,7 @@
-//! `xenoncli context`: clusters that this host commands without a node's configuration.
+//! `xenoncli context`: manages saved access to remote clusters.
 
 use crate::access::{Access, Found, usual};
-use crate::contexts::{Context, Contexts, Proof};
+use crate::contexts::{Context, Contexts, Credentials};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::password;
@@ -104,7 +104,7 @@ pub(crate) async fn run(command: ContextCommand, access: &Access, output: Output
 async fn add(options: AddArguments, output: Output) -> Outcome {
     let contexts = Contexts::open()?;
     let name = options.name.clone();
-    let (context, silent) = complete(&name, given(options)?).await?;
+    let (context, silent) = complete(&name, context_from_arguments(options)?).await?;
     let path = contexts.path(&name);
     context.write(&path, true)?;
     let is_first = contexts.current()?.is_none();
@@ -117,39 +117,42 @@ async fn add(options: AddArguments, output: Output) -> Outcome {
     let nodes = context.nodes.join(", ");
     output::done(output, "", &format!("context {name} leads to {nodes}"))?;
     if is_first {
-        say_use(&name);
+        report_precedence(&name);
     }
     Ok(())
 }
 
-/// What the command line says.
-fn given(options: AddArguments) -> Outcome<Context> {
+/// Builds a context from the arguments.
+fn context_from_arguments(options: AddArguments) -> Outcome<Context> {
     if let Some(from) = &options.from {
         return Context::read(from);
     }
     let nodes = session::endpoints(&options.nodes)?.iter().map(ToString::to_string).collect();
     let proof = match (options.tls_ca, options.tls_cert, options.tls_key) {
         (Some(ca), Some(cert), Some(key)) => {
-            // The context is used from other folders, too.
+            // The context is used from other directories, too.
             let whole = |path: PathBuf| {
                 path.canonicalize().map_err(|error| Failure::new(format!("{}: {error}", path.display())))
             };
-            Proof::Certificate { ca: whole(ca)?, cert: whole(cert)?, key: whole(key)? }
+            Credentials::Certificate { ca: whole(ca)?, cert: whole(cert)?, key: whole(key)? }
         }
-        _ => Proof::Secret(password::cluster_secret(options.secret_file.as_deref(), options.secret_stdin)?),
+        _ => Credentials::Secret(password::cluster_secret(
+            options.secret_file.as_deref(),
+            options.secret_stdin,
+        )?),
     };
     Ok(Context { nodes, proof })
 }
 
-/// Adds the nodes that those in the context name; or says why none of them answers.
+/// Fills in the cluster members. If no node answers, also returns the first error.
 ///
 /// # Errors
-/// One answers, and does not know the secret.
+/// A node answers but rejects the credentials.
 async fn complete(name: &Name, mut context: Context) -> Outcome<(Context, Option<Failure>)> {
     let session = Session::of_context(name.as_str(), &context)?;
     let typed = session::endpoints(&context.nodes)?;
     // A certificate names the endpoint that the node's own configuration has.
-    let own: Vec<String> = session.own_names(typed).await.iter().map(ToString::to_string).collect();
+    let own: Vec<String> = session.canonical_endpoints(typed).await.iter().map(ToString::to_string).collect();
     let answers = session.ask_each(&own, session::ANSWER_TIMEOUT).await;
     if let Some(status) = answers.iter().filter_map(Answer::status).max_by_key(|status| status.epoch_id) {
         let members: Vec<String> = status.members.iter().map(|member| member.id.to_string()).collect();
@@ -204,12 +207,12 @@ fn choose(name: &Name, output: Output) -> Outcome {
     contexts.read(name)?;
     contexts.choose(name)?;
     output::done(output, "", &format!("context {name} is in use"))?;
-    say_use(name);
+    report_precedence(name);
     Ok(())
 }
 
-/// Whoever chooses a context on a node's host expects it to hold.
-fn say_use(name: &Name) {
+/// Reports whether the context takes effect: a local configuration overrides it.
+fn report_precedence(name: &Name) {
     match usual(std::env::var_os(xenon_config::ENVIRONMENT)) {
         Ok(path) => note(&format!(
             "this host has a configuration, {}, which comes first: name the context with --context {name} or XENON_CONTEXT",

@@ -3,10 +3,10 @@
 use crate::access::Access;
 use crate::failure::{Failure, Outcome};
 use crate::gather;
+use crate::local_time;
 use crate::names::Names;
 use crate::output::{self, Output};
 use crate::session::Session;
-use crate::when;
 use clap::Args;
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
@@ -17,20 +17,20 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use xenon_api::{Event, EventKind, EventPage, EventQuery, Reply, Request, Response};
 
 /// Events shown without --limit and --since.
-const SHOWN: u32 = 100;
-/// The same with --follow.
-const SHOWN_BEFORE: u32 = 10;
+const DEFAULT_LIMIT: u32 = 100;
+/// Past events shown with --follow.
+const FOLLOW_LIMIT: u32 = 10;
 /// How long an agent holds a request until there is an event, milliseconds.
 const WAIT_MS: u64 = 8_000;
-/// The agent answers such a request within this.
-const DEADLINE: Duration = Duration::from_secs(10);
+/// Timeout of one long poll.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Events of different nodes that arrive within this are sorted by time.
-const MERGE: Duration = Duration::from_millis(150);
+const MERGE_INTERVAL: Duration = Duration::from_millis(150);
 /// Pause before an agent that does not answer is asked again.
-const AGAIN: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The file that the Go tool writes the merged log to.
-const MERGED: &str = "cluster.logs/cluster.log";
+const MERGED_LOG_PATH: &str = "cluster.logs/cluster.log";
 
 /// `cluster events`.
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ pub(crate) struct EventsArguments {
     #[arg(long, short = 'f')]
     pub(crate) follow: bool,
     /// Only events of this last time span: 90s, 30m, 1h, 2d.
-    #[arg(long, value_name = "SPAN", value_parser = when::duration)]
+    #[arg(long, value_name = "SPAN", value_parser = local_time::duration)]
     pub(crate) since: Option<Duration>,
     /// Only events of this kind; may be given several times.
     #[arg(long, value_name = "KIND", value_parser = kind)]
@@ -60,10 +60,10 @@ pub(crate) struct LogArguments {
     #[arg(long, value_name = "DIR")]
     pub(crate) logdir: Option<String>,
     /// From this time on: '2020-01-01 10:00:00' (or with slashes) in this host's time zone.
-    #[arg(long, value_name = "TIME", value_parser = when::datetime)]
+    #[arg(long, value_name = "TIME", value_parser = local_time::datetime)]
     pub(crate) start_datetime: Option<u64>,
     /// Up to this time.
-    #[arg(long, value_name = "TIME", value_parser = when::datetime)]
+    #[arg(long, value_name = "TIME", value_parser = local_time::datetime)]
     pub(crate) stop_datetime: Option<u64>,
     /// Only events of this kind; may be given several times.
     #[arg(long, value_name = "KIND", value_parser = kind)]
@@ -83,7 +83,7 @@ fn kind(text: &str) -> Result<EventKind, String> {
     })
 }
 
-/// The nodes of the cluster, or the one that is named; and what they are called.
+/// Returns the named node or all nodes, and the members' short names.
 async fn nodes(session: &Session, named: Option<&str>) -> Outcome<(Vec<String>, Names)> {
     let Some(named) = named else { return gather::nodes(session).await };
     let node = session.node(named).await?;
@@ -114,24 +114,24 @@ pub(crate) async fn log(options: LogArguments, access: &Access, output: Output) 
     if options.logdir.is_some()
         && let Err(error) = merged(&events, width(nodes.iter().map(String::as_str)))
     {
-        output::note(&format!("{MERGED}: {error}"));
+        output::note(&format!("{MERGED_LOG_PATH}: {error}"));
     }
     lines.all(&events).map(drop)
 }
 
-/// The Go tool fetches its logs from that folder of every host into this file, and scripts go on with it.
+/// Writes the merged log where scripts for the Go tool expect it.
 fn merged(events: &[Event], width: usize) -> std::io::Result<()> {
     let text: String = events.iter().map(|event| shown(event, width) + "\n").collect();
-    std::fs::create_dir_all(Path::new(MERGED).parent().unwrap_or(Path::new(".")))?;
-    std::fs::write(MERGED, text)
+    std::fs::create_dir_all(Path::new(MERGED_LOG_PATH).parent().unwrap_or(Path::new(".")))?;
+    std::fs::write(MERGED_LOG_PATH, text)
 }
 
 pub(crate) async fn run(options: EventsArguments, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
     let (nodes, names) = nodes(&session, options.node.as_deref()).await?;
     let span = options.since.map(|since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
-    let since_unix_ms = span.map_or(0, |span| when::now_ms().saturating_sub(span));
-    let shown = if options.follow { SHOWN_BEFORE } else { SHOWN };
+    let since_unix_ms = span.map_or(0, |span| local_time::now_ms().saturating_sub(span));
+    let shown = if options.follow { FOLLOW_LIMIT } else { DEFAULT_LIMIT };
     let last = options.limit.or(options.since.is_none().then_some(shown));
     let mut lines = Lines::new(output, &nodes, names);
     let query = EventQuery {
@@ -160,13 +160,13 @@ pub(crate) async fn run(options: EventsArguments, access: &Access, output: Outpu
     if !options.follow || !goes_on {
         return Ok(());
     }
-    let (sender, news) = mpsc::channel(1_000);
+    let (sender, incoming) = mpsc::channel(1_000);
     for node in nodes {
         let seen = after.iter().find(|(id, _)| *id == node).map(|(_, seq)| *seq);
         tokio::spawn(follow(session.clone(), node, seen, sender.clone()));
     }
     drop(sender);
-    print_news(news, &options.kind, &mut lines).await
+    print_incoming(incoming, &options.kind, &mut lines).await
 }
 
 /// The sequence number of the last event of each node that answers.
@@ -181,7 +181,7 @@ async fn last_seqs(session: &Session, nodes: &[String]) -> Vec<(String, u64)> {
 }
 
 /// Sends one node's events after this sequence number; `None` = it did not answer yet.
-async fn follow(session: Session, node: String, mut after: Option<u64>, news: mpsc::Sender<Event>) {
+async fn follow(session: Session, node: String, mut after: Option<u64>, incoming: mpsc::Sender<Event>) {
     let mut answers = after.is_some();
     if !answers {
         output::note(&format!("{node} does not answer; its events follow when it does"));
@@ -191,7 +191,7 @@ async fn follow(session: Session, node: String, mut after: Option<u64>, news: mp
             // Events from before this command are not shown.
             after = last_seqs(&session, std::slice::from_ref(&node)).await.first().map(|(_, seq)| *seq);
             if after.is_none() {
-                sleep(AGAIN).await;
+                sleep(RETRY_INTERVAL).await;
             }
             continue;
         };
@@ -199,10 +199,10 @@ async fn follow(session: Session, node: String, mut after: Option<u64>, news: mp
         if page.is_some() != answers {
             answers = page.is_some();
             let word = if answers { "answers again" } else { "does not answer" };
-            output::note(&format!("{}  {node} {word}", when::of_day(when::now_ms())));
+            output::note(&format!("{}  {node} {word}", local_time::of_day(local_time::now_ms())));
         }
         let Some(page) = page else {
-            sleep(AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
             continue;
         };
         if page.gap {
@@ -211,7 +211,7 @@ async fn follow(session: Session, node: String, mut after: Option<u64>, news: mp
             ));
         }
         if page.events.is_empty() {
-            // Its sequence numbers went back: its stored events are gone, and its clock was set back, too.
+            // Sequence numbers decrease if a node loses its stored events and its clock is set back.
             let last = last_seqs(&session, std::slice::from_ref(&node)).await.first().map(|(_, seq)| *seq);
             if last.is_some_and(|last| last < seen) {
                 after = last;
@@ -219,7 +219,7 @@ async fn follow(session: Session, node: String, mut after: Option<u64>, news: mp
         }
         for event in page.events {
             after = Some(event.seq);
-            if news.send(event).await.is_err() {
+            if incoming.send(event).await.is_err() {
                 return;
             }
         }
@@ -227,19 +227,23 @@ async fn follow(session: Session, node: String, mut after: Option<u64>, news: mp
 }
 
 async fn page(session: &Session, node: &str, after: u64) -> Option<EventPage> {
-    match session.call(node, Request::Events { after, wait_ms: WAIT_MS }, DEADLINE).await {
+    match session.call(node, Request::Events { after, wait_ms: WAIT_MS }, LONG_POLL_TIMEOUT).await {
         Ok(Reply::Ok(Response::Events(page))) => Some(page),
         _ => None,
     }
 }
 
-async fn print_news(mut news: mpsc::Receiver<Event>, kinds: &[EventKind], lines: &mut Lines) -> Outcome {
-    let mut tick = interval(MERGE);
+async fn print_incoming(
+    mut incoming: mpsc::Receiver<Event>,
+    kinds: &[EventKind],
+    lines: &mut Lines,
+) -> Outcome {
+    let mut tick = interval(MERGE_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut waiting: VecDeque<Event> = VecDeque::new();
     loop {
         tokio::select! {
-            event = news.recv() => match event {
+            event = incoming.recv() => match event {
                 Some(event) if kinds.is_empty() || kinds.contains(&event.kind) => waiting.push_back(event),
                 Some(_) => {}
                 None => return Ok(()),
@@ -280,7 +284,7 @@ impl Lines {
         let mut print = || {
             for event in events {
                 let line = match self.output {
-                    Output::Table => shown(&self.names.told(event.clone()), self.width),
+                    Output::Table => shown(&self.names.substitute_all(event.clone()), self.width),
                     Output::Json => serde_json::to_string(event)?,
                 };
                 writeln!(out, "{line}")?;
@@ -300,5 +304,5 @@ fn shown(event: &Event, width: usize) -> String {
     let text = output::printable(&event.text).replace('\n', " ");
     let since = event.since_start_ms.map(|ms| format!("[+{ms:.1} ms] ")).unwrap_or_default();
     let (node, kind) = (event.node.as_str(), event.kind.word());
-    format!("{}  {node:<width$}  {kind:<8}  {since}{text}", when::millisecond(event.unix_ms))
+    format!("{}  {node:<width$}  {kind:<8}  {since}{text}", local_time::millisecond(event.unix_ms))
 }

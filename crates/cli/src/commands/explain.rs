@@ -33,7 +33,7 @@ pub(crate) async fn run(options: ExplainArguments, access: &Access, output: Outp
             Err(failure) => silent.push((node, failure.what().to_owned())),
         }
     }
-    let Some(mut explanation) = put_together(all, session.local()) else {
+    let Some(mut explanation) = merge_explanations(all, session.local()) else {
         return Err(Failure::new("no node answers").hint("see xenoncli status"));
     };
     for (node, what) in silent {
@@ -47,14 +47,14 @@ pub(crate) async fn run(options: ExplainArguments, access: &Access, output: Outp
         }
     }
     match output {
-        Output::Table => output::print(&shown(&names.told(explanation))),
+        Output::Table => output::print(&shown(&names.substitute_all(explanation))),
         Output::Json => output::print(&serde_json::to_string(&explanation)?),
     }
 }
 
 /// The leader's view of all nodes, with what only each node itself knows (possibly lost transactions); without a
 /// leader each node's view of itself.
-fn put_together(all: Vec<Explanation>, local: &str) -> Option<Explanation> {
+fn merge_explanations(all: Vec<Explanation>, local: &str) -> Option<Explanation> {
     let leads = |explanation: &Explanation| {
         explanation.nodes.iter().any(|node| node.leads && node.node == explanation.by)
     };
@@ -75,7 +75,7 @@ fn put_together(all: Vec<Explanation>, local: &str) -> Option<Explanation> {
         if !has_leader {
             *node = NodeExplanation { heard_ms_ago: node.heard_ms_ago, ..own.clone() };
         } else if !node.leads {
-            // S3 is known to the node alone.
+            // Only the node itself knows whether S3 restricts its vote.
             let more = own
                 .why
                 .iter()

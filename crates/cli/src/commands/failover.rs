@@ -3,17 +3,17 @@
 use crate::access::Access;
 use crate::failure::{Failure, Outcome};
 use crate::gather;
+use crate::local_time;
 use crate::names::Names;
 use crate::output::{self, Output};
-use crate::session::{DO, Session, strange};
-use crate::table::{Table, in_lines};
-use crate::when;
+use crate::session::{REQUEST_TIMEOUT, Session, unexpected_response};
+use crate::table::{Table, wrap_text};
 use clap::Subcommand;
 use serde_json::json;
 use xenon_api::{EventQuery, Report, ReportHead, ReportOutcome, Request, Response};
 
 mod mha;
-mod story;
+mod report_text;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FailoverCommand {
@@ -53,7 +53,9 @@ pub(crate) async fn run(command: FailoverCommand, access: &Access, output: Outpu
         FailoverCommand::List { limit } => {
             let heads: Vec<_> = heads.into_iter().map(|(_, head)| head).collect();
             match output {
-                Output::Table => output::print(&table(&names.told(heads), limit as usize).to_string()),
+                Output::Table => {
+                    output::print(&table(&names.substitute_all(heads), limit as usize).to_string())
+                }
                 Output::Json => {
                     let heads: Vec<_> = heads.into_iter().take(limit as usize).collect();
                     output::print(&json!({ "reports": heads }).to_string())
@@ -63,8 +65,8 @@ pub(crate) async fn run(command: FailoverCommand, access: &Access, output: Outpu
         FailoverCommand::Show { id, mha } => {
             let (node, id) = chosen(&heads, &id)?;
             let request = Request::Report { id };
-            let Response::Report(report) = session.ask(&node, request, DO).await? else {
-                return Err(strange(&node));
+            let Response::Report(report) = session.ask(&node, request, REQUEST_TIMEOUT).await? else {
+                return Err(unexpected_response(&node));
             };
             let parts: Vec<_> =
                 heads.iter().map(|(_, head)| head).filter(|head| is_part(head, &report)).collect();
@@ -82,14 +84,16 @@ async fn all_heads(session: &Session, nodes: &[String]) -> Vec<(String, ReportHe
     for (node, answer) in gather::ask_all(session, nodes, &Request::Reports).await {
         match answer {
             Ok(Response::Reports { reports }) => {
-                let news: Vec<_> = reports
+                let unseen: Vec<_> = reports
                     .into_iter()
                     .filter(|head| heads.iter().all(|(_, known)| known.id != head.id))
                     .map(|head| (node.clone(), head))
                     .collect();
-                heads.extend(news);
+                heads.extend(unseen);
             }
-            Ok(_) => output::note(&format!("without the reports of {node}: {}", strange(&node).what())),
+            Ok(_) => {
+                output::note(&format!("without the reports of {node}: {}", unexpected_response(&node).what()))
+            }
             Err(failure) => output::note(&format!("without the reports of {node}: {}", failure.what())),
         }
     }
@@ -99,14 +103,14 @@ async fn all_heads(session: &Session, nodes: &[String]) -> Vec<(String, ReportHe
     nodes.into_iter().zip(heads).collect()
 }
 
-/// The report that `id` means, with the node that has it.
+/// Resolves an ID, an ID prefix or `last` to the node that stores the report and the full ID.
 fn chosen(heads: &[(String, ReportHead)], id: &str) -> Outcome<(String, String)> {
     let Some(newest) = heads.first() else {
         return Err(Failure::new("no failover is reported yet")
             .hint("reports come from the node that becomes the primary: see that its agent answers"));
     };
     if id == "last" {
-        // A candidate that gave up beside the winner has a report, too.
+        // A losing candidate writes a report too, so prefer the winner's.
         let ended = |head: &ReportHead| head.outcome == ReportOutcome::Promoted && head.part_of.is_none();
         let promoted = heads.iter().find(|(_, head)| ended(head));
         let (node, head) = promoted.unwrap_or(newest);
@@ -136,23 +140,23 @@ fn took(ms: f64) -> String {
     if ms < 1000.0 { format!("{ms:.0} ms") } else { format!("{:.2} s", ms / 1000.0) }
 }
 
-/// An earlier report about the same outage.
+/// Returns whether `head` is an earlier report about the same outage.
 fn is_part(head: &ReportHead, report: &Report) -> bool {
     head.part_of.as_ref() == Some(&report.head.id)
 }
 
-/// An outage a row, the newest `limit` of them.
+/// Builds a table of the newest `limit` outages.
 fn table(heads: &[ReportHead], limit: usize) -> Table {
     let rows = heads.iter().filter(|head| head.part_of.is_none()).take(limit).map(|head| {
         let from = head.old_primary.as_ref().map_or("-", |old| old.as_str());
         vec![
             head.id.clone(),
-            when::second(head.began_unix_ms),
+            local_time::second(head.began_unix_ms),
             head.kind_word().to_owned(),
             format!("{from} → {}", head.node),
             took(head.took_ms),
             outcome(head.outcome).to_owned(),
-            in_lines(&output::printable(head.outage_cause.as_ref().unwrap_or(&head.cause)), 48),
+            wrap_text(&output::printable(head.outage_cause.as_ref().unwrap_or(&head.cause)), 48),
         ]
     });
     Table::new(&["ID", "WHEN", "KIND", "FROM → TO", "TOOK", "OUTCOME", "CAUSE"], rows.collect())
@@ -179,7 +183,9 @@ async fn show(
     if events.iter().any(|event| event.node == report.head.node) {
         report.events = events;
     }
-    output::print(&(story::told(&names.told(report), parts, mha) + &story::legend(names)))
+    output::print(
+        &(report_text::render(&names.substitute_all(report), parts, mha) + &report_text::legend(names)),
+    )
 }
 
 #[cfg(test)]
@@ -208,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_one_is_the_last_that_came_to_something() {
+    fn last_selects_the_newest_promotion() {
         use ReportOutcome::{GivenUp, Promoted};
         let heads = [
             head("20261128T2-c", 3, GivenUp),
@@ -221,6 +227,6 @@ mod tests {
         assert_eq!(of("20261128T2-c").as_deref(), Ok("20261128T2-c"));
         assert!(of("20261128").is_err() && of("x").is_err() && chosen(&[], "last").is_err());
         assert_eq!((took(12.4), took(2311.0)), ("12 ms".to_owned(), "2.31 s".to_owned()));
-        assert_eq!(in_lines("one two three", 8), "one two\nthree");
+        assert_eq!(wrap_text("one two three", 8), "one two\nthree");
     }
 }

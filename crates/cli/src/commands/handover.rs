@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
-use crate::session::{DO, Session};
+use crate::session::{REQUEST_TIMEOUT, Session};
 use tokio::time::Instant;
 use xenon_api::Request;
 use xenon_rolling::{OPENS_WITHIN, last_event, serves, wait_for_primary};
@@ -39,13 +39,13 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
     // The leader's handover events after this one are about this handover.
     let seen = if no_wait { 0 } else { last_event(session, &leader).await? };
     let begun = Instant::now();
-    let retry_until = if no_wait { begun } else { begun + DO };
+    let retry_until = if no_wait { begun } else { begun + REQUEST_TIMEOUT };
     let request = Request::HandOver { target: Some(own.id.clone()) };
-    let (by, message) = session.tell(&leader, request, retry_until).await?;
+    let (by, message) = session.execute(&leader, request, retry_until).await?;
     if no_wait {
         return output::done(output, &by, &message);
     }
-    // If another leader hands over, the events of the first one say nothing.
+    // The first leader's events are irrelevant if another leader performs the handover.
     let told = (by == leader).then_some((leader.as_str(), seen));
     wait_for_primary(session, local, told, OPENS_WITHIN).await?;
     let took = begun.elapsed().as_millis();
@@ -55,7 +55,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
 /// Makes this INVALID node the leader, when there is none that could hand over.
 pub(crate) async fn with_errant(session: &Session, no_wait: bool, output: Output) -> Outcome {
     let local = session.local();
-    let (by, message) = session.tell(local, Request::LeadWithErrant, Instant::now()).await?;
+    let (by, message) = session.execute(local, Request::LeadWithErrant, Instant::now()).await?;
     if no_wait {
         return output::done(output, &by, &message);
     }

@@ -11,7 +11,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::password::{self, PasswordSource};
 use crate::private_file;
-use crate::talk::Talk;
+use crate::prompt::Prompter;
 use crate::views::Object;
 use serde_json::json;
 use std::ffi::OsStr;
@@ -20,7 +20,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use xenon_config::{InitOptions, Name, Secret, Vip};
 
-/// Characters of the replication account's password: a replica takes no longer one (MySQL's error 3056).
+/// Maximum length of a replication password in characters (MySQL error 3056).
 const REPLICATION_PASSWORD_MAX: usize = 32;
 /// Bytes of a cluster's secret; it is written in hexadecimal.
 const SECRET_BYTES: usize = 32;
@@ -127,11 +127,11 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
     let environment = std::env::var_os(xenon_config::ENVIRONMENT);
     let path = target(config, environment.as_deref());
     if !arguments.force && path.symlink_metadata().is_ok() {
-        // Before anybody types a password in vain.
+        // Fail before prompting for a password.
         return Err(exists(&path));
     }
     let mut arguments = match asked {
-        true => converse(arguments)?,
+        true => prompt_for_arguments(arguments)?,
         false => {
             let named = arguments.address.as_deref().and_then(name_of_host);
             InitArguments { name: arguments.name.clone().or(named), ..arguments }
@@ -150,7 +150,7 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
     let loaded = xenon_config::parse(&text, &path).map_err(|findings| {
         let list: Vec<String> = findings
             .of(xenon_config::Severity::Error)
-            // Lines of a file that is not there would mislead.
+            // Omit line numbers, because the file has not been written.
             .map(|finding| format!("\n  {finding}"))
             .collect();
         Failure::new(format!("these values are no valid configuration:{}", list.concat()))
@@ -164,7 +164,7 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
 
     let mut warnings: Vec<String> =
         loaded.warnings.iter().map(|finding| loaded.warnings.line_of(finding)).collect();
-    warnings.extend(only_here(&options.address));
+    warnings.extend(loopback_warning(&options.address));
     warnings.extend(import.iter().flat_map(|import| import.warnings.clone()));
     warnings.iter().for_each(|warning| note(warning));
     let message = format!("{} is written, readable by its owner only", path.display());
@@ -187,30 +187,30 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
     if let Some(proposal) = option_file::proposal(&options) {
         note(&proposal);
     }
-    if mariadb::is_below(&options.basedir) {
+    if mariadb::is_installed_in(&options.basedir) {
         note(&mariadb::proposal(&options));
     }
     note(&next_steps(&path, port, is_new_cluster));
     Ok(())
 }
 
-/// Other hosts cannot reach it. A cluster on one machine is made of such addresses, so it is no error.
-fn is_only_here(address: &str) -> bool {
+/// Returns whether the address is loopback. This only causes a warning: single-machine clusters need it.
+fn is_loopback_host(address: &str) -> bool {
     address == "localhost" || address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// The first part of the host's name, by which operators know it. The nodes of one machine would share that.
+/// Returns the short host name. Loopback nodes get none, because they would all share it.
 fn name_of_host(address: &str) -> Option<Name> {
     let host = match address.parse::<IpAddr>() {
         Ok(_) => std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default(),
         Err(_) => address.to_owned(),
     };
     let name = host.trim().split('.').next()?.parse().ok()?;
-    (!is_only_here(address) && host.trim() != "localhost").then_some(name)
+    (!is_loopback_host(address) && host.trim() != "localhost").then_some(name)
 }
 
-fn only_here(address: &str) -> Option<String> {
-    is_only_here(address).then(|| {
+fn loopback_warning(address: &str) -> Option<String> {
+    is_loopback_host(address).then(|| {
         format!(
             "xenoncli: warning: other hosts cannot reach {address}: unless all nodes run on this host, write it \
              again with its own address: --address … --force"
@@ -219,9 +219,9 @@ fn only_here(address: &str) -> Option<String> {
 }
 
 /// Asks on the terminal for what was left out.
-fn converse(arguments: InitArguments) -> Outcome<InitArguments> {
+fn prompt_for_arguments(arguments: InitArguments) -> Outcome<InitArguments> {
     let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
-    let mut talk = Talk { from: &mut from, to: &mut to };
+    let mut talk = Prompter { from: &mut from, to: &mut to };
     let found = found::gather(&arguments.basedir);
     ask::fill(arguments, &found, &mut talk, new_secret)
 }
@@ -238,10 +238,10 @@ fn confirmed(options: &InitOptions, path: &Path) -> Outcome<bool> {
     };
     note(&format!("\n{}\n", xenon_config::template(&shown)));
     let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
-    Talk { from: &mut from, to: &mut to }.yes(&format!("Write this to {}", path.display()), true)
+    Prompter { from: &mut from, to: &mut to }.yes(&format!("Write this to {}", path.display()), true)
 }
 
-/// `-c`, else `XENON_CONFIG`, else where agent and command line look last.
+/// Returns the path to write: `-c`, else `XENON_CONFIG`, else the default path.
 fn target(config: Option<&Path>, environment: Option<&OsStr>) -> PathBuf {
     let named = environment.filter(|path| !path.is_empty()).map(PathBuf::from);
     config.map(Path::to_owned).or(named).unwrap_or_else(|| PathBuf::from(xenon_config::DEFAULT_PATH))
@@ -311,7 +311,7 @@ fn fitting(password: Secret) -> Outcome<Secret> {
 fn new_secret() -> Outcome<Secret> {
     use std::io::Read;
     let mut bytes = [0; SECRET_BYTES];
-    // The kernel's own source: the secret is as long-lived as the cluster.
+    // Use the kernel's random source, because the secret lasts as long as the cluster.
     std::fs::File::open("/dev/urandom")
         .and_then(|mut source| source.read_exact(&mut bytes))
         .map_err(|error| Failure::new(format!("no secret can be generated, /dev/urandom: {error}")))?;

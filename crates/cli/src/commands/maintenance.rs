@@ -1,11 +1,11 @@
-//! `maintenance`: takes a node out until a time.
+//! `maintenance`: starts or ends a node's maintenance window. A leader switches over first.
 
 use crate::access::Access;
 use crate::arguments::{Confirmed, MaintenanceArguments};
 use crate::commands::switchover;
 use crate::failure::Outcome;
 use crate::output::{self, Output};
-use crate::session::{DO, Session};
+use crate::session::{REQUEST_TIMEOUT, Session};
 use std::time::Duration;
 use tokio::time::Instant;
 use xenon_api::Request;
@@ -37,7 +37,8 @@ pub(crate) async fn run(
             switch_over(&session, &node, status.view_id, None, Duration::from_secs(wait)).await?;
         }
     }
-    let (by, message) =
-        session.tell(&node, Request::Maintenance { until_unix_ms }, Instant::now() + DO).await?;
+    let (by, message) = session
+        .execute(&node, Request::Maintenance { until_unix_ms }, Instant::now() + REQUEST_TIMEOUT)
+        .await?;
     output::done(output, &by, &message)
 }

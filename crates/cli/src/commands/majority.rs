@@ -5,9 +5,9 @@ use crate::arguments::ForceArguments;
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output};
-use crate::session::{Session, strange};
-use crate::table::in_lines;
-use crate::talk::Talk;
+use crate::prompt::Prompter;
+use crate::session::{Session, unexpected_response};
+use crate::table::wrap_text;
 use crate::views::Object;
 use serde_json::json;
 use std::fmt::Write;
@@ -16,13 +16,11 @@ use xenon_api::{MajorityPlan, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_rolling::{Kind, wait_for_primary};
 
-/// An agent asks the others for two seconds at most, and saves its record then.
-const ANSWER: Duration = Duration::from_secs(8);
-/// An old primary whose commits still wait for the lost nodes is killed, and starts again, before it goes on.
-const WAIT: Duration = Duration::from_secs(120);
-/// Between two attempts to reach an agent.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Columns of the terminal that sentences are broken for.
+/// The agent polls its peers for up to two seconds, and then saves its record.
+const FORCE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Allows for killing and restarting an old primary whose commits still wait for the lost nodes.
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const WIDTH: usize = 100;
 
 pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output) -> Outcome {
@@ -32,50 +30,54 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
     if options.dry_run {
         return match output {
             Output::Json => output::json(&as_json(&plan)),
-            Output::Table => output::print(&format!("{}\nNothing was changed.", told(&known.told(plan)))),
+            Output::Table => {
+                output::print(&format!("{}\nNothing was changed.", format_plan(&known.substitute_all(plan))))
+            }
         };
     }
     let node = match options.confirm {
         Some(name) => session.node(&name).await?,
-        None => typed(&plan, &known)?,
+        None => prompt_for_survivor(&plan, &known)?,
     };
     let begun = Instant::now();
     let lost = plan.lost();
     let request = Request::ForceMajority { lost: lost.clone(), dry_run: false };
-    match session.ask(node.as_str(), request, ANSWER).await? {
+    match session.ask(node.as_str(), request, FORCE_TIMEOUT).await? {
         Response::Done { .. } => {}
-        _ => return Err(strange(node.as_str())),
+        _ => return Err(unexpected_response(node.as_str())),
     }
-    serves(&session, node.as_str()).await?;
+    wait_until_writable(&session, node.as_str()).await?;
     let message = format!(
         "{node} is the primary, after {} ms; removed: {}. What was decided: xenoncli failover show. To add nodes: \
          xenoncli cluster add NODE,NODE",
         begun.elapsed().as_millis(),
         if lost.is_empty() { "none".to_owned() } else { names(&lost) }
     );
-    output::done(output, node.as_str(), &known.tell(&message))
+    output::done(output, node.as_str(), &known.substitute(&message))
 }
 
-/// Its host may be busy with the crash recovery of its server: that the agent does not answer at once says nothing.
-async fn serves(session: &Session, node: &str) -> Outcome {
-    let until = Instant::now() + WAIT;
+/// Waits until the node is the primary. Retries if the agent does not answer: crash recovery may overload its host.
+async fn wait_until_writable(session: &Session, node: &str) -> Outcome {
+    let until = Instant::now() + PROMOTION_TIMEOUT;
     loop {
         let left = until.saturating_duration_since(Instant::now());
         match wait_for_primary(session, node, None, left).await {
-            Err(failed) if failed.kind == Kind::Silence && !left.is_zero() => tokio::time::sleep(PAUSE).await,
+            Err(failed) if failed.kind == Kind::Silence && !left.is_zero() => {
+                tokio::time::sleep(RETRY_INTERVAL).await
+            }
             outcome => return Ok(outcome?),
         }
     }
 }
 
-/// Of this host's agent, or of one that knows the members better.
+/// Fetches the plan, following redirects to an agent with a newer member list.
 async fn plan(session: &Session) -> Outcome<MajorityPlan> {
     let mut node = session.entry().await?.id.to_string();
     for _ in 0..3 {
         let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-        match session.call(&node, request, ANSWER).await {
+        match session.call(&node, request, FORCE_TIMEOUT).await {
             Ok(Reply::Ok(Response::Majority(plan))) => return Ok(plan),
-            Ok(Reply::Ok(_)) => return Err(strange(&node)),
+            Ok(Reply::Ok(_)) => return Err(unexpected_response(&node)),
             Ok(Reply::Refused(refusal)) => match &refusal.ask {
                 Some(other) => node = other.to_string(),
                 None => return Err(Failure::refused(&node, &refusal)),
@@ -86,14 +88,14 @@ async fn plan(session: &Session) -> Outcome<MajorityPlan> {
     Err(Failure::new("each node names another one to ask").hint("see xenoncli status"))
 }
 
-/// The name of a node, typed by somebody who has read what happens.
-fn typed(plan: &MajorityPlan, known: &Names) -> Outcome<NodeId> {
-    output::note(&told(&known.told(plan.clone())));
+/// Shows the consequences and asks the operator to type the surviving node's name.
+fn prompt_for_survivor(plan: &MajorityPlan, known: &Names) -> Outcome<NodeId> {
+    output::note(&format_plan(&known.substitute_all(plan.clone())));
     let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
     let cluster = known.title().unwrap_or_else(|| "the cluster".to_owned());
     let keep = known.full(plan.keep.as_str());
     let question = format!("To go on, type the name of the node that keeps {cluster}: {keep}");
-    let answer = Talk { from: &mut from, to: &mut to }.ask(&question, "", |answer| Ok(answer.to_owned()));
+    let answer = Prompter { from: &mut from, to: &mut to }.ask(&question, "", |answer| Ok(answer.to_owned()));
     let answer = answer.unwrap_or_default();
     let is_named = |node: &str| node == answer || known.name(node) == Some(answer.as_str());
     plan.nodes
@@ -106,13 +108,13 @@ fn typed(plan: &MajorityPlan, known: &Names) -> Outcome<NodeId> {
         })
 }
 
-fn told(plan: &MajorityPlan) -> String {
+fn format_plan(plan: &MajorityPlan) -> String {
     let mut text = String::new();
     let width = plan.nodes.iter().map(|node| node.node.as_str().len()).max().unwrap_or(0);
     for node in &plan.nodes {
         let word = if node.is_lost { "lost" } else { "left" };
         let indent = " ".repeat(width + 8);
-        let what = in_lines(&output::printable(&node.text), WIDTH.saturating_sub(indent.len()));
+        let what = wrap_text(&output::printable(&node.text), WIDTH.saturating_sub(indent.len()));
         let _ = writeln!(
             text,
             "{:<width$}  {word}  {}",
@@ -122,7 +124,7 @@ fn told(plan: &MajorityPlan) -> String {
     }
     let _ = writeln!(text, "\nWhat may be lost:");
     for loss in &plan.losses {
-        let _ = writeln!(text, "- {}", in_lines(&output::printable(loss), WIDTH - 2).replace('\n', "\n  "));
+        let _ = writeln!(text, "- {}", wrap_text(&output::printable(loss), WIDTH - 2).replace('\n', "\n  "));
     }
     if plan.losses.is_empty() {
         let _ = writeln!(text, "- nothing: this cluster has never had a primary");
@@ -137,7 +139,7 @@ fn told(plan: &MajorityPlan) -> String {
         names(&plan.lost()),
         plan.keep
     );
-    let _ = write!(text, "\n{}", in_lines(&warning, WIDTH));
+    let _ = write!(text, "\n{}", wrap_text(&warning, WIDTH));
     text
 }
 

@@ -1,4 +1,4 @@
-//! What each group of commands does.
+//! The implementations of the commands.
 
 pub(crate) mod accounts;
 pub(crate) mod backup;

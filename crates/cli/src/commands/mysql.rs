@@ -6,8 +6,8 @@ use crate::commands::{accounts, backup, rebuild};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::session::Session;
+use crate::status_text;
 use crate::views::Object;
-use crate::words;
 use serde_json::json;
 use xenon_api::{NodeStatus, Request, Rights, parse_set};
 
@@ -15,7 +15,7 @@ use xenon_api::{NodeStatus, Request, Rights, parse_set};
 pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<Output>) -> Outcome {
     let output = wanted.unwrap_or(Output::Table);
     let session = match &command {
-        // The primary's agent does it, whichever node is asked.
+        // Account commands concern the whole cluster, so they need no `--on`.
         MysqlCommand::Getuser
         | MysqlCommand::Createuser(_)
         | MysqlCommand::Createsuperuser(_)
@@ -55,28 +55,27 @@ pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<O
             return accounts::create_with_grants(&session, options, output).await;
         }
         MysqlCommand::Dropuser { user, host } => {
-            return accounts::tell(&session, Request::DropAccount { user, host }, output).await;
+            return accounts::execute(&session, Request::DropAccount { user, host }, output).await;
         }
         MysqlCommand::Changepassword { user, host, password } => {
             return accounts::change_password(&session, user, host, password, output).await;
         }
     };
-    session.tell_local(request, output).await
+    session.execute_local(request, output).await
 }
 
-/// In the Go tool's format, whatever `--output` says: it never had another. `gives` is ours, and only there while the
-/// node is a donor.
+/// Returns the Go tool's JSON, regardless of `--output`. The extra key `gives` appears only on a donor.
 fn status_json(status: &NodeStatus) -> Object {
-    let (receiver, applier) = words::threads(status);
+    let (receiver, applier) = status_text::threads(status);
     let mut parts = vec![
         ("slave_io_running", json!(receiver)),
         ("slave_sql_running", json!(applier)),
         ("mysqld_running", json!(status.mysqld.running)),
         ("mysql_working", json!(status.mysql.alive)),
-        ("seconds_behind_master", json!(words::seconds_behind(&status.mysql))),
-        ("last_error", json!(words::last_error(&status.mysql))),
-        ("monitor", json!(words::monitor(status))),
+        ("seconds_behind_master", json!(status_text::seconds_behind(&status.mysql))),
+        ("last_error", json!(status_text::last_error(&status.mysql))),
+        ("monitor", json!(status_text::monitor(status))),
     ];
-    parts.extend(words::gives(status).map(|text| ("gives", json!(text))));
+    parts.extend(status_text::gives(status).map(|text| ("gives", json!(text))));
     Object::new(parts)
 }

@@ -21,14 +21,14 @@ pub(crate) async fn run(command: PerfCommand, access: &Access, output: Output) -
     let node = session.local();
     let request = Request::Stacks { tool: tool.into(), may_stop: stop };
     let Response::Stacks(stacks) = session.ask(node, request, ANSWER_TIMEOUT).await? else {
-        return Err(session::strange(node));
+        return Err(session::unexpected_response(node));
     };
     if !stacks.note.is_empty() {
         note(&format!("xenoncli: note: {}", stacks.note));
     }
     match format.over(output) {
         Output::Json => output::json(&Object::new(vec![
-            // All that the Go tool has.
+            // The only key in the Go tool's output.
             ("status", json!(text(&stacks))),
             ("pid", json!(stacks.pid)),
             ("tool", json!(stacks.tool)),
@@ -41,7 +41,7 @@ pub(crate) async fn run(command: PerfCommand, access: &Access, output: Output) -
     }
 }
 
-/// Groups the threads that do the same, the largest group first.
+/// Groups threads by name, state and stack, the largest group first.
 fn text(stacks: &Stacks) -> String {
     let mut groups: BTreeMap<(String, String, Vec<String>), Vec<&ThreadStack>> = BTreeMap::new();
     for thread in &stacks.threads {
@@ -64,7 +64,7 @@ fn text(stacks: &Stacks) -> String {
     for ((name, wait, frames), threads) in groups {
         let tids: Vec<String> = threads.iter().take(8).map(|thread| thread.tid.to_string()).collect();
         let more = if threads.len() > tids.len() { ", \u{2026}" } else { "" };
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(out, "\n{} x {name}  {wait}  ({}{more})", threads.len(), tids.join(", "));
         for session in threads.iter().filter(|thread| !thread.session.is_empty()) {
             let _ = writeln!(out, "    {}: {}", session.tid, session.session);

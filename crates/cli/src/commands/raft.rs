@@ -7,9 +7,9 @@ use crate::commands::handover;
 use crate::failure::Outcome;
 use crate::output::{self, Output};
 use crate::session::Session;
+use crate::status_text;
 use crate::table::Table;
 use crate::views::Object;
-use crate::words;
 use serde_json::json;
 use xenon_api::{NodeStatus, Request};
 
@@ -55,7 +55,7 @@ pub(crate) async fn run(command: RaftCommand, access: &Access, output: Output) -
         RaftCommand::Enablepurgebinlog => Request::PurgeBinlog { on: true },
         RaftCommand::Disablepurgebinlog => Request::PurgeBinlog { on: false },
     };
-    session.tell_local(request, output).await
+    session.execute_local(request, output).await
 }
 
 /// Changes nothing, and fails when the agent does not answer.
@@ -64,11 +64,11 @@ async fn semi_sync(session: &Session, message: &str, output: Output) -> Outcome 
     output::done(output, session.local(), message)
 }
 
-/// In the Go tool's format, whatever `--output` says: it never had another.
+/// Returns the Go tool's JSON, regardless of `--output`.
 fn status_json(status: &NodeStatus) -> Object {
     Object::new(vec![
         ("state", json!(status.state)),
-        ("leader", json!(words::leader(status))),
+        ("leader", json!(status_text::leader(status))),
         ("nodes", nodes(status)),
     ])
 }

@@ -7,20 +7,19 @@ use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, note};
 use crate::session::{self, ANSWER_TIMEOUT, Session};
-use crate::words;
+use crate::status_text;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 use xenon_api::{CopyMethod, JobKind, JobState, JobStatus, RebuildOptions, Reply, Request, Response};
 
-/// The agent asks all members, and the donor measures its data within this.
-const CHECK: Duration = Duration::from_secs(29);
-/// Between two requests for the progress.
+/// Time for the agent to query all members, and for the donor to measure its data.
+const PRECHECK_TIMEOUT: Duration = Duration::from_secs(29);
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(200);
-/// Between two lines of progress where there is no terminal.
-const LINE_EVERY: Duration = Duration::from_secs(5);
-/// An agent that does not answer for this long is gone. Its supervisor restarts it, and the job continues.
-const SILENT: Duration = Duration::from_secs(30);
+/// Interval between progress lines without a terminal.
+const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(5);
+/// Time to wait for an unreachable agent. Its supervisor restarts it, and the job continues.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Output) -> Outcome {
     let from = match &options.from {
@@ -41,13 +40,13 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
         dry_run: options.dry_run,
     });
     let node = session.local();
-    let message = match session.ask(node, request, CHECK).await? {
+    let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message } => message,
-        _ => return Err(session::strange(node)),
+        _ => return Err(session::unexpected_response(node)),
     };
     if options.dry_run || options.detach {
         let message = match output {
-            Output::Table => session.names().await.tell(&words::plain(&message)),
+            Output::Table => session.names().await.substitute(&status_text::plain(&message)),
             Output::Json => message,
         };
         return output::done(output, node, &message);
@@ -61,7 +60,7 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
     }
 }
 
-/// The same, after a question on a terminal.
+/// Rebuilds after asking for confirmation on a terminal.
 pub(crate) async fn run_confirmed(
     arguments: Confirmed<RebuildNodeArguments>,
     access: &Access,
@@ -83,7 +82,7 @@ pub(crate) async fn run_confirmed(
 /// Shows the progress of a job until it ends.
 pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> Outcome {
     let (word, again) = (kind.word(), again(kind));
-    let mut show = Show::new(session.names().await);
+    let mut show = JobDisplay::new(session.names().await);
     let mut heard = Instant::now();
     loop {
         match session.call(session.local(), Request::Status, ANSWER_TIMEOUT).await {
@@ -94,14 +93,14 @@ pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> O
                         .hint("see its log"));
                 };
                 let message = job.lines.last().cloned().unwrap_or_default();
-                // Said below, as the answer.
+                // The last line is printed below, as the command's result.
                 show.job(&job, (job.state == JobState::Done && output == Output::Table).then_some(&message));
                 match job.state {
                     JobState::Running | JobState::Waiting => {}
                     JobState::Done => {
                         show.end();
                         let message = match output {
-                            Output::Table => show.names.tell(&message),
+                            Output::Table => show.names.substitute(&message),
                             Output::Json => message,
                         };
                         return output::done(output, session.local(), &message);
@@ -118,7 +117,7 @@ pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> O
                     }
                 }
             }
-            _ if heard.elapsed() > SILENT => {
+            _ if heard.elapsed() > AGENT_TIMEOUT => {
                 show.end();
                 return Err(Failure::new("the agent does not answer any more").hint(match kind {
                     JobKind::Backup => "start the agent: it removes the incomplete backup",
@@ -140,7 +139,7 @@ fn again(kind: JobKind) -> &'static str {
 }
 
 /// The job's messages, and a progress bar for the copy.
-struct Show {
+struct JobDisplay {
     bar: Option<ProgressBar>,
     /// Number of lines that were shown.
     lines: u64,
@@ -148,7 +147,7 @@ struct Show {
     names: Names,
 }
 
-impl Show {
+impl JobDisplay {
     fn new(names: Names) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::with_draw_target(Some(100), ProgressDrawTarget::stderr());
@@ -163,14 +162,14 @@ impl Show {
 
     fn line(&mut self, text: &str) {
         self.last_line = Instant::now();
-        let text = format!("  {}", self.names.tell(&words::plain(text)));
+        let text = format!("  {}", self.names.substitute(&status_text::plain(text)));
         match &self.bar {
             Some(bar) => bar.suspend(|| note(&text)),
             None => note(&text),
         }
     }
 
-    /// `answer`: a line that is left out here.
+    /// Prints the job's new lines except `answer`, and updates the progress.
     fn job(&mut self, job: &JobStatus, answer: Option<&String>) {
         let known = self.lines.saturating_sub(job.lines_before);
         // A restarted agent has lost its earlier lines.
@@ -192,7 +191,7 @@ impl Show {
                 bar.set_position(job.bytes_done);
                 bar.set_message(speed);
             }
-            None if self.last_line.elapsed() >= LINE_EVERY => {
+            None if self.last_line.elapsed() >= PROGRESS_LINE_INTERVAL => {
                 let (done, total) = (job.bytes_done >> 20, job.bytes_total >> 20);
                 self.line(&format!("{}%: {done} of {total} MiB, {speed}", job.percent));
             }

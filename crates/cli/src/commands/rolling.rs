@@ -45,15 +45,15 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
                 ("hindrances", json!(blockers)),
                 ("notes", json!(notes)),
             ])),
-            Output::Table => output::print(&names.tell(&told(&steps, &blockers, &notes))),
+            Output::Table => output::print(&names.substitute(&format_plan(&steps, &blockers, &notes))),
         };
     }
     plan.check()?;
     if let Some(consequence) = plan.consequence().filter(|_| asks) {
-        names.confirm(&names.tell(&format!("{consequence}. Go on")))?;
+        names.confirm(&names.substitute(&format!("{consequence}. Go on")))?;
     }
     let interrupted = async {
-        // Where it cannot be heard, the signal ends this program.
+        // If no handler can be installed, SIGINT terminates the process.
         if tokio::signal::ctrl_c().await.is_err() {
             std::future::pending::<()>().await;
         }
@@ -69,15 +69,15 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
         ]))?;
     }
     match (ok, output) {
-        (true, Output::Table) => output::print(&names.tell(&message)),
+        (true, Output::Table) => output::print(&names.substitute(&message)),
         (true, Output::Json) => Ok(()),
-        (false, Output::Table) => Err(Failure::new(names.tell(&message)).hint(names.tell(&hint))),
+        (false, Output::Table) => Err(Failure::new(names.substitute(&message)).hint(names.substitute(&hint))),
         (false, Output::Json) => Err(Failure::new(message).hint(hint).shown()),
     }
 }
 
-/// The plan of a switchover or of rolling work, for people.
-pub(super) fn told(steps: &[String], blockers: &[String], notes: &[String]) -> String {
+/// Formats the plan of a switchover or a rolling operation.
+pub(super) fn format_plan(steps: &[String], blockers: &[String], notes: &[String]) -> String {
     let mut lines: Vec<String> =
         steps.iter().enumerate().map(|(at, step)| format!("{}. {step}", at + 1)).collect();
     lines.extend(notes.iter().map(|note| format!("Note: {note}")));

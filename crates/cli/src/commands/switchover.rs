@@ -15,7 +15,7 @@ use xenon_api::{Request, SwitchoverPlan};
 use xenon_election::NodeId;
 use xenon_rolling::{SwitchedOver, plan_switchover, serves, switch_over};
 
-/// `asks`: whether somebody is asked before clients are interrupted.
+/// Runs, schedules or cancels a switchover. `asks` requires confirmation before clients are interrupted.
 pub(crate) async fn run(
     options: SwitchoverArguments,
     asks: bool,
@@ -28,8 +28,8 @@ pub(crate) async fn run(
         None => None,
     };
     match &options.at {
-        _ if options.cancel => cluster::tell(Request::CancelSwitchover, &session, output).await,
-        Some(at) => cluster::tell(later(target, at, options.wait), &session, output).await,
+        _ if options.cancel => cluster::execute(Request::CancelSwitchover, &session, output).await,
+        Some(at) => cluster::execute(later(target, at, options.wait), &session, output).await,
         None => now(options, target, asks, &session, output).await,
     }
 }
@@ -52,7 +52,7 @@ async fn now(
         let status = session.status(target.as_str()).await?;
         if serves(&status) {
             let text = format!("{target} leads already, and its server is open for writes");
-            return output::done(output, target.as_str(), &names.tell(&text));
+            return output::done(output, target.as_str(), &names.substitute(&text));
         }
     }
     if dry_run {
@@ -70,7 +70,7 @@ async fn now(
     let agents = Named { session, names: &names };
     let SwitchedOver { target, took } = switch_over(&agents, &leader, own.view_id, target, wait).await?;
     let text = format!("{target} leads, and its server is open for writes, after {} ms", took.as_millis());
-    output::done(output, target.as_str(), &names.tell(&text))
+    output::done(output, target.as_str(), &names.substitute(&text))
 }
 
 /// Asks whether this node may take the leader's place.
@@ -98,5 +98,5 @@ fn show(plan: &SwitchoverPlan, leader: &str, names: &Names, output: Output) -> O
             ("notes", json!(plan.notes)),
         ]));
     }
-    output::print(&names.tell(&rolling::told(&plan.steps, &plan.blockers, &plan.notes)))
+    output::print(&names.substitute(&rolling::format_plan(&plan.steps, &plan.blockers, &plan.notes)))
 }

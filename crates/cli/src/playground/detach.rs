@@ -13,10 +13,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use xenon_testkit::{LOG_FILE, State};
 
-/// The playground serves within this.
-const COMES_UP: Duration = Duration::from_secs(300);
-/// Between two reads of its state.
-const EVERY: Duration = Duration::from_millis(50);
+const START_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(folder: &Path, arguments: &StartArguments, output: Output) -> Outcome {
     // Errors in the arguments are reported here, and not in a log.
@@ -37,7 +35,7 @@ pub(super) async fn run(folder: &Path, arguments: &StartArguments, output: Outpu
     ))
 }
 
-/// Gives its log, too: when it fails, the file is removed with the folder.
+/// Starts the background process. Returns its log already open, because a failed start removes the directory.
 fn spawn(folder: &Path, arguments: &StartArguments, basedir: &Path) -> Outcome<(Child, File)> {
     let path = folder.join(LOG_FILE);
     let log = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&path)?;
@@ -56,7 +54,7 @@ fn spawn(folder: &Path, arguments: &StartArguments, basedir: &Path) -> Outcome<(
 async fn wait(folder: &Path, background: &mut Child, mut log: File) -> Outcome<State> {
     let mut progress = Progress::new();
     let mut shown = String::new();
-    let until = Instant::now() + COMES_UP;
+    let until = Instant::now() + START_TIMEOUT;
     while Instant::now() < until {
         if let Some(status) = background.try_wait()? {
             let mut said = Vec::new();
@@ -73,8 +71,8 @@ async fn wait(folder: &Path, background: &mut Child, mut log: File) -> Outcome<S
             phase.clone_into(&mut shown);
             progress.step(phase);
         }
-        sleep(EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
-    Err(Failure::new(format!("the playground does not serve after {} s", COMES_UP.as_secs()))
+    Err(Failure::new(format!("the playground does not serve after {} s", START_TIMEOUT.as_secs()))
         .hint(format!("see {}", folder.join(LOG_FILE).display())))
 }

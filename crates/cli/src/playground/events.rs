@@ -11,16 +11,14 @@ use xenon_testkit::{LocalCluster, Node};
 
 /// How long an agent holds a request until there is an event, milliseconds.
 const WAIT_MS: u64 = 8_000;
-/// The agent answers such a request within this.
-const DEADLINE: Duration = Duration::from_secs(10);
+/// Timeout of one long poll.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Events of different nodes that arrive within this are sorted by time.
-const MERGE: Duration = Duration::from_millis(150);
+const MERGE_INTERVAL: Duration = Duration::from_millis(150);
 /// Pause before an agent that does not answer is asked again.
-const AGAIN: Duration = Duration::from_millis(200);
-/// Milliseconds of a day.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const DAY_MS: u64 = 86_400_000;
 
-/// One line: when, where, what.
 struct Line {
     unix_ms: u64,
     name: String,
@@ -50,7 +48,7 @@ impl Stream {
 
     /// Prints until the process ends.
     pub(super) async fn run(mut self, cluster: &LocalCluster) -> Outcome {
-        let mut tick = interval(MERGE);
+        let mut tick = interval(MERGE_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut waiting: Vec<Line> = Vec::new();
         loop {
@@ -89,7 +87,7 @@ async fn follow(session: Session, name: String, endpoint: String, mut seen: u64,
             }
         }
         let Some(page) = page else {
-            sleep(AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
             continue;
         };
         seen = last_seq(&page, seen);
@@ -108,7 +106,7 @@ async fn follow(session: Session, name: String, endpoint: String, mut seen: u64,
 }
 
 async fn events(session: &Session, endpoint: &str, after: u64, wait_ms: u64) -> Option<EventPage> {
-    match session.call(endpoint, Request::Events { after, wait_ms }, DEADLINE).await {
+    match session.call(endpoint, Request::Events { after, wait_ms }, LONG_POLL_TIMEOUT).await {
         Ok(Reply::Ok(Response::Events(page))) => Some(page),
         _ => None,
     }

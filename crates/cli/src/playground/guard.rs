@@ -1,4 +1,4 @@
-//! The process that stays when the one that started a playground is killed.
+//! The watchdog process that cleans up a playground after its owner is killed.
 
 use crate::failure::Outcome;
 use std::io::Read;
@@ -6,17 +6,17 @@ use std::path::Path;
 use std::time::Duration;
 use xenon_testkit::State;
 
-/// An owner that has closed its end of the pipe ends within this.
-const GONE: Duration = Duration::from_secs(5);
+/// Time for the owner to exit after it closes the pipe.
+const OWNER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Waits for the end of standard input, which the owner holds open, then ends what it has left.
+/// Waits for EOF on standard input, which the owner holds open, and then stops the abandoned cluster.
 pub(super) fn run(folder: &Path) -> Outcome {
     let mut nothing = [0_u8; 64];
     let mut line = std::io::stdin().lock();
-    // An error is an end, too.
+    // A read error counts as EOF.
     while line.read(&mut nothing).is_ok_and(|length| length > 0) {}
     let Some(state) = State::read(folder)? else { return Ok(()) };
-    if state.owner.is_some_and(|owner| !owner.wait_dead(GONE)) {
+    if state.owner.is_some_and(|owner| !owner.wait_dead(OWNER_EXIT_TIMEOUT)) {
         return Ok(());
     }
     Ok(state.end_abandoned(folder)?)

@@ -73,7 +73,7 @@ impl Server {
         }
     }
 
-    /// As it is given.
+    /// Returns the value for `--server`.
     fn word(self) -> &'static str {
         match self {
             Self::Mysql => "mysql",
@@ -120,7 +120,7 @@ impl PlaceArguments {
         let folder = match &self.dir {
             Some(dir) => std::path::absolute(dir)?,
             None => given("XDG_STATE_HOME")
-                // Without HOME, which services and cron may lack, that of the user's account.
+                // Services and cron may lack HOME, so fall back to the account's home directory.
                 .or_else(|| given("HOME").or_else(std::env::home_dir).map(|home| home.join(".local/state")))
                 .ok_or_else(|| {
                     Failure::new("neither XDG_STATE_HOME nor HOME is set").hint("give --dir FOLDER")
@@ -132,7 +132,7 @@ impl PlaceArguments {
     }
 }
 
-/// The configuration of the first node of a playground that runs in the usual folder.
+/// The configuration of the first node of a playground that runs in the default directory.
 pub(crate) fn running() -> Option<PathBuf> {
     let state = State::read(&PlaceArguments { dir: None }.folder().ok()?).ok()??;
     state.nodes.first().filter(|_| state.is_running()).map(Node::config)
@@ -154,7 +154,7 @@ pub(crate) async fn run(arguments: PlaygroundArguments, output: Output) -> Outco
     }
 }
 
-/// The option that names the folder in further commands; nothing when it is the usual one.
+/// Returns `--dir` for suggested commands, or nothing for the default directory.
 fn dir_option(folder: &std::path::Path) -> String {
     let usual = PlaceArguments { dir: None }.folder();
     if usual.is_ok_and(|usual| usual == folder) {
@@ -164,7 +164,7 @@ fn dir_option(folder: &std::path::Path) -> String {
     }
 }
 
-/// One word for the shell.
+/// Quotes a path for the shell.
 pub(crate) fn quoted(path: &std::path::Path) -> String {
     let text = path.display().to_string();
     let plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+:@%,".contains(c));

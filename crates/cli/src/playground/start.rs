@@ -1,4 +1,4 @@
-//! Starts a playground, and keeps it until it is to end.
+//! Starts a playground and runs it until a signal arrives.
 
 use super::events::Stream;
 use super::progress::Progress;
@@ -15,12 +15,12 @@ use xenon_testkit::{Base, Bins, Family, LocalCluster, Node, Options, State, rand
 
 /// The file with the agents' tokens for the HTTP API, beside their configuration.
 const TOKENS: &str = "tokens";
-/// Each step of the start takes at most this.
-const COMES_UP: Duration = Duration::from_secs(90);
+/// Timeout of each startup step.
+const START_TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(super) async fn run(folder: PathBuf, arguments: StartArguments) -> Outcome {
     let options = prepare(&folder, &arguments)?;
-    let mut stop = Stop::listen(arguments.background)?;
+    let mut stop = ShutdownSignals::listen(arguments.background)?;
     let mut progress = Progress::new();
     let Base { family, version, .. } = &options.base;
     progress.step(format!("making {} data folders for {family} {version}", options.nodes));
@@ -77,7 +77,7 @@ pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Opti
     Ok(options)
 }
 
-/// The folder that was named, unless it holds the other family.
+/// Rejects an installation of the wrong server family.
 fn of_family(family: Family, base: Base) -> Outcome<Base> {
     if base.family == family {
         return Ok(base);
@@ -101,7 +101,7 @@ fn none_found(family: Family) -> Failure {
     })
 }
 
-/// Gives every agent the same token, for links that are logged in.
+/// Writes one shared API token for all agents, for use in dashboard links.
 fn write_tokens(nodes: &[Node]) -> Outcome {
     let line = format!("operate {} playground\n", random_text(32));
     for node in nodes {
@@ -110,7 +110,7 @@ fn write_tokens(nodes: &[Node]) -> Outcome {
     Ok(())
 }
 
-/// The dashboard of a node, logged in.
+/// Returns a node's dashboard URL, including the token.
 pub(super) fn dashboard(node: &Node) -> String {
     let line = std::fs::read_to_string(node.folder.join(TOKENS)).unwrap_or_default();
     let token = line.split(' ').nth(1).map_or(String::new(), |token| format!("#token={token}"));
@@ -138,36 +138,35 @@ async fn come_up(cluster: &LocalCluster, progress: &mut Progress) -> Outcome {
     step("starting the agents, which start the servers")?;
     write_tokens(&nodes)?;
     cluster.start_agents()?;
-    cluster.wait_for_agents(COMES_UP).await?;
+    cluster.wait_for_agents(START_TIMEOUT).await?;
     step("forming the cluster (xenoncli cluster add)")?;
     let others = nodes.iter().skip(1).map(Node::id).collect();
     commands::form(&session(&nodes)?, others).await?;
     step("electing a leader and opening its server for writes")?;
-    cluster.wait_for_leader(COMES_UP).await?;
+    cluster.wait_for_leader(START_TIMEOUT).await?;
     step("pointing the replicas at it")?;
-    cluster.wait_all_following(nodes.len().saturating_sub(1), COMES_UP).await?;
+    cluster.wait_all_following(nodes.len().saturating_sub(1), START_TIMEOUT).await?;
     if nodes.len() > 1 {
-        cluster.wait_for_successor(COMES_UP).await?;
+        cluster.wait_for_successor(START_TIMEOUT).await?;
     }
     progress.finish();
     Ok(cluster.note("serving", true)?)
 }
 
-/// As if by hand on the first node's host.
+/// Opens a session with the first node's configuration.
 pub(super) fn session(nodes: &[Node]) -> Outcome<Session> {
     let first = nodes.first().ok_or_else(|| Failure::new("the playground has no nodes"))?;
     Session::of_host(first.config())
 }
 
-/// The signals that end it.
-struct Stop {
+struct ShutdownSignals {
     interrupt: Signal,
     terminate: Signal,
     hang_up: Signal,
     background: bool,
 }
 
-impl Stop {
+impl ShutdownSignals {
     fn listen(background: bool) -> Outcome<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,

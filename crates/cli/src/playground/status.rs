@@ -3,8 +3,8 @@
 use super::{dir_option, start};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, print};
+use crate::status_text::{self, UNKNOWN};
 use crate::table::Table;
-use crate::words::{self, UNKNOWN};
 use serde_json::json;
 use std::path::Path;
 use xenon_api::NodeStatus;
@@ -19,7 +19,7 @@ pub(super) async fn run(folder: &Path, output: Output) -> Outcome {
     };
     let mut nodes = Vec::with_capacity(state.nodes.len());
     if let Ok(session) = start::session(&state.nodes) {
-        // Each by its own endpoint: the first may be down, and nodes that were never added are shown, too.
+        // Query each node directly: the first may be down, and some may not be members.
         let asked: Vec<_> = state
             .nodes
             .iter()
@@ -59,8 +59,8 @@ fn row(node: &Node, status: Option<&NodeStatus>) -> Vec<String> {
     vec![
         node.name.clone(),
         node.endpoint.clone(),
-        status.map_or(UNKNOWN.to_owned(), words::raft),
-        status.map_or(UNKNOWN.to_owned(), words::mysql),
+        status.map_or(UNKNOWN.to_owned(), status_text::raft),
+        status.map_or(UNKNOWN.to_owned(), status_text::mysql),
         format!("{}:{}", node.address, node.mysql_port),
         pid(node.agent()),
         pid(node.mysqld()),

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 use xenon_testkit::{Signal, State};
 
-/// The process that started it ends it within this, clean stops of servers included.
-const ENDS: Duration = Duration::from_secs(100);
+/// Time for the owner to stop the playground, including clean server shutdowns.
+const STOP_TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(super) fn run(folder: &Path, remove: bool, output: Output) -> Outcome {
     let Some(state) = State::read(folder)? else {
@@ -20,7 +20,7 @@ pub(super) fn run(folder: &Path, remove: bool, output: Output) -> Outcome {
     };
     if let Some(owner) = state.owner.filter(|owner| owner.is_alive()) {
         owner.signal(Signal::TERM)?;
-        if !owner.wait_dead(ENDS) {
+        if !owner.wait_dead(STOP_TIMEOUT) {
             return Err(Failure::new(format!("the playground's own process {} does not end", owner.pid))
                 .hint(format!(
                     "kill -9 {}, then xenoncli playground stop{}",
@@ -29,7 +29,7 @@ pub(super) fn run(folder: &Path, remove: bool, output: Output) -> Outcome {
                 )));
         }
     }
-    // If it was killed, or could not end everything, the rest is ended here.
+    // Finish the cleanup if the owner was killed or failed.
     if let Some(mut left) = State::read(folder)? {
         if remove {
             left.keep = false;

@@ -1,4 +1,4 @@
-//! This command's way to the agents, for work that takes many requests.
+//! Implements `Agents` for a session, for switchovers and rolling operations.
 
 use super::Session;
 use crate::failure::Failure;
@@ -29,7 +29,7 @@ impl Agents for Session {
     }
 }
 
-/// The same, with the names of nodes in what is said meanwhile.
+/// A session that prints progress with short node names.
 pub(crate) struct Named<'a> {
     pub(crate) session: &'a Session,
     pub(crate) names: &'a Names,
@@ -45,7 +45,7 @@ impl Agents for Named<'_> {
     }
 
     fn note(&self, text: &str) {
-        output::note(&self.names.tell(text));
+        output::note(&self.names.substitute(text));
     }
 }
 

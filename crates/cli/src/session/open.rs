@@ -1,8 +1,8 @@
-//! The way to the agents: this host's configuration, or a context.
+//! Opens a session from this host's configuration or from a context.
 
 use super::{Session, Source, who};
 use crate::access::{Access, Found};
-use crate::contexts::{Context, Proof};
+use crate::contexts::{Context, Credentials};
 use crate::failure::{Failure, Outcome};
 use crate::output;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use xenon_channel::{CLI_NAME, Client, ClientOptions, Identity};
 use xenon_config::Config;
 
 impl Session {
-    /// For a command about a cluster.
+    /// Opens a session for a cluster-wide command.
     pub(crate) async fn open(access: &Access) -> Outcome<Self> {
         let mut session = match access.find()? {
             Found::Config(path) => Self::of_host(path)?,
@@ -34,14 +34,14 @@ impl Session {
         Ok(session)
     }
 
-    /// For a command about one node: this host's, or the one that `--on` names. A context has no node of its own.
+    /// Opens a session for a command on one node: the local node, or the one that `--on` names.
     pub(crate) async fn open_node(access: &Access) -> Outcome<Self> {
         let session = Self::open(access).await?;
         session.must_name_node().await?;
         Ok(session)
     }
 
-    /// Fails where a context leads to a cluster, and nobody has said which of its nodes is meant.
+    /// Fails if the session uses a context without `--on`.
     pub(crate) async fn must_name_node(&self) -> Outcome {
         match &self.source {
             Source::Context { name, .. } if !self.is_named => {
@@ -56,7 +56,7 @@ impl Session {
         }
     }
 
-    /// With this host's configuration.
+    /// Creates a session from this host's configuration.
     pub(crate) fn of_host(path: PathBuf) -> Outcome<Self> {
         let config = configuration(&path)?;
         let server = &config.server;
@@ -81,11 +81,11 @@ impl Session {
         })
     }
 
-    /// With a context; its first node is asked first.
+    /// Creates a session that addresses the context's first node.
     pub(crate) fn of_context(name: &str, context: &Context) -> Outcome<Self> {
         let identity = match &context.proof {
-            Proof::Secret(secret) => Identity::from_secret(secret.expose().as_bytes(), CLI_NAME),
-            Proof::Certificate { ca, cert, key } => Identity::from_files(ca, cert, key, CLI_NAME),
+            Credentials::Secret(secret) => Identity::from_secret(secret.expose().as_bytes(), CLI_NAME),
+            Credentials::Certificate { ca, cert, key } => Identity::from_files(ca, cert, key, CLI_NAME),
         }
         .map_err(|error| Failure::new(error.to_string()))?;
         Ok(Self {

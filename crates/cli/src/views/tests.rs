@@ -1,4 +1,4 @@
-//! The tables and JSON forms that people and scripts read, to the letter.
+//! Tests the exact text of the tables, JSON and warnings.
 
 use super::*;
 use crate::failure::Failure;
@@ -250,7 +250,7 @@ fn json_as_the_go_tool_prints_it() {
 }
 
 #[test]
-fn json_of_ours_tells_more_and_changes_nothing_of_the_old() {
+fn extended_json_keeps_legacy_keys() {
     let answers = answers();
     for view in [&STATUS, &GTID, &MYSQL, &RAFT, &XENON] {
         assert_eq!(view.columns.len(), view.keys.len(), "{}", view.name);
@@ -269,7 +269,7 @@ fn json_of_ours_tells_more_and_changes_nothing_of_the_old() {
 }
 
 #[test]
-fn what_a_person_must_know_stands_below_the_table() {
+fn lists_warnings_below_the_table() {
     let mut invalid = replica();
     invalid.state = "INVALID".to_owned();
     invalid.errant = set("5e11fa47-71ca-11e1-9e33-c80aa9429562:7");
@@ -315,7 +315,7 @@ fn what_a_person_must_know_stands_below_the_table() {
 }
 
 #[test]
-fn a_node_that_repairs_itself_gives_no_advice_on_what_it_mends() {
+fn hides_faults_under_repair() {
     let mut status = crashed();
     status.mysqld.last_error = "the data folder holds no data".to_owned();
     status.errant = set("3e11fa47-71ca-11e1-9e33-c80aa9429562:9");

@@ -1,22 +1,22 @@
 //! `doctor`: every node's agent checks its server, its host and its connections to the others. Facts that must
 //! differ, or be the same, on all nodes are compared here.
 
-mod alone;
+mod offline;
 mod show;
 
 use crate::access::Access;
 use crate::arguments::DoctorArguments;
 use crate::failure::{Failure, Outcome};
+use crate::local_time;
 use crate::output::Output;
 use crate::session::{self, Session};
-use crate::when;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use xenon_api::{Answered, Finding, Level, Request, Response, compare_nodes};
 use xenon_election::NodeId;
 
-/// A node checks its server, its disks and every other node within this.
-const CHECK_UP: Duration = Duration::from_secs(25);
+/// Time for a node to check its server, its disks and its peers.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(25);
 
 pub(crate) async fn run(options: DoctorArguments, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
@@ -43,7 +43,7 @@ pub(crate) async fn run(options: DoctorArguments, access: &Access, output: Outpu
                 let hint = failure.hint_text().unwrap_or("start its agent, and run doctor again");
                 findings.extend(Finding::unreached(&node, failure.what(), hint));
                 if let Some(path) = session.config_path().filter(|_| node == local) {
-                    findings.extend(alone::local(&node, path));
+                    findings.extend(offline::local(&node, path));
                 }
             }
         }
@@ -85,11 +85,11 @@ async fn ask_all(session: &Session, nodes: &[NodeId]) -> Vec<(NodeId, Outcome<An
     for node in nodes.iter().cloned() {
         let (session, peers) = (session.clone(), nodes.to_vec());
         asked.spawn(async move {
-            let answer = match session.ask(node.as_str(), Request::Doctor { peers }, CHECK_UP).await {
+            let answer = match session.ask(node.as_str(), Request::Doctor { peers }, CHECK_TIMEOUT).await {
                 Ok(Response::CheckUp(check_up)) => {
-                    Ok(Answered { check_up: *check_up, here_unix_ms: when::now_ms() })
+                    Ok(Answered { check_up: *check_up, here_unix_ms: local_time::now_ms() })
                 }
-                Ok(_) => Err(session::strange(node.as_str())),
+                Ok(_) => Err(session::unexpected_response(node.as_str())),
                 Err(failure) => Err(failure),
             };
             (node, answer)

@@ -1,4 +1,4 @@
-//! Findings for people, each once with the nodes that have it, and for programs.
+//! Prints the findings of `doctor`, as grouped text or as JSON.
 
 use crate::failure::Outcome;
 use crate::names::Names;
@@ -11,12 +11,12 @@ use serde_json::json;
 use xenon_api::{Finding, Level};
 use xenon_election::NodeId;
 
-/// What stands before the text of a finding: its level, and two blanks.
+/// Width of the level column, including two spaces.
 const MARGIN: usize = 9;
 
 pub(super) fn print(findings: &[Finding], names: &Names, verbose: bool, output: Output) -> Outcome {
     match output {
-        // A line that goes on to another program stays whole.
+        // Piped output is not wrapped.
         Output::Table => {
             let width = screen::width().unwrap_or(usize::MAX);
             output::print(&text(findings, names, verbose, width, Paint::stdout()))
@@ -35,7 +35,7 @@ fn count(findings: &[Finding], level: Level) -> usize {
     findings.iter().filter(|finding| finding.level == level).count()
 }
 
-/// What one hint is for: the findings of one check, or of several that say the same.
+/// Findings that share a hint, and either the check or the text.
 struct Group<'a> {
     first: &'a Finding,
     /// Each text with the nodes that have it; none: it concerns the cluster as a whole.
@@ -47,7 +47,7 @@ impl<'a> Group<'a> {
         Self { first: finding, texts: vec![(&finding.text, finding.node.iter().collect())] }
     }
 
-    /// Takes a finding that belongs here; `false`: it does not.
+    /// Adds the finding if it belongs to this group, and returns whether it did.
     fn takes(&mut self, finding: &'a Finding, verbose: bool) -> bool {
         let is_same_check = self.first.check == finding.check;
         if (self.first.level, &self.first.hint) != (finding.level, &finding.hint) || verbose && !is_same_check
@@ -66,7 +66,7 @@ impl<'a> Group<'a> {
     }
 }
 
-/// Worst first. Of equally bad ones first what most nodes have.
+/// Groups the findings and sorts them by severity, then by the number of affected nodes.
 fn groups(findings: &[Finding], verbose: bool) -> Vec<Group<'_>> {
     let mut groups: Vec<Group> = Vec::new();
     for finding in findings.iter().filter(|finding| verbose || finding.level != Level::Ok) {
@@ -80,15 +80,15 @@ fn groups(findings: &[Finding], verbose: bool) -> Vec<Group<'_>> {
 }
 
 fn text(findings: &[Finding], names: &Names, verbose: bool, width: usize, paint: Paint) -> String {
-    let in_lines = |text: &str| wrap(&one_line(&names.tell(text)), width.saturating_sub(MARGIN));
+    let wrap_text = |text: &str| wrap(&one_line(&names.substitute(text)), width.saturating_sub(MARGIN));
     let mut out = Vec::new();
     for group in groups(findings, verbose) {
         let Finding { level, check, hint, .. } = group.first;
         let check = if verbose { format!("{check}: ") } else { String::new() };
         let texts = group.texts.iter().map(|(text, nodes)| format!("{check}{}", sentence(text, nodes)));
-        let mut lines: Vec<String> = texts.flat_map(|text| in_lines(&text)).collect();
+        let mut lines: Vec<String> = texts.flat_map(|text| wrap_text(&text)).collect();
         if !hint.is_empty() {
-            lines.extend(in_lines(&format!("try: {hint}")).iter().map(|line| paint.faint(line)));
+            lines.extend(wrap_text(&format!("try: {hint}")).iter().map(|line| paint.faint(line)));
         }
         let word = paint.level(*level, &format!("{:<MARGIN$}", level.word()));
         let margins = [word].into_iter().chain(std::iter::repeat(" ".repeat(MARGIN)));
@@ -108,7 +108,7 @@ fn text(findings: &[Finding], names: &Names, verbose: bool, width: usize, paint:
     out.join("\n")
 }
 
-/// `db1, db2: text`. A text that begins with the node itself, or with the one that it cannot reach, says enough.
+/// Formats `db1, db2: text`. Omits the prefix if the text already starts with its only node.
 fn sentence(text: &str, nodes: &[&NodeId]) -> String {
     match nodes {
         [] => text.to_owned(),

@@ -1,7 +1,7 @@
-//! What MHA calls the phases of a failover.
+//! Maps failover phases to their names in MHA.
 
-/// Our phases by how their names begin, with MHA's number and function. Its 1 (`check_settings`) and 5 (`cleanup`)
-/// have none here: agents watch all the time, and leave nothing to clean.
+/// Phase name prefixes, with MHA's phase number and function. MHA's phases 1 (`check_settings`) and 5 (`cleanup`) have
+/// no equivalent: agents check continuously and leave nothing to clean up.
 const NAMES: [(&str, &str); 7] = [
     ("fence", "2.2 force_shutdown_internal"),
     ("frozen", "2 force_shutdown, 3.1 check_set_latest_slaves"),
@@ -12,7 +12,7 @@ const NAMES: [(&str, &str); 7] = [
     ("write-marker", "4 Slaves Recovery Phase"),
 ];
 
-/// The steps that make the winner a primary are one phase there.
+/// MHA treats the remaining promotion steps as one phase.
 const OTHERS: &str = "3.3.4 activated";
 
 /// MHA's name for a phase of a report.

@@ -1,23 +1,23 @@
-//! The questions of `init`: on a terminal, when the flags leave out what only the operator knows.
+//! The interactive questions of `init`.
 
 use super::InitArguments;
 use super::found::{self, Found};
 use super::mariadb;
 use crate::failure::Outcome;
-use crate::talk::Talk;
+use crate::prompt::Prompter;
 use std::path::PathBuf;
 use xenon_config::{Endpoint, Name, Secret, Vip};
 
-/// Fills in what the flags left out. `new_password` makes one that nobody has to remember.
+/// Prompts for the missing arguments. `new_password` generates a new cluster's replication password.
 pub(super) fn fill(
     mut arguments: InitArguments,
     found: &Found,
-    talk: &mut Talk<'_>,
+    prompt: &mut Prompter<'_>,
     new_password: impl FnOnce() -> Outcome<Secret>,
 ) -> Outcome<InitArguments> {
-    talk.say("A configuration for this host's agent. Enter takes the value in [ ].\n")?;
+    prompt.say("A configuration for this host's agent. Enter takes the value in [ ].\n")?;
     let port = arguments.port;
-    let address = talk.ask(
+    let address = prompt.ask(
         "Address or name of this host, as the other nodes reach it",
         found.address.as_deref().unwrap_or_default(),
         |answer| {
@@ -30,7 +30,7 @@ pub(super) fn fill(
         },
     )?;
     arguments.address = Some(address);
-    arguments.port = talk.ask("Port of the agent", &port.to_string(), |answer| match answer.parse() {
+    arguments.port = prompt.ask("Port of the agent", &port.to_string(), |answer| match answer.parse() {
         Ok(0) | Err(_) => Err("a number from 1 to 65535".to_owned()),
         Ok(port) => Ok(port),
     })?;
@@ -42,13 +42,13 @@ pub(super) fn fill(
     let host = arguments.address.as_deref().and_then(super::name_of_host);
     let proposed = arguments.name.or(host).map_or("-".to_owned(), |name| name.to_string());
     arguments.name =
-        talk.ask("Short name of this node, to type and to read (- for none)", &proposed, name)?;
+        prompt.ask("Short name of this node, to type and to read (- for none)", &proposed, name)?;
     let proposed = arguments.cluster_name.map_or("-".to_owned(), |name| name.to_string());
     arguments.cluster_name =
-        talk.ask("Short name of the cluster, the same on every node (- for none)", &proposed, name)?;
+        prompt.ask("Short name of the cluster, the same on every node (- for none)", &proposed, name)?;
 
     let proposed = found.defaults_file.as_ref().unwrap_or(&arguments.defaults_file).display().to_string();
-    arguments.defaults_file = talk.ask("Option file of the MySQL server", &proposed, |answer| {
+    arguments.defaults_file = prompt.ask("Option file of the MySQL server", &proposed, |answer| {
         let path = PathBuf::from(answer);
         match path.is_absolute() {
             true => Ok(path),
@@ -61,10 +61,10 @@ pub(super) fn fill(
         found::of_file(&arguments.defaults_file, found.basedir.as_ref().unwrap_or(&arguments.basedir));
     let server = if is_found { found } else { &other };
     if !arguments.defaults_file.is_file() {
-        talk.say("  there is no such file yet: create it before the agent starts")?;
+        prompt.say("  there is no such file yet: create it before the agent starts")?;
     }
     let proposed = server.datadir.as_ref().map(|path| path.display().to_string());
-    arguments.datadir = talk.ask(
+    arguments.datadir = prompt.ask(
         "Its data folder (-: the agent asks the server)",
         proposed.as_deref().unwrap_or("-"),
         |answer| match answer {
@@ -80,37 +80,39 @@ pub(super) fn fill(
     if let Some(basedir) = &server.basedir {
         arguments.basedir.clone_from(basedir);
     }
-    let is_mariadb = arguments.mysqluser == "root" && mariadb::is_below(&arguments.basedir);
+    let is_mariadb = arguments.mysqluser == "root" && mariadb::is_installed_in(&arguments.basedir);
     let proposed = if is_mariadb { mariadb::ACCOUNT.to_owned() } else { arguments.mysqluser.clone() };
-    arguments.mysqluser = talk.ask(
-        "MySQL account of the agent (its password is asked below)",
-        &proposed,
-        |answer| match answer.is_empty() || answer.chars().count() > 32 {
-            true => Err("a name of 1 to 32 characters".to_owned()),
-            false => Ok(answer.to_owned()),
-        },
-    )?;
+    arguments.mysqluser =
+        prompt.ask("MySQL account of the agent (its password is asked below)", &proposed, |answer| {
+            match answer.is_empty() || answer.chars().count() > 32 {
+                true => Err("a name of 1 to 32 characters".to_owned()),
+                false => Ok(answer.to_owned()),
+            }
+        })?;
 
     if arguments.secret_file.is_none() {
-        let first = talk.yes("Is this the first node of a new cluster", true)?;
+        let first = prompt.yes("Is this the first node of a new cluster", true)?;
         if first {
             arguments.generated = Some(new_password()?);
-            talk.say(
+            prompt.say(
                 "  the cluster's secret and the replication password are generated; the other nodes need the same",
             )?;
         } else {
-            let file =
-                talk.ask("File with the cluster's secret (server.secret of the first node)", "", |answer| {
+            let file = prompt.ask(
+                "File with the cluster's secret (server.secret of the first node)",
+                "",
+                |answer| {
                     let path = PathBuf::from(answer);
                     match path.is_file() {
                         true => Ok(path),
                         false => Err("there is no such file".to_owned()),
                     }
-                })?;
+                },
+            )?;
             arguments.secret_file = Some(file);
         }
     }
-    arguments.vip = talk.ask(
+    arguments.vip = prompt.ask(
         "Virtual address that follows the primary, such as 192.168.0.100/24 (- for none)",
         "-",
         |answer| match answer {
@@ -132,11 +134,11 @@ mod tests {
         init: InitArguments,
     }
 
-    fn talked(answers: &str, found: &Found) -> (Outcome<InitArguments>, String) {
+    fn fill_with_answers(answers: &str, found: &Found) -> (Outcome<InitArguments>, String) {
         let Line { init } = Line::try_parse_from(["init"]).expect("no flags");
         let (mut from, mut to) = (answers.as_bytes(), Vec::new());
-        let mut talk = Talk { from: &mut from, to: &mut to };
-        let filled = fill(init, found, &mut talk, || Ok(Secret::from("made")));
+        let mut prompt = Prompter { from: &mut from, to: &mut to };
+        let filled = fill(init, found, &mut prompt, || Ok(Secret::from("made")));
         (filled, String::from_utf8(to).expect("text"))
     }
 
@@ -150,7 +152,7 @@ mod tests {
             port: Some(3307),
             basedir: Some(PathBuf::from("/opt/mysql")),
         };
-        let (filled, said) = talked("\n\n\n\n\n\n\n\n\n", &found);
+        let (filled, said) = fill_with_answers("\n\n\n\n\n\n\n\n\n", &found);
         let filled = filled.expect("filled");
         assert_eq!(filled.address.as_deref(), Some("10.0.0.11"));
         assert_eq!((filled.port, filled.mysql_port), (8801, 3307));
@@ -160,9 +162,9 @@ mod tests {
     }
 
     #[test]
-    fn wrong_answers_are_asked_again_and_an_end_is_one() {
+    fn repeats_invalid_answers_and_fails_at_eof() {
         let answers = "0.0.0.0\n10.0.0.12\n0\n8802\na b\ndb2\nshop\nrelative\n/etc/x.cnf\n-\nadmin\nmaybe\nyes\nnonsense\n10.0.0.100/24\n";
-        let (filled, said) = talked(answers, &Found::default());
+        let (filled, said) = fill_with_answers(answers, &Found::default());
         let filled = filled.expect("filled");
         assert_eq!((filled.address.as_deref(), filled.port), (Some("10.0.0.12"), 8802));
         assert_eq!(filled.mysqluser, "admin");
@@ -172,9 +174,9 @@ mod tests {
             filled.vip.is_some() && said.contains("yes or no") && said.contains("an absolute path"),
             "{said}"
         );
-        assert!(talked("", &Found::default()).0.is_err());
-        assert!(talked(&"x y\n".repeat(9), &Found::default()).0.is_err());
-        let (none, _) = talked("10.0.0.1\n\n\n\n\n\n\nno\n/nowhere\n", &Found::default());
+        assert!(fill_with_answers("", &Found::default()).0.is_err());
+        assert!(fill_with_answers(&"x y\n".repeat(9), &Found::default()).0.is_err());
+        let (none, _) = fill_with_answers("10.0.0.1\n\n\n\n\n\n\nno\n/nowhere\n", &Found::default());
         assert!(none.is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Proposed answers for `init`: this host's MySQL server and address.
+//! Detects this host's MySQL server and address, as default answers for `init`.
 
 use std::ffi::OsStr;
 use std::net::UdpSocket;

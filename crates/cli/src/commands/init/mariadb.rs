@@ -3,11 +3,11 @@
 use std::path::Path;
 use xenon_config::InitOptions;
 
-/// The account that is proposed: root gets in through the socket only, and as root only.
+/// The proposed account. MariaDB's root account accepts only the system's root user, over the socket.
 pub(super) const ACCOUNT: &str = "xenon";
 
 /// Whether the installation is MariaDB's.
-pub(super) fn is_below(basedir: &Path) -> bool {
+pub(super) fn is_installed_in(basedir: &Path) -> bool {
     ["bin", "sbin", "libexec"].iter().any(|folder| basedir.join(folder).join("mariadbd").exists())
 }
 
@@ -37,9 +37,9 @@ mod tests {
     #[test]
     fn an_installation_is_known_by_its_program() {
         let folder = tempfile::tempdir().expect("a folder");
-        assert!(!is_below(folder.path()));
+        assert!(!is_installed_in(folder.path()));
         std::fs::create_dir(folder.path().join("sbin")).expect("made");
         std::fs::write(folder.path().join("sbin/mariadbd"), "").expect("written");
-        assert!(is_below(folder.path()));
+        assert!(is_installed_in(folder.path()));
     }
 }

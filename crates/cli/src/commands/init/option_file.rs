@@ -27,7 +27,7 @@ pub(super) fn proposal(options: &InitOptions) -> Option<String> {
 }
 
 fn flavor_below(basedir: &Path) -> Flavor {
-    if mariadb::is_below(basedir) {
+    if mariadb::is_installed_in(basedir) {
         Flavor::MariaDb
     } else if basedir.join("bin/mysql_install_db").exists() {
         // MySQL 8.0 removed this program.

@@ -16,9 +16,8 @@ use serde_json::json;
 use std::time::Duration;
 use xenon_diagnosis::State;
 
-/// Between two observations of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// Columns where the output is no terminal.
+/// Line width when standard output is not a terminal.
 const WIDTH: usize = 100;
 
 pub(crate) async fn run(options: &StatusArguments, access: &Access, output: Output) -> Outcome<Exit> {
@@ -63,7 +62,7 @@ fn exit(state: State) -> Exit {
     }
 }
 
-/// The table, for a command that ends with it.
+/// Renders the status table for other commands.
 pub(crate) fn table(session: &Session, answers: &[Answer]) -> String {
     overview(session, answers).lines(screen::width().unwrap_or(WIDTH), Paint::stdout()).join("\n")
 }
@@ -94,7 +93,7 @@ pub(crate) async fn primary(access: &Access, output: Output) -> Outcome {
     }
 }
 
-/// Why nobody answers: the failure of this host's agent.
+/// Returns the local agent's error, for use when no agent answers.
 fn silence(session: &Session, answers: Vec<Answer>) -> Failure {
     let own = answers.into_iter().find(|answer| answer.id == session.local());
     own.and_then(|answer| answer.status.err()).unwrap_or_else(|| Failure::new("no agent answers"))

@@ -4,7 +4,7 @@ use crate::names::Names;
 use crate::page::{columns, cut, one_line, wrap};
 use crate::paint::Paint;
 use crate::session::Answer;
-use crate::{warnings, words};
+use crate::{status_text, warnings};
 use serde::Serialize;
 use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeStatus, Outage};
 use xenon_diagnosis::{Cluster, Health, State};
@@ -20,14 +20,14 @@ pub(super) struct Overview {
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster: Option<String>,
     primary: Option<Primary>,
-    /// For how long clients cannot write.
+    /// The current write outage.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage: Option<Outage>,
     /// The expected failover time, and any throttling.
     #[serde(skip_serializing_if = "Option::is_none")]
     flow_control: Option<FlowStatus>,
     nodes: Vec<Row>,
-    /// For people: endpoints stay in what programs read.
+    /// Short names for text output. JSON keeps the endpoints.
     #[serde(skip)]
     names: Names,
 }
@@ -59,7 +59,7 @@ struct Row {
     level: Level,
 }
 
-/// The server that takes writes, of the newest leader.
+/// Returns the newest leader's server if it is writable.
 pub(super) fn primary(cluster: &Cluster) -> Option<Primary> {
     let leader = cluster.primary()?;
     Some(Primary {
@@ -112,7 +112,7 @@ impl Overview {
     fn duration(&self) -> String {
         let Some(Outage { for_ms, at_least, .. }) = &self.outage else { return String::new() };
         let least = if *at_least { "at least " } else { "" };
-        format!(" for {least}{}", words::span(for_ms / 1000))
+        format!(" for {least}{}", status_text::span(for_ms / 1000))
     }
 
     /// For monitors: the state, and the worst finding.
@@ -123,12 +123,12 @@ impl Overview {
             0 => String::new(),
             more => format!(" (and {more} more: xenoncli status)"),
         };
-        one_line(&self.names.tell(&format!("{}{first}{rest}", self.headline())))
+        one_line(&self.names.substitute(&format!("{}{first}{rest}", self.headline())))
     }
 
     /// Lines of at most `width` columns.
     pub(super) fn lines(&self, width: usize, paint: Paint) -> Vec<String> {
-        let headline = wrap(&one_line(&self.names.tell(&self.headline())), width);
+        let headline = wrap(&one_line(&self.names.substitute(&self.headline())), width);
         let mut lines: Vec<String> =
             self.names.title().iter().map(|title| paint.strong(&cut(title, width))).collect();
         lines.extend(headline.iter().map(|line| paint.level(self.health.state.level(), line)));
@@ -142,13 +142,13 @@ impl Overview {
         }
         if let Some(text) = self.flow_control.as_ref().and_then(describe_flow) {
             lines.push(String::new());
-            lines.extend(wrap(&one_line(&self.names.tell(&text)), width));
+            lines.extend(wrap(&one_line(&self.names.substitute(&text)), width));
         }
         if !self.health.findings.is_empty() {
             lines.push(String::new());
         }
         for finding in &self.health.findings {
-            let text = wrap(&one_line(&self.names.tell(&finding.to_string())), width);
+            let text = wrap(&one_line(&self.names.substitute(&finding.to_string())), width);
             let level = finding.state.level();
             lines.extend(text.into_iter().map(|line| match level {
                 Level::Ok => line,
@@ -180,7 +180,7 @@ fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeS
     let replication = mysql.replication.as_ref().filter(|_| mysql.alive && !mysql.writable);
     let stands_still = replication.is_some_and(|it| !it.io_running || !it.sql_running);
     let maintenance = status.own_maintenance().filter(|_| status.state != "LEADER");
-    let role = maintenance.map_or_else(|| role(status, member), words::maintenance_role);
+    let role = maintenance.map_or_else(|| role(status, member), status_text::maintenance_role);
     let level = match () {
         () if is_witness || maintenance.is_some() => Level::Ok,
         () if !mysql.alive || status.state == "INVALID" => Level::Error,
@@ -191,15 +191,15 @@ fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeS
         node: status.id.to_string(),
         name: None,
         role,
-        server: if is_witness { "none" } else { words::server(status) },
+        server: if is_witness { "none" } else { status_text::server(status) },
         lag_s: replication.and_then(|replication| replication.seconds_behind),
-        behind: words::behind(status, leader),
-        lag: words::delay(mysql),
+        behind: status_text::behind(status, leader),
+        lag: status_text::delay(mysql),
         level,
     }
 }
 
-/// What a node is; in capitals what it should not be.
+/// Returns the node's role. Abnormal roles are in upper case.
 fn role(status: &NodeStatus, member: Option<&MemberStatus>) -> String {
     let job = status.job.as_ref().filter(|job| job.is_active());
     let word = match (job.map(|job| (job.kind, job.percent)), status.state.as_str()) {
@@ -220,7 +220,7 @@ fn role(status: &NodeStatus, member: Option<&MemberStatus>) -> String {
     word.to_owned()
 }
 
-/// A node whose agent does not answer.
+/// Builds the row of a node whose agent does not answer.
 fn silent(answer: &Answer, cluster: &Cluster) -> Row {
     let (state, server) = match cluster.agent_down(&answer.id) {
         Some(down) if down.replicating => (State::AgentDown, "replicating"),
@@ -231,7 +231,7 @@ fn silent(answer: &Answer, cluster: &Cluster) -> Row {
     Row {
         node: answer.id.clone(),
         name: None,
-        role: maintenance.map_or_else(|| state.word().to_owned(), words::maintenance_role),
+        role: maintenance.map_or_else(|| state.word().to_owned(), status_text::maintenance_role),
         server,
         lag_s: None,
         behind: None,

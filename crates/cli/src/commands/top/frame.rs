@@ -1,17 +1,17 @@
-//! What `top` shows at one moment. Pure: from answers to lines.
+//! Builds and renders one frame of `top` from the nodes' statuses.
 
 use crate::failure::Failure;
 use crate::names::Names;
 use crate::page::{self, cut, one_line, wrap};
 use crate::paint::Paint;
 use crate::session::Answer;
-use crate::{warnings, words};
+use crate::{status_text, warnings};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use xenon_api::{Event, EventKind, Level, NodeStatus};
 use xenon_diagnosis::State;
 
-/// Lines of events where the output has no height, and lines of warnings.
+/// Number of event lines when the output has no height limit.
 const EVENT_LINES: usize = 12;
 const WARNING_LINES: usize = 8;
 
@@ -20,7 +20,7 @@ const WARNING_LINES: usize = 8;
 pub(super) struct Frame {
     /// The time of day, which shows whether the display still updates.
     clock: String,
-    /// Which cluster it is.
+    /// The cluster and context names.
     title: Option<String>,
     rows: Vec<Row>,
     leader: String,
@@ -42,7 +42,7 @@ struct Row {
 /// The columns; a narrow terminal cuts off the last ones first.
 const COLUMNS: [&str; 9] = ["NODE", "STATE", "MYSQL", "BEHIND", "LAG", "ERRANT", "JOB", "SEMI-SYNC", "TERM"];
 
-/// What is kept between two frames.
+/// Counters from the previous frame, for the commit rate.
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// Transactions that each node had executed, and when.
@@ -68,12 +68,12 @@ impl History {
             clock: jiff::Zoned::now().strftime("%H:%M:%S").to_string(),
             title: names.title(),
             rows: Vec::new(),
-            leader: leader.map(|status| names.tell(status.id.as_str())).unwrap_or_default(),
+            leader: leader.map(|status| names.substitute(status.id.as_str())).unwrap_or_default(),
             term: statuses.iter().map(|status| status.view_id).max().unwrap_or(0),
             commits_per_s: leader.and_then(|leader| self.speed(leader, now)),
             state: Some(health.state),
             warnings: headline.into_iter().chain(health.findings.iter().map(ToString::to_string)).collect(),
-            events: events.iter().map(|event| names.told(event.clone())).collect(),
+            events: events.iter().map(|event| names.substitute_all(event.clone())).collect(),
             silent: if statuses.is_empty() { failure } else { None },
         };
         for answer in &answers {
@@ -88,7 +88,7 @@ impl History {
             }
         }
         for text in frame.rows.iter_mut().map(|row| &mut row.cells[0]).chain(&mut frame.warnings) {
-            *text = names.tell(text);
+            *text = names.substitute(text);
         }
         frame
     }
@@ -130,9 +130,9 @@ fn row(status: &NodeStatus, leader: Option<&NodeStatus>) -> Row {
     let cells = [
         status.id.to_string(),
         status.state.clone(),
-        words::server(status).to_owned(),
-        words::behind(status, leader).map(|count| count.to_string()).unwrap_or_default(),
-        words::delay(mysql),
+        status_text::server(status).to_owned(),
+        status_text::behind(status, leader).map(|count| count.to_string()).unwrap_or_default(),
+        status_text::delay(mysql),
         if errant == 0 { String::new() } else { errant.to_string() },
         job.unwrap_or_default(),
         semi_sync,
@@ -182,7 +182,7 @@ impl Frame {
         self.rows.iter().map(|row| row.cells.iter().take(shown).cloned().collect()).collect()
     }
 
-    /// The warnings in full, over several lines: what to do stands at the end of each.
+    /// Wraps the warnings instead of truncating them, because each ends with its remedy.
     fn warning_lines(&self, width: usize, paint: Paint) -> Vec<String> {
         let mut lines = Vec::new();
         for (place, warning) in self.warnings.iter().enumerate() {
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_cluster_that_nobody_tells_of_nothing_is_said() {
+    fn leader_is_unknown_when_no_agent_answers() {
         let silent = Frame { silent: Some(Failure::new("it is down")), ..frame() };
         assert_eq!(
             silent.text(80, None, Paint::none())[0],
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn troubles_are_told_to_their_end() {
+    fn wraps_long_warnings() {
         assert_eq!(wrap("one two three four", 10), ["one two", "  three", "  four"]);
         assert_eq!(wrap("abcdefghijkl m", 10), ["abcdefghi\u{2026}", "  m"]);
         let warnings = vec!["a b c d e f".to_owned(); 4];
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_that_say_nothing_are_left_out() {
+    fn omits_empty_columns() {
         let row = |cells: [&str; 9]| Row { level: Level::Ok, cells: cells.map(str::to_owned) };
         let mut frame = frame();
         frame.rows = vec![row(["a:1", "LEADER", "READWRITE", "", "", "", "", "1 ack", "7"])];

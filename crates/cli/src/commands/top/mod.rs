@@ -18,9 +18,9 @@ use tokio::time::Instant;
 use xenon_api::{Event, Request, Response};
 
 /// Number of events that are kept.
-const EVENTS: usize = 50;
+const EVENTS_MAX: usize = 50;
 /// Pages of old events that are skipped at the start.
-const PAGES: usize = 8;
+const PAGES_MAX: usize = 8;
 
 pub(crate) async fn run(options: TopArguments, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
@@ -80,7 +80,7 @@ impl Frames {
             self.events.extend(events);
         }
         self.events.sort_by_key(|event| (event.unix_ms, event.seq));
-        let surplus = self.events.len().saturating_sub(EVENTS);
+        let surplus = self.events.len().saturating_sub(EVENTS_MAX);
         self.events.drain(..surplus);
     }
 }
@@ -88,7 +88,7 @@ impl Frames {
 /// A node's events after a sequence number: the last number, and the newest events.
 async fn new_events(session: &Session, node: &str, after: u64) -> (u64, Vec<Event>) {
     let (mut seen, mut newest) = (after, Vec::new());
-    for _ in 0..PAGES {
+    for _ in 0..PAGES_MAX {
         let asked = session.ask(node, Request::Events { after: seen, wait_ms: 0 }, ANSWER_TIMEOUT).await;
         let Ok(Response::Events(page)) = asked else { break };
         match page.events.last() {
@@ -98,7 +98,7 @@ async fn new_events(session: &Session, node: &str, after: u64) -> (u64, Vec<Even
             _ => break,
         }
         newest.extend(page.events);
-        let surplus = newest.len().saturating_sub(EVENTS);
+        let surplus = newest.len().saturating_sub(EVENTS_MAX);
         newest.drain(..surplus);
     }
     (seen, newest)

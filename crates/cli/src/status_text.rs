@@ -1,13 +1,13 @@
-//! A node's status in the words of the tables and of the Go tool's JSON.
+//! Formats the fields of a node's status for tables and for the Go tool's JSON.
 
-use crate::when;
+use crate::local_time;
 use xenon_api::{Maintenance, MysqlStatus, NodeStatus};
 pub(crate) use xenon_diagnosis::text::{gives, maintenance, span};
 
 /// Fills the cells of a node that does not answer.
 pub(crate) const UNKNOWN: &str = "UNKNOW";
 
-/// Lines of a job without the numbers of its phases' rules, which only the protocol explains: `S1-S3  donor: …`.
+/// Removes protocol rule numbers from job messages such as `S1-S3  donor: …`.
 pub(crate) fn plain(text: &str) -> String {
     let is_rule =
         |word: &str| word.starts_with('S') && word.chars().all(|c| c.is_ascii_digit() || "S-".contains(c));
@@ -45,7 +45,7 @@ pub(crate) fn backup(status: &NodeStatus) -> String {
 
 /// `maintenance until 15:00`, with the date if that is not today.
 pub(crate) fn maintenance_role(maintenance: &Maintenance) -> String {
-    let today = when::second(when::now_ms());
+    let today = local_time::second(local_time::now_ms());
     let (date, clock) = maintenance.until.split_once(' ').unwrap_or_default();
     let clock = clock.get(..5).unwrap_or(clock);
     match today.starts_with(date) {
@@ -134,10 +134,10 @@ pub(crate) fn leader(status: &NodeStatus) -> String {
     status.leader.as_ref().map(ToString::to_string).unwrap_or_default()
 }
 
-/// What clients get from the server: `READWRITE`, `readonly`, `no answer` or `down`.
+/// Returns the server's state: `READWRITE`, `readonly`, `no answer` or `down`.
 pub(crate) fn server(status: &NodeStatus) -> &'static str {
     match (status.mysql.alive, status.mysql.writable) {
-        // It is starting, or hangs: the warnings say which.
+        // The server is starting or hung. The warnings say which.
         (false, _) if status.mysqld.running => "no answer",
         (false, _) => "down",
         (true, true) => "READWRITE",

@@ -1,4 +1,4 @@
-//! Nodes as operators type them: by endpoint, by name, or by host.
+//! Resolves node arguments: endpoints, short names and hosts.
 
 use super::{Session, Source};
 use crate::failure::{Failure, Outcome};
@@ -9,7 +9,7 @@ use xenon_config::{AddressError, Endpoint};
 use xenon_election::NodeId;
 
 impl Session {
-    /// What these nodes, the cluster and the context are called.
+    /// Returns the names of the nodes, the cluster and the context.
     pub(crate) fn names_of<'a>(&self, statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Names {
         let context = match &self.source {
             Source::Context { name, .. } => Some(name.as_str()),
@@ -18,10 +18,9 @@ impl Session {
         Names::of(statuses).through(context)
     }
 
-    /// The names of all members, as the agent that is asked first knows them, or another one; without any answer their
-    /// endpoints alone.
+    /// Fetches the members' names from the local agent or another member. Falls back to bare endpoints.
     pub(crate) async fn names(&self) -> Names {
-        let others = self.noted_members();
+        let others = self.stored_members();
         let status = match self.status(&self.local).await {
             Err(_) => self.first_to_answer(&others).await,
             status => status,
@@ -32,7 +31,7 @@ impl Session {
         }
     }
 
-    /// The node that a word means: an endpoint, or the name or the host of a member.
+    /// Resolves an endpoint, or a member's name or host.
     pub(crate) async fn node(&self, word: &str) -> Outcome<NodeId> {
         let nodes = self.nodes(&[word.to_owned()]).await?;
         match <[NodeId; 1]>::try_from(nodes) {
@@ -41,14 +40,14 @@ impl Session {
         }
     }
 
-    /// The nodes in lists of such words, separated by commas or blanks; each is kept once.
+    /// Resolves lists of nodes separated by commas or spaces, and removes duplicates.
     pub(crate) async fn nodes(&self, lists: &[String]) -> Outcome<Vec<NodeId>> {
         let mut names = None;
         let mut nodes: Vec<NodeId> = Vec::new();
         for word in words(lists)? {
             let node = match endpoint(word) {
                 Ok(node) => node,
-                // With a port it can only be an endpoint, unless the colons are those of an address.
+                // A word with a colon must be an endpoint, unless it is an IPv6 address.
                 Err(failure)
                     if word.contains(':') && word.trim_matches(['[', ']']).parse::<IpAddr>().is_err() =>
                 {

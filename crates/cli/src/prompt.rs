@@ -1,20 +1,18 @@
-//! Questions to the person at the terminal.
+//! Interactive prompts and confirmations.
 
 use crate::failure::{Failure, Outcome};
 use std::io::{BufRead, Write};
 
-/// Attempts at one answer.
-const TRIES: usize = 5;
-/// The longest answer, bytes.
-const LONGEST: u64 = 4096;
+const ATTEMPTS_MAX: usize = 5;
+const ANSWER_BYTES_MAX: u64 = 4096;
 
-/// Questions to one side, answers from the other.
-pub(crate) struct Talk<'a> {
+/// Writes questions to `to` and reads answers from `from`.
+pub(crate) struct Prompter<'a> {
     pub(crate) from: &'a mut dyn BufRead,
     pub(crate) to: &'a mut dyn Write,
 }
 
-impl Talk<'_> {
+impl Prompter<'_> {
     pub(crate) fn say(&mut self, text: &str) -> Outcome {
         writeln!(self.to, "{text}")?;
         Ok(())
@@ -27,14 +25,14 @@ impl Talk<'_> {
         proposed: &str,
         read: impl Fn(&str) -> Result<T, String>,
     ) -> Outcome<T> {
-        for _ in 0..TRIES {
+        for _ in 0..ATTEMPTS_MAX {
             match proposed {
                 "" => write!(self.to, "{question}: ")?,
                 proposed => write!(self.to, "{question} [{proposed}]: ")?,
             }
             self.to.flush()?;
             let mut line = String::new();
-            let count = std::io::Read::take(&mut *self.from, LONGEST).read_line(&mut line)?;
+            let count = std::io::Read::take(&mut *self.from, ANSWER_BYTES_MAX).read_line(&mut line)?;
             if count == 0 {
                 return Err(Failure::new("the input ended before the last question; nothing was written"));
             }
@@ -65,7 +63,7 @@ impl Talk<'_> {
 /// The answer is anything but yes.
 pub(crate) fn confirm(question: &str) -> Outcome {
     let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
-    match (Talk { from: &mut from, to: &mut to }).yes(question, false) {
+    match (Prompter { from: &mut from, to: &mut to }).yes(question, false) {
         Ok(true) => Ok(()),
         Ok(false) | Err(_) => Err(Failure::new("nothing was changed")),
     }

@@ -1,5 +1,4 @@
-//! What is typed in another place than it belongs to: a subcommand without its group, such as `xenoncli gtid`, or a node
-//! behind an option. The error says where.
+//! Adds suggestions to usage errors: a subcommand without its group (`xenoncli gtid`), or a node passed as an option.
 
 use crate::arguments::Arguments;
 use clap::builder::StyledStr;
@@ -11,7 +10,7 @@ const FOR_NODES: [&str; 5] = ["--to", "--node", "--target", "--host", "--primary
 
 /// Makes the error suggest the group that has this subcommand, instead of commands that are spelled alike; or a node
 /// without an option.
-pub(crate) fn point_to(error: &mut clap::Error) {
+pub(crate) fn add_suggestion(error: &mut clap::Error) {
     if error.kind() == ErrorKind::UnknownArgument {
         return without_option(error);
     }
@@ -65,7 +64,7 @@ mod tests {
             (&["xenoncli", "switchover", "--target=db2"], "a node is given without an option"),
         ] {
             let mut error = Arguments::try_parse_from(line).expect_err("no such command");
-            point_to(&mut error);
+            add_suggestion(&mut error);
             assert!(error.to_string().contains(tip), "{error}");
         }
     }

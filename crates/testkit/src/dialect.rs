@@ -1,9 +1,9 @@
-//! Stories are written in the words of today's MySQL. Older servers and MariaDB get theirs.
+//! Translates the tests' SQL from current MySQL syntax for older versions and MariaDB.
 
 /// The three numbers of a version. Those of MariaDB begin with 10 or more.
 type Version = (u16, u16, u16);
 
-/// Since when MySQL has a word, and what it said before, as MariaDB still does.
+/// The MySQL version that introduced a term, the term, and its equivalent on older versions and MariaDB.
 const RENAMED: [(Version, &str, &str); 17] = [
     ((8, 0, 22), "SHOW REPLICA", "SHOW SLAVE"),
     ((8, 0, 22), "START REPLICA", "START SLAVE"),
@@ -25,8 +25,7 @@ const RENAMED: [(Version, &str, &str); 17] = [
 ];
 const ALWAYS: Version = (0, 0, 0);
 
-/// The statements as that server understands them.
-pub(crate) fn of(server: Version, statements: &str) -> String {
+pub(crate) fn translate(server: Version, statements: &str) -> String {
     let lacked = RENAMED.iter().filter(|(since, ..)| server < *since || server.0 >= 10);
     lacked.fold(statements.to_owned(), |text, (_, today, before)| text.replace(today, before))
 }

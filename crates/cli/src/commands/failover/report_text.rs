@@ -1,26 +1,24 @@
-//! The text of a report.
+//! Renders a failover report as text.
 
 use super::{mha, outcome, took};
+use crate::local_time;
 use crate::names::Names;
 use crate::output::printable;
-use crate::table::in_lines;
-use crate::when;
+use crate::table::wrap_text;
 use std::fmt::Write;
 use xenon_api::{Report, ReportHead, ReportOutcome, ReportPhase, ReportVote};
 use xenon_gtid::GtidSet;
 
 /// Columns of a phase's bar.
-const BAR: usize = 30;
-/// Columns of the terminal that the sentences are broken for.
+const BAR_WIDTH: usize = 30;
 const WIDTH: usize = 100;
 /// Columns before the value of a field.
-const FIELD: usize = 13;
+const LABEL_WIDTH: usize = 13;
 /// Columns of a GTID set before it is cut.
-const SET: usize = 60;
+const GTID_WIDTH_MAX: usize = 60;
 
-/// The whole report. `parts`: earlier ones about the same outage, newest first; `mha`: with MHA's names of the
-/// phases.
-pub(super) fn told(report: &Report, parts: &[&ReportHead], mha: bool) -> String {
+/// Renders the report. `parts` holds earlier reports of this outage, newest first. `mha` adds MHA's phase names.
+pub(super) fn render(report: &Report, parts: &[&ReportHead], mha: bool) -> String {
     let mut text = String::new();
     title(report, &mut text);
     todo(report, &mut text);
@@ -30,13 +28,13 @@ pub(super) fn told(report: &Report, parts: &[&ReportHead], mha: bool) -> String 
     list("Evidence", evidence, &mut text);
     votes(report, &mut text);
     phases(report, mha, &mut text);
-    kept(report, &mut text);
+    transactions(report, &mut text);
     list("Afterwards", report.follow_up.iter().map(String::as_str), &mut text);
     events(report, &mut text);
     text
 }
 
-/// Which nodes the names in a report mean.
+/// Lists the endpoint of each short name.
 pub(super) fn legend(names: &Names) -> String {
     let (mut text, legend) = (String::new(), names.legend());
     if !legend.is_empty() {
@@ -58,7 +56,7 @@ fn sentences<'a>(mark: impl Fn(usize) -> String, all: impl Iterator<Item = &'a s
         let mark = mark(number);
         let indent = " ".repeat(mark.chars().count() + 2);
         let lines =
-            in_lines(&printable(sentence), WIDTH - indent.len()).replace('\n', &format!("\n{indent}"));
+            wrap_text(&printable(sentence), WIDTH - indent.len()).replace('\n', &format!("\n{indent}"));
         let _ = writeln!(text, "  {mark}{lines}");
     }
 }
@@ -78,8 +76,8 @@ fn title(report: &Report, text: &mut String) {
     let _ = writeln!(text, "{word} {}", head.id);
     heading("What", text);
     let mut field = |name: &str, value: String| {
-        let value =
-            in_lines(&printable(&value), WIDTH - FIELD).replace('\n', &format!("\n{}", " ".repeat(FIELD)));
+        let value = wrap_text(&printable(&value), WIDTH - LABEL_WIDTH)
+            .replace('\n', &format!("\n{}", " ".repeat(LABEL_WIDTH)));
         let _ = writeln!(text, "  {name:<10} {value}");
     };
     let from = head.old_primary.as_ref().map_or("no primary known", |old| old.as_str());
@@ -92,7 +90,7 @@ fn title(report: &Report, text: &mut String) {
             field("primary", format!("{from} before it"));
         }
     }
-    field("began", format!("{} by the clock of {}", when::with_zone(head.began_unix_ms), head.node));
+    field("began", format!("{} by the clock of {}", local_time::with_zone(head.began_unix_ms), head.node));
     field("took", took(head.took_ms));
     field("cause", head.cause.clone());
     if let Some(by) = &head.by {
@@ -101,7 +99,7 @@ fn title(report: &Report, text: &mut String) {
     if let Some(ms) = head.outage_at_most_ms {
         let since = head
             .last_good_unix_ms
-            .map(|at| format!(": the old primary was last known to serve at {}", when::of_day(at)));
+            .map(|at| format!(": the old primary was last known to serve at {}", local_time::of_day(at)));
         field("no writes", format!("for at most {}{}", took(ms), since.unwrap_or_default()));
     }
 }
@@ -133,7 +131,7 @@ fn votes(report: &Report, text: &mut String) {
         let _ = writeln!(text, "  term {:<4} {node:<width$}  {word:<3}  {position}", vote.term);
         if let Some(why) = why(vote) {
             let indent = " ".repeat(width + 18);
-            let why = in_lines(&printable(why), WIDTH.saturating_sub(indent.len()))
+            let why = wrap_text(&printable(why), WIDTH.saturating_sub(indent.len()))
                 .replace('\n', &format!("\n{indent}"));
             let _ = writeln!(text, "{indent}{why}");
         }
@@ -162,7 +160,7 @@ fn cut(set: &GtidSet) -> String {
     if text.is_empty() {
         return "nothing received".to_owned();
     }
-    match text.char_indices().nth(SET) {
+    match text.char_indices().nth(GTID_WIDTH_MAX) {
         Some((end, _)) => format!("{}… ({} in all)", text.get(..end).unwrap_or_default(), set.count()),
         None => text,
     }
@@ -170,12 +168,12 @@ fn cut(set: &GtidSet) -> String {
 
 /// A bar that shows when the phase was, on a line for the whole duration.
 fn bar(phase: &ReportPhase, whole_ms: f64) -> String {
-    let place = |ms: f64| ((ms / whole_ms).clamp(0.0, 1.0) * BAR as f64).round() as usize;
+    let place = |ms: f64| ((ms / whole_ms).clamp(0.0, 1.0) * BAR_WIDTH as f64).round() as usize;
     let (from, to) =
         if whole_ms > 0.0 { (place(phase.at_ms - phase.took_ms), place(phase.at_ms)) } else { (0, 0) };
-    let from = from.min(BAR - 1);
+    let from = from.min(BAR_WIDTH - 1);
     let filled = to.saturating_sub(from).max(1);
-    format!("{}{}{}", "·".repeat(from), "█".repeat(filled), "·".repeat(BAR - from - filled))
+    format!("{}{}{}", "·".repeat(from), "█".repeat(filled), "·".repeat(BAR_WIDTH - from - filled))
 }
 
 fn phases(report: &Report, mha: bool, text: &mut String) {
@@ -198,7 +196,7 @@ fn phases(report: &Report, mha: bool, text: &mut String) {
     }
 }
 
-fn kept(report: &Report, text: &mut String) {
+fn transactions(report: &Report, text: &mut String) {
     let nothing =
         report.rescued.is_empty() && report.rescue_failed.is_empty() && report.quarantined.is_empty();
     if nothing {
@@ -243,7 +241,7 @@ fn events(report: &Report, text: &mut String) {
     for event in &report.events {
         let (node, kind) = (event.node.as_str(), event.kind.word());
         let line = printable(&event.text).replace('\n', " ");
-        let _ = writeln!(text, "  {}  {node:<width$}  {kind:<8}  {line}", when::of_day(event.unix_ms));
+        let _ = writeln!(text, "  {}  {node:<width$}  {kind:<8}  {line}", local_time::of_day(event.unix_ms));
     }
 }
 
@@ -258,7 +256,7 @@ mod tests {
         assert_eq!(bar(&phase(100.0, 0.0), 100.0), format!("{}█", "·".repeat(29)));
         assert_eq!(bar(&phase(0.0, 0.0), 0.0), format!("█{}", "·".repeat(29)));
         for at in 0..200 {
-            assert_eq!(bar(&phase(f64::from(at), 3.0), 100.0).chars().count(), BAR, "{at}");
+            assert_eq!(bar(&phase(f64::from(at), 3.0), 100.0).chars().count(), BAR_WIDTH, "{at}");
         }
     }
 

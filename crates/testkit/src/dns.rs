@@ -1,6 +1,5 @@
-//! A name server for the hosts of a [`Network`](crate::Network), at the addresses that this machine's own programs
-//! use. It knows the nodes as `db1.example.test` and so on, and no names of addresses; it can fall silent, as one
-//! behind a broken firewall does.
+//! A mock DNS server inside the namespaces of a [`Network`](crate::Network), at the addresses in `resolv.conf`. It
+//! resolves `db1.example.test` and so on, has no reverse records, and can drop queries like a broken firewall.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, UdpSocket};
@@ -9,18 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Where name servers listen.
 pub(crate) const PORT: u16 = 53;
-/// Between two checks whether it is to end.
+/// Interval between checks for shutdown.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(100);
-/// Behind the name of a node.
 const DOMAIN: &str = "example.test";
-/// In front of the question in a message.
+/// Length of a DNS header in bytes.
 const HEADER: usize = 12;
-/// The type of question that asks for an IPv4 address.
+/// The query type A.
 const ADDRESS: [u8; 2] = [0, 1];
 
-/// Name servers that answer, or are silent; as long as this lives.
+/// Mock DNS servers that run until dropped.
 #[derive(Debug, Default)]
 pub struct Names {
     silent: Arc<AtomicBool>,
@@ -34,7 +31,7 @@ impl Names {
         format!("db{}.{DOMAIN}", node + 1)
     }
 
-    /// From now on nobody gets an answer, or everybody does.
+    /// Starts or stops dropping all queries.
     pub fn fall_silent(&self, silent: bool) {
         self.silent.store(silent, Ordering::Relaxed);
     }
@@ -55,7 +52,7 @@ impl Names {
                 let answer =
                     question.get(..length).and_then(answer).filter(|_| !silent.load(Ordering::Relaxed));
                 if let Some(answer) = answer {
-                    // Whoever asked may be gone.
+                    // The client may be gone.
                     let _ = socket.send_to(&answer, from);
                 }
             }
@@ -74,16 +71,16 @@ impl Drop for Names {
     }
 }
 
-/// Those that programs on this machine ask.
+/// Returns the name servers in `/etc/resolv.conf`.
 pub(crate) fn name_servers() -> Vec<Ipv4Addr> {
     let text = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
     let named: Vec<Ipv4Addr> =
         text.lines().filter_map(|line| line.strip_prefix("nameserver")?.trim().parse().ok()).collect();
-    // As the C library does without any.
+    // The C library also defaults to localhost.
     if named.is_empty() { vec![Ipv4Addr::LOCALHOST] } else { named }
 }
 
-/// `None` for what is no question.
+/// Builds the response, or returns `None` for a malformed query.
 fn answer(message: &[u8]) -> Option<Vec<u8>> {
     let mut labels = Vec::new();
     let mut at = HEADER;
@@ -102,13 +99,13 @@ fn answer(message: &[u8]) -> Option<Vec<u8>> {
     let node: Option<u8> =
         name.strip_suffix(DOMAIN).and_then(|rest| rest.strip_prefix("db")?.strip_suffix('.')?.parse().ok());
     let is_answered = node.is_some() && kind == ADDRESS;
-    // "No such name", unless the name is there and has no address of this kind.
+    // NOERROR for a known name, even without a record of this type. Otherwise NXDOMAIN.
     let outcome = if node.is_some() { 0x80 } else { 0x83 };
     let mut answer = message.get(..2)?.to_vec();
     answer.extend([0x81, outcome, 0, 1, 0, u8::from(is_answered), 0, 0, 0, 0]);
     answer.extend(question);
     if let Some(node) = node.filter(|_| is_answered) {
-        // The name of the question, an address, good for no second, of four bytes.
+        // A pointer to the queried name, type A, class IN, TTL 0 and four address bytes.
         answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 10, 77, 0, node]);
     }
     Some(answer)

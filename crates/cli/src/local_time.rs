@@ -1,4 +1,4 @@
-//! Times in this host's time zone (`TZ`, else `/etc/localtime`).
+//! Parses and formats durations, and times in the local time zone (`TZ`, else `/etc/localtime`).
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;

@@ -1,4 +1,4 @@
-//! The folder of a local cluster: owned by one process, and without other files.
+//! Creates, locks and validates the directory of a local cluster.
 
 use crate::disk::mounts_below;
 use crate::node::Node;
@@ -14,7 +14,7 @@ pub(crate) const LOCK_FILE: &str = "playground.lock";
 /// Less free space than this is refused, bytes.
 const NEEDED_SPACE: u64 = 1 << 30;
 
-/// Makes a folder that only its owner can enter.
+/// Makes a directory that only its owner can enter.
 pub(crate) fn make_private(folder: &Path) -> Result<()> {
     fs::DirBuilder::new()
         .recursive(true)
@@ -24,7 +24,7 @@ pub(crate) fn make_private(folder: &Path) -> Result<()> {
 }
 
 /// Makes a user the owner of a node's files, except the mount points of its disks.
-pub(crate) fn give_away(node: &Node, user: u32) -> Result<()> {
+pub(crate) fn chown_node(node: &Node, user: u32) -> Result<()> {
     let own = |path: &Path| -> Result<()> {
         std::os::unix::fs::lchown(path, Some(user), Some(user))
             .with_context(|| format!("{} cannot be given away", path.display()))
@@ -43,12 +43,12 @@ pub(crate) fn give_away(node: &Node, user: u32) -> Result<()> {
             }
         }
     }
-    // The user must get there.
+    // The user must be able to traverse the parent directory.
     let above = node.folder.parent().unwrap_or(&node.folder);
     Ok(fs::set_permissions(above, fs::Permissions::from_mode(0o711))?)
 }
 
-/// Makes a folder this process's own, until the file is dropped.
+/// Locks the directory until the returned file is dropped.
 pub(crate) fn take_lock(folder: &Path) -> Result<File> {
     let path = folder.join(LOCK_FILE);
     let file = OpenOptions::new()
@@ -64,7 +64,7 @@ pub(crate) fn take_lock(folder: &Path) -> Result<File> {
     Ok(file)
 }
 
-/// Removes the files of a cluster whose process is gone; refuses a folder with other files.
+/// Removes the files of a cluster whose process is gone; refuses a directory with other files.
 pub(crate) fn clear(folder: &Path, temporary: bool) -> Result<()> {
     if temporary {
         return Ok(());
@@ -95,7 +95,7 @@ pub(crate) fn clear(folder: &Path, temporary: bool) -> Result<()> {
     }
 }
 
-/// Refuses a folder without room for a cluster.
+/// Fails if there is too little free space for a cluster.
 pub(crate) fn check_space(folder: &Path) -> Result<()> {
     let space = statvfs(folder).with_context(|| format!("the space in {} is not known", folder.display()))?;
     let free = space.f_bavail.saturating_mul(space.f_frsize);
