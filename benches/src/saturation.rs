@@ -32,6 +32,10 @@ impl Crashes {
         drop(load);
         let outage_ms = cluster.outage_ms(killed).await?;
         eprintln!("{}, {seconds} s at {rate:.0} transactions/s: {}", system.name, shown(outage_ms));
+        if let Some(leader) = cluster.cluster.leader().await {
+            let promotion = cluster.cluster.status(leader).await?.last_promotion;
+            eprintln!("  {:.0?}", promotion.map(|timing| timing.phases).unwrap_or_default());
+        }
         cluster.verify().await?;
         self.outages_ms.push(outage_ms);
         self.rates.push(rate);

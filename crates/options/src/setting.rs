@@ -47,6 +47,7 @@ pub(crate) enum Accepts {
     AnyOf(&'static [&'static str]),
     AllBut(&'static str),
     AtLeast(u64),
+    AtMost(u64),
     ZeroOrAtLeast(u64),
 }
 
@@ -98,6 +99,7 @@ impl Setting {
             Accepts::AnyOf(values) => values.iter().copied().any(equals),
             Accepts::AllBut(wrong) => !equals(wrong),
             Accepts::AtLeast(least) => at_least(least),
+            Accepts::AtMost(most) => value.parse().is_ok_and(|number: u64| number <= most),
             Accepts::ZeroOrAtLeast(least) => value == "0" || at_least(least),
         }
     }

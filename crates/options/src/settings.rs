@@ -249,6 +249,13 @@ pub const SETTINGS: &[Setting] = &[
         risk: "a replica that is away for longer needs a rebuild",
         ..setting("binlog-expiry", "binlog_expire_logs_seconds", "86400", Warning)
     },
+    Setting {
+        in_file: ALL,
+        accepts: Accepts::AtMost(128 << 20),
+        fix: Fix::Online,
+        risk: "a new primary reads its last binary log from the start for each replica, which can add seconds to a failover",
+        ..setting("binlog-size", "max_binlog_size", "67108864", Note)
+    },
     // Only a note: a server whose accounts name hosts cannot have it.
     Setting {
         in_file: ALL,
