@@ -23,7 +23,7 @@ const GROUPS: u64 = 1_000;
 pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let mut rows = Vec::new();
     for nodes in [3, 5, 7, 9] {
-        let system = System::of(Kind::Agents, &Options { nodes, leads_clients: true, ..options.clone() });
+        let system = System::of(Kind::Agents, &Options { nodes, has_client_ports: true, ..options.clone() });
         let row = row(&system, arguments).await;
         rows.extend(page.keep(&format!("{nodes} nodes"), row));
     }
@@ -82,7 +82,7 @@ async fn row(system: &System, arguments: &Arguments) -> Result<Vec<String>> {
 }
 
 async fn with_rarer_timers(options: &Options) -> Result<Vec<String>> {
-    let mut options = Options { leads_clients: true, ..options.clone() };
+    let mut options = Options { has_client_ports: true, ..options.clone() };
     for (section, key) in [("raft", "heartbeat-timeout"), ("mysql", "ping-timeout")] {
         options.agent_keys.push((section.to_owned(), key.to_owned(), 1_000.into()));
     }

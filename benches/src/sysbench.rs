@@ -29,7 +29,7 @@ const IDLE_CONNECTIONS: usize = 400;
 const ER_LOCK_DEADLOCK: usize = 1213;
 
 pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options) -> Result<()> {
-    let mut options = Options { leads_clients: true, ..options.clone() };
+    let mut options = Options { has_client_ports: true, ..options.clone() };
     // For HAProxy's health checks.
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let system = System::of(Kind::Agents, &options);

@@ -36,7 +36,7 @@ struct Met {
 }
 
 pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Result<()> {
-    let system = System::of(Kind::Agents, &Options { leads_clients: true, ..options.clone() });
+    let system = System::of(Kind::Agents, &Options { has_client_ports: true, ..options.clone() });
     let (mut switchovers, mut kills) = (Met::default(), Met::default());
     for run in 0..runs {
         let cluster = system.start().await?;

@@ -7,7 +7,7 @@ use crate::mysqld::{Item, Primary, ServerUuid, as_set, marker, uuid_of};
 use crate::network::Envelope;
 use crate::state::{Armed, Node, State, index, name};
 use xenon_election::{Backlog, Event, Message, Replaced, Request, State as Shown, Term, Timer};
-use xenon_plan::forgot_numbers;
+use xenon_plan::may_reuse_gtids;
 use xenon_plan::observation::{CommitSync, RedoSync};
 use xenon_plan::rewind::RunHistory;
 
@@ -507,7 +507,7 @@ impl Cluster {
             ..RunHistory::default()
         };
         if !node.core.has_the_only_data()
-            || !forgot_numbers(Some(&ran), Some("now"))
+            || !may_reuse_gtids(Some(&ran), Some("now"))
             || !self.duties.keep(Duty::RenameForgetful)
         {
             return Some(());

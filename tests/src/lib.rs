@@ -29,8 +29,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request};
 use xenon_testkit::{
-    Base, Bins, Check, Checked, Delay, Family, Fault, Inserter, InserterOptions, LocalCluster, Options,
-    Process, Signal, Sql, Struck, WriterWatch, check,
+    Base, Bins, Check, Checked, Delay, Family, Fault, InjectedFault, Inserter, InserterOptions, LocalCluster,
+    Options, Process, Signal, Sql, WriterWatch, check,
 };
 
 /// A cluster comes up within this.
@@ -107,7 +107,7 @@ impl Story {
     ///
     /// # Errors
     /// It cannot be done.
-    pub async fn strike(&self, fault: Fault) -> Result<Struck> {
+    pub async fn strike(&self, fault: Fault) -> Result<InjectedFault> {
         self.cluster.strike(fault).await
     }
 
@@ -115,7 +115,7 @@ impl Story {
     ///
     /// # Errors
     /// It cannot be taken back.
-    pub async fn heal(&mut self, struck: Struck) -> Result<()> {
+    pub async fn heal(&mut self, struck: InjectedFault) -> Result<()> {
         // Before it is taken back: an answer may be there at once.
         if struck.fault.delays_answers() {
             self.delays.push(Delay { node: struck.fault.node(), from: struck.there, until: Instant::now() });

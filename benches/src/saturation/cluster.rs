@@ -29,7 +29,7 @@ impl ProbedCluster {
         // Faster retries would take processor time from the server that applies its backlog.
         let options = InserterOptions {
             search_every: Duration::from_millis(10),
-            tempts: false,
+            probes_replicas: false,
             ..InserterOptions::default()
         };
         let probe = Inserter::start_at(&cluster, primary, options).await?;

@@ -206,10 +206,13 @@ impl Boundary {
         Ok(Transaction {
             gtid: open.gtid.gtid,
             kind,
-            in_two_phases: is_in_two_phases(kind, event.class, open.gtid.can_roll_back),
+            is_two_phase: is_in_two_phases(kind, event.class, open.gtid.can_roll_back),
             changes_nothing: changes_nothing(kind, event.class, &open),
-            is_of_accounts: kind == TransactionKind::Ddl
-                && matches!(event.class, EventClass::Query(Query::Statement { is_of_accounts: true, .. })),
+            is_account_statement: kind == TransactionKind::Ddl
+                && matches!(
+                    event.class,
+                    EventClass::Query(Query::Statement { is_account_statement: true, .. })
+                ),
             compressed: open.compressed,
             start: open.start,
             end: event.start + u64::from(event.header.event_bytes),
@@ -231,7 +234,7 @@ fn changes_nothing(kind: TransactionKind, last: EventClass, open: &OpenTransacti
     }
 }
 
-/// Derives [`Transaction::in_two_phases`] from the last event and the GTID event's flag.
+/// Derives [`Transaction::is_two_phase`] from the last event and the GTID event's flag.
 fn is_in_two_phases(kind: TransactionKind, last: EventClass, can_roll_back: bool) -> bool {
     match kind {
         // Nothing was done in the engine.
@@ -282,7 +285,7 @@ pub(crate) fn class_of(kind: EventKind) -> EventClass {
         EventKind::COMPRESSED_QUERY => EventClass::Query(Query::Statement {
             can_roll_back: false,
             changes_nothing: false,
-            is_of_accounts: false,
+            is_account_statement: false,
         }),
         EventKind(code)
             if (EventKind::COMPRESSED_ROWS.0..=EventKind::COMPRESSED_ROWS_LAST.0).contains(&code) =>

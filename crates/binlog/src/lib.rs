@@ -29,7 +29,7 @@
 //! # MariaDB
 //!
 //! [`xenon_gtid::mariadb`] maps its GTIDs to sets, where one GTID implies all earlier ones of the same server. A
-//! transaction may span relay log files: see [`Scan::goes_on_from`].
+//! transaction may span relay log files: see [`Scan::resume_transaction`].
 
 mod boundary;
 mod bytes;

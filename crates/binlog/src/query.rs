@@ -30,7 +30,7 @@ pub(crate) enum Query {
         /// The statement changes no rows: see [`changes_nothing`].
         changes_nothing: bool,
         /// The statement manages accounts, roles or privileges.
-        is_of_accounts: bool,
+        is_account_statement: bool,
     },
 }
 
@@ -46,8 +46,12 @@ pub(crate) fn of_statement(statement: &[u8], status: &[u8]) -> Query {
         Query::Statement { .. } => {
             let changes_nothing = changes_nothing(statement);
             let atomic = has_xid(Bytes(status)).unwrap_or(false) && !changes_tablespace_files(statement);
-            let is_of_accounts = is_of_accounts(statement);
-            Query::Statement { can_roll_back: changes_nothing || atomic, changes_nothing, is_of_accounts }
+            let is_account_statement = is_account_statement(statement);
+            Query::Statement {
+                can_roll_back: changes_nothing || atomic,
+                changes_nothing,
+                is_account_statement,
+            }
         }
         query => query,
     }
@@ -99,7 +103,7 @@ fn changes_nothing(statement: &[u8]) -> bool {
 /// The prefix of a term marker on MariaDB, which does not log empty transactions. The view does not exist.
 const MARKER: &str = "DROP VIEW IF EXISTS mysql.`xenon term ";
 
-fn is_of_accounts(statement: &[u8]) -> bool {
+fn is_account_statement(statement: &[u8]) -> bool {
     let mut words = Words(statement);
     let mut next = || words.next().unwrap_or_default().to_ascii_uppercase();
     match next().as_slice() {
@@ -215,7 +219,7 @@ fn classify(statement: &[u8]) -> Query {
         _ if begins("XA ROLLBACK") => Query::XaRollback,
         _ if begins(MARKER) => Query::Marker,
         _ if begins("ROLLBACK") && !begins("ROLLBACK TO ") => Query::Rollback,
-        _ => Query::Statement { can_roll_back: false, changes_nothing: false, is_of_accounts: false },
+        _ => Query::Statement { can_roll_back: false, changes_nothing: false, is_account_statement: false },
     }
 }
 
@@ -224,7 +228,7 @@ mod tests {
     use super::*;
 
     const STATEMENT: Query =
-        Query::Statement { can_roll_back: false, changes_nothing: false, is_of_accounts: false };
+        Query::Statement { can_roll_back: false, changes_nothing: false, is_account_statement: false };
 
     #[test]
     fn the_xid_of_atomic_ddl_is_found_among_the_status_variables() {
@@ -238,7 +242,7 @@ mod tests {
             read(&body)
         };
         let xid = |can_roll_back| {
-            Some(Query::Statement { can_roll_back, changes_nothing: false, is_of_accounts: false })
+            Some(Query::Statement { can_roll_back, changes_nothing: false, is_account_statement: false })
         };
         // As 9.7 writes them: flags, mode, catalog, charset, zone, schemas, microseconds, XID.
         let mut status = vec![0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 6, 3];
@@ -253,8 +257,11 @@ mod tests {
             "the file is gone at once"
         );
         assert_eq!(body(&status, "ALTER TABLE t IMPORT PARTITION p TABLESPACE"), xid(false));
-        let nothing =
-            Some(Query::Statement { can_roll_back: true, changes_nothing: true, is_of_accounts: false });
+        let nothing = Some(Query::Statement {
+            can_roll_back: true,
+            changes_nothing: true,
+            is_account_statement: false,
+        });
         assert_eq!(body(&[], "analyze table t"), nothing, "nothing to undo");
         // Nothing after an unknown variable can be read.
         assert_eq!(body(&[99, 17, 0, 0, 0, 0, 0, 0, 0, 0], "DROP TABLE x"), xid(false));
@@ -307,12 +314,12 @@ mod tests {
             "SET PASSWORD FOR 'web'@'%'='…'",
             "SET DEFAULT ROLE app TO web",
         ] {
-            assert!(is_of_accounts(statement.as_bytes()), "{statement}");
+            assert!(is_account_statement(statement.as_bytes()), "{statement}");
         }
         for statement in
             ["CREATE TABLE user(i int)", "DROP DATABASE test", "SET @a = 1", "INSERT INTO grant", ""]
         {
-            assert!(!is_of_accounts(statement.as_bytes()), "{statement}");
+            assert!(!is_account_statement(statement.as_bytes()), "{statement}");
         }
     }
 

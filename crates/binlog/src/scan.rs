@@ -50,7 +50,7 @@ pub struct Scan {
     begun: bool,
     boundary: Boundary,
     /// End of the last event behind which no transaction is open.
-    whole_until: u64,
+    complete_until: u64,
     /// The last event was one by which the server closes the file.
     closed: bool,
 }
@@ -85,7 +85,7 @@ pub struct Summary {
     pub end: End,
     /// The offset at which to truncate a torn tail: the end of the last complete transaction or later file-level event.
     /// It is 0 if even the magic number is incomplete.
-    pub whole_until: u64,
+    pub complete_until: u64,
     /// MariaDB wrote the file.
     pub mariadb: bool,
     /// The transaction that has begun and not ended: the next relay log file of MariaDB may have its end.
@@ -142,7 +142,7 @@ impl Scan {
             transactions: 0,
             begun: false,
             boundary: Boundary::new(log),
-            whole_until: 0,
+            complete_until: 0,
             closed: false,
         }
     }
@@ -150,7 +150,7 @@ impl Scan {
     /// Resumes the previous file's unfinished transaction. MariaDB rotates a relay log when it is full or on a
     /// reconnect, even in mid-transaction.
     #[must_use]
-    pub fn goes_on_from(mut self, unfinished: Option<Unfinished>) -> Self {
+    pub fn resume_transaction(mut self, unfinished: Option<Unfinished>) -> Self {
         if let Some(Unfinished(open)) = unfinished {
             self.boundary.resume(open);
             self.begun = true;
@@ -259,7 +259,7 @@ impl Scan {
             in_use: self.in_use,
             server_version: self.format.map(|format| format.server_version),
             end,
-            whole_until: self.whole_until,
+            complete_until: self.complete_until,
         })
     }
 
@@ -284,7 +284,7 @@ impl Scan {
             }
         }
         if self.magic == MAGIC {
-            self.whole_until = self.whole_until.max(MAGIC.len() as u64);
+            self.complete_until = self.complete_until.max(MAGIC.len() as u64);
         }
         Ok(())
     }
@@ -377,7 +377,7 @@ impl Scan {
         }
         let event = Event { header: frame.header, start: frame.start, class };
         if self.is_of_an_earlier_file(class) {
-            self.whole_until = frame.end();
+            self.complete_until = frame.end();
             return Ok(());
         }
         self.begun |= matches!(class, EventClass::Gtid(_));
@@ -386,8 +386,7 @@ impl Scan {
                 transaction.kind,
                 TransactionKind::XaPrepare | TransactionKind::XaCommit | TransactionKind::XaRollback
             );
-            transaction.in_two_phases &=
-                !is_xa_phase || self.format.as_ref().is_some_and(Format::recovers_xa);
+            transaction.is_two_phase &= !is_xa_phase || self.format.as_ref().is_some_and(Format::recovers_xa);
             if let Some(gtid) = transaction.gtid {
                 add_received(&mut self.complete, gtid);
             }
@@ -398,7 +397,7 @@ impl Scan {
             || kind == EventKind::ROTATE
                 && u64::from(frame.header.end_position) == frame.end() & u64::from(u32::MAX);
         if self.boundary.open().is_none() {
-            self.whole_until = frame.end();
+            self.complete_until = frame.end();
         }
         Ok(())
     }

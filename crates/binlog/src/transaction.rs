@@ -11,15 +11,15 @@ pub struct Transaction {
     pub kind: TransactionKind,
     /// The transaction used two-phase commit, so crash recovery rolls it back if it is prepared but missing from the
     /// log (W1). False for changes to non-transactional tables.
-    pub in_two_phases: bool,
+    pub is_two_phase: bool,
     /// The transaction changes no visible rows: it is empty, or a statement such as FLUSH.
     pub changes_nothing: bool,
     /// The transaction is one statement that manages accounts, roles or privileges.
-    pub is_of_accounts: bool,
+    pub is_account_statement: bool,
     /// Events of it are compressed (`binlog_transaction_compression`, `log_bin_compress`), so what they do was not read.
     pub compressed: bool,
     /// Where its first event begins, bytes from the start of the file; 0 when that is in the relay log file before
-    /// ([`Scan::goes_on_from`](crate::Scan::goes_on_from)).
+    /// ([`Scan::resume_transaction`](crate::Scan::goes_on_from)).
     pub start: u64,
     /// Where its last event ends, bytes from the start of the file.
     pub end: u64,

@@ -33,13 +33,13 @@ fn both(bytes: &[u8]) {
         });
         let Ok(summary) = read else { continue };
         assert_eq!(summary.complete, gtids);
-        assert!(last_end <= summary.whole_until && summary.whole_until <= bytes.len() as u64);
+        assert!(last_end <= summary.complete_until && summary.complete_until <= bytes.len() as u64);
         match summary.end {
-            End::Torn(tear) => assert!(summary.whole_until <= tear.at && tear.at <= bytes.len() as u64),
-            End::Whole | End::Closed => assert_eq!(summary.whole_until, bytes.len() as u64),
+            End::Torn(tear) => assert!(summary.complete_until <= tear.at && tear.at <= bytes.len() as u64),
+            End::Whole | End::Closed => assert_eq!(summary.complete_until, bytes.len() as u64),
         }
         // Cut there, it is whole, and says the same.
-        let cut = &bytes[..usize::try_from(summary.whole_until).unwrap()];
+        let cut = &bytes[..usize::try_from(summary.complete_until).unwrap()];
         if !cut.is_empty() {
             let again = scan(log, cut, |_| ()).unwrap();
             assert_eq!(again.complete, summary.complete);

@@ -68,7 +68,7 @@ fn every_file_is_what_its_server_says() {
         assert_eq!(summary.previous, Some(previous), "{name}");
         assert_eq!(summary.complete, expected.iter().map(|(gtid, ..)| *gtid).collect(), "{name}");
         assert_eq!(summary.transactions, expected.len() as u64);
-        assert_eq!(summary.whole_until, bytes.len() as u64);
+        assert_eq!(summary.complete_until, bytes.len() as u64);
         assert_eq!(summary.server_version.as_deref().map(|v| v.starts_with("9.")), Some(true));
         let last = matches!(name, "binlog.000003" | "relay.000005");
         assert_eq!(summary.end, if last { End::Whole } else { End::Closed }, "{name}");
@@ -117,7 +117,7 @@ fn old_servers_do_not_undo_distributed_transactions() {
                 TransactionKind::XaPrepare | TransactionKind::XaCommit | TransactionKind::XaRollback
             )
         };
-        all.iter().filter(of).map(|t| t.in_two_phases).collect::<Vec<_>>()
+        all.iter().filter(of).map(|t| t.is_two_phase).collect::<Vec<_>>()
     };
     assert_eq!((halves(&new), halves(&old)), (vec![true; 5], vec![false; 5]));
     assert!(new.iter().zip(&old).all(|(new, old)| new.kind == old.kind && new.gtid == old.gtid));
@@ -160,14 +160,17 @@ fn check_torn(name: &str, summary: &Summary, whole: &[Transaction], got: &[Trans
     let expected: Vec<_> = whole.iter().filter(|t| t.end <= length).copied().collect();
     assert_eq!(got, expected, "{name} at {length}");
     let last_end = expected.last().map_or(0, |t| t.end);
-    assert!((last_end..=length).contains(&summary.whole_until), "{name} at {length}: {summary:?}");
+    assert!((last_end..=length).contains(&summary.complete_until), "{name} at {length}: {summary:?}");
     match summary.end {
         End::Torn(tear) => {
-            assert!(tear.at >= summary.whole_until && tear.at <= length, "{name} at {length}: {summary:?}");
+            assert!(
+                tear.at >= summary.complete_until && tear.at <= length,
+                "{name} at {length}: {summary:?}"
+            );
             let begun = whole.iter().find(|t| t.start < tear.at && tear.at < t.end);
             assert_eq!(tear.incomplete, begun.and_then(|t| t.gtid), "{name} at {length}: {tear:?}");
         }
-        End::Whole | End::Closed => assert_eq!(summary.whole_until, length, "{name}"),
+        End::Whole | End::Closed => assert_eq!(summary.complete_until, length, "{name}"),
     }
 }
 
@@ -255,7 +258,7 @@ fn what_is_no_log_says_so() {
     let mut scan = Scan::new(LogKind::Binlog, 700);
     zeros.chunks(3).for_each(|piece| scan.feed(piece, |_| ()).unwrap());
     let summary = scan.finish().unwrap();
-    assert_eq!((summary.whole_until, summary.previous), (0, None));
+    assert_eq!((summary.complete_until, summary.previous), (0, None));
     assert!(matches!(summary.end, End::Torn(tear) if tear.at == 0 && tear.kind == TearKind::Zeros));
     let error = |bytes: &[u8]| read(LogKind::Binlog, bytes).unwrap_err().to_string();
     assert!(error(b"\xfdbin0123456789").contains("encrypted"));
@@ -301,7 +304,7 @@ fn a_transaction_that_begins_again_counts_once_in_a_relay_log_and_never_in_a_bin
     assert_eq!(got.len(), transactions.len() - 1);
     let End::Torn(tear) = summary.end else { panic!("{summary:?}") };
     assert_eq!((tear.kind, tear.incomplete), (TearKind::Transaction, last.gtid));
-    assert_eq!(summary.whole_until, last.start);
+    assert_eq!(summary.complete_until, last.start);
     // A gap within the transaction is told by its length.
     let gap = [&bytes[..end - 31 - 45], &bytes[end - 31..]].concat();
     assert!(read(log, &gap).is_err());

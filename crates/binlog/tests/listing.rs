@@ -11,7 +11,8 @@ fn event(start: u64, kind: &str, info: &str) -> ListedEvent {
 
 #[test]
 fn listings_agree_with_the_bytes() {
-    let essence = |it: &Transaction| (it.gtid, it.start, it.kind, it.changes_nothing, it.is_of_accounts);
+    let essence =
+        |it: &Transaction| (it.gtid, it.start, it.kind, it.changes_nothing, it.is_account_statement);
     for (log, name, files) in [
         (LogKind::Binlog, "binlog", 3),
         (LogKind::Binlog, "mariadb-10.11/bin", 3),
@@ -25,7 +26,7 @@ fn listings_agree_with_the_bytes() {
             let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
             let read = |suffix| std::fs::read(fixtures.join(format!("{name}.{number:06}{suffix}"))).unwrap();
             let bytes = read("");
-            let mut scan = Scan::new(log, bytes.len() as u64).goes_on_from(open_in_scan);
+            let mut scan = Scan::new(log, bytes.len() as u64).resume_transaction(open_in_scan);
             scan.feed(&bytes, |transaction| scanned.push(essence(transaction))).unwrap();
             open_in_scan = scan.finish().unwrap().unfinished;
 

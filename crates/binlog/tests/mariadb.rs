@@ -40,7 +40,7 @@ type Numbered = Vec<(usize, Transaction)>;
 fn read_on(files: &[Vec<u8>]) -> Result<(Vec<Summary>, Numbered), ScanError> {
     let (mut summaries, mut all, mut unfinished) = (Vec::new(), Vec::new(), None);
     for (number, bytes) in files.iter().enumerate() {
-        let mut scan = Scan::new(LogKind::Relay, bytes.len() as u64).goes_on_from(unfinished);
+        let mut scan = Scan::new(LogKind::Relay, bytes.len() as u64).resume_transaction(unfinished);
         scan.feed(bytes, |transaction| all.push((number, *transaction)))?;
         let summary = scan.finish()?;
         unfinished = summary.unfinished;
@@ -100,7 +100,7 @@ fn every_binary_log_is_what_its_server_says() {
             assert_eq!(found, expected, "{version} {name}");
             assert_eq!(summary.previous, previous, "{version} {name}");
             assert_eq!(summary.complete, all_until(expected.iter().map(|(gtid, ..)| *gtid)));
-            assert_eq!(summary.whole_until, bytes.len() as u64);
+            assert_eq!(summary.complete_until, bytes.len() as u64);
             let is_last = name == "bin.000003";
             assert_eq!(summary.end, if is_last { End::Whole } else { End::Closed }, "{version} {name}");
             assert_eq!((summary.in_use, summary.mariadb), (is_last, true), "{version} {name}");
@@ -136,7 +136,7 @@ fn a_relay_log_has_the_same_in_one_file_or_two() {
         assert!(in_two.contains(&5), "{version}: {in_two:?}");
         for file in in_two {
             let before = &summaries[file - 1];
-            assert!(before.unfinished.is_some_and(|it| it.start() == before.whole_until), "{before:?}");
+            assert!(before.unfinished.is_some_and(|it| it.start() == before.complete_until), "{before:?}");
             assert!(matches!(before.end, End::Torn(tear) if tear.kind == TearKind::Transaction));
         }
         // Each by itself: what began in another one is left out, and nothing is invented.
@@ -169,8 +169,8 @@ fn what_recovery_undoes_and_what_changes_nothing() {
         };
         assert_eq!(numbers(|t| t.compressed), [14, 15], "{version}");
         assert_eq!(numbers(|t| t.changes_nothing), [8, 20, 21], "{version}");
-        assert_eq!(numbers(|t| t.is_of_accounts), [22, 23], "{version}");
-        assert_eq!(numbers(|t| t.in_two_phases), [2, 3, 8, 11, 14, 17, 18, 19, 20, 21], "{version}");
+        assert_eq!(numbers(|t| t.is_account_statement), [22, 23], "{version}");
+        assert_eq!(numbers(|t| t.is_two_phase), [2, 3, 8, 11, 14, 17, 18, 19, 20, 21], "{version}");
     }
 }
 
@@ -203,7 +203,7 @@ fn a_file_may_end_anywhere() {
             assert_eq!(got, expected, "{name} at {length}");
             let last_end = expected.last().map_or(0, |t| t.end);
             assert!(
-                (last_end..=length as u64).contains(&summary.whole_until),
+                (last_end..=length as u64).contains(&summary.complete_until),
                 "{name} at {length}: {summary:?}"
             );
         }

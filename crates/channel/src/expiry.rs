@@ -8,7 +8,7 @@ use std::path::Path;
 ///
 /// # Errors
 /// The file cannot be read, or holds no certificate that is understood: as a sentence.
-pub fn certificate_ends(path: &Path) -> Result<i64, String> {
+pub fn certificate_expiry(path: &Path) -> Result<i64, String> {
     let name = path.display();
     let mut certificates = CertificateDer::pem_file_iter(path).map_err(|error| format!("{name}: {error}"))?;
     let first = match certificates.next() {

@@ -36,7 +36,7 @@ mod sockets;
 
 pub use client::Client;
 pub use error::ChannelError;
-pub use expiry::certificate_ends;
+pub use expiry::certificate_expiry;
 pub use frames::EndMark;
 pub use handler::{Answer, Handler, HandlerFuture, Incoming, Outgoing, Peer};
 pub use hyper::body::Bytes;

@@ -322,7 +322,7 @@ impl Election {
 
     /// T1: returns whether the target may open before writing its marker. W other voters must acknowledge to it, no
     /// voter may mistake its writes for errant ones, and this node's marker must be in the log.
-    pub fn target_is_served(&self) -> bool {
+    pub fn target_may_open_early(&self) -> bool {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return false };
         let (Some(handover), Some(target)) = (&leader.handover, leader.target_server()) else { return false };
         let report = |id: &NodeId| leader.peers.get(id).map(|peer| &peer.report);
@@ -379,7 +379,7 @@ impl Election {
     /// Writes are closed and drained, or were opened again.
     pub(crate) fn on_quiesced(&mut self, ticket: Ticket, result: Result<GtidSet, String>, out: &mut Out) {
         let term = self.record.term;
-        let (wanted, served) = (self.wanted_directive(), self.target_is_served());
+        let (wanted, served) = (self.wanted_directive(), self.target_may_open_early());
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(handover) =
             leader.handover.as_mut().filter(|handover| handover.stage == HandoverStage::Closing(ticket))

@@ -196,7 +196,7 @@ pub struct FinalSet {
     /// Identifies the handover attempt. Requests are repeated, and a late one must not start a campaign after the
     /// target has refused and the old primary has reopened.
     pub attempt: u64,
-    /// The target may open before writing its marker: see [`crate::Election::target_is_served`]. If the field is
+    /// The target may open before writing its marker: see [`crate::Election::target_may_open_early`]. If the field is
     /// absent, the target waits for its marker.
     #[serde(rename = "writes_on", default, skip_serializing_if = "std::ops::Not::not")]
     pub served: bool,

@@ -62,7 +62,7 @@ impl Election {
     }
 
     /// Returns whether this node leads and is not waiting for a majority after a restart (T3) or a lost lease (D4).
-    pub fn leads_for_sure(&self) -> bool {
+    pub fn is_confirmed_leader(&self) -> bool {
         self.enabled
             && matches!(&self.role, Role::Leader(leader) if !leader.resuming && leader.suspended.is_none())
     }

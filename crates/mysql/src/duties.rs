@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use xenon_plan::duties::{Channel, Doings, EVENTS_MAX, EventState, ScheduledEvent};
+use xenon_plan::duties::{Channel, EVENTS_MAX, EventState, ScheduledEvent, ServerActivity};
 use xenon_plan::readers::{LogSession, Reader};
 
 use crate::link::{Purpose, named, text, until};
@@ -26,7 +26,7 @@ impl MysqlClient {
     ///
     /// # Errors
     /// [`SqlError::Server`] where the account may not see it.
-    pub async fn doings(&self, deadline: Duration) -> Result<Doings, SqlError> {
+    pub async fn doings(&self, deadline: Duration) -> Result<ServerActivity, SqlError> {
         let mut is_mariadb = false;
         let statements = |dialect: &Dialect| {
             is_mariadb = dialect.is_mariadb();
@@ -49,7 +49,7 @@ impl MysqlClient {
             }
             false => (rows(2).filter_map(channel_of).collect(), rows(3).filter_map(log_session_of).collect()),
         };
-        Ok(Doings {
+        Ok(ServerActivity {
             events: rows(0).filter_map(event_of).collect(),
             scheduler: rows(1).next().and_then(|row| text(row, 0)).unwrap_or_default().to_ascii_uppercase(),
             channels,

@@ -119,6 +119,6 @@ pub use stream::{
 pub use touched::Table;
 pub use xenon_binlog::Transaction as TailTransaction;
 pub use xenon_plan::{
-    BinlogPlace, Committing, Ensured, Judged, LogPaths, Purged, RestartDecision, RestartPolicy, Search,
+    BinlogPosition, Committing, Ensured, Judged, LogPaths, Purged, RestartDecision, RestartPolicy, Search,
     ServerPaths, SqlError,
 };

@@ -229,10 +229,10 @@ fn fill(folder: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<
 pub fn kind_in_words(transaction: &Transaction) -> &'static str {
     match transaction.kind {
         TransactionKind::Empty => "empty, as a term's marker is",
-        TransactionKind::Ddl if transaction.in_two_phases => "a statement such as DDL",
+        TransactionKind::Ddl if transaction.is_two_phase => "a statement such as DDL",
         TransactionKind::Ddl => "a statement such as DDL, without part in crash recovery",
         TransactionKind::Dml if transaction.compressed => "changes of rows, compressed",
-        TransactionKind::Dml if transaction.in_two_phases => "changes of rows",
+        TransactionKind::Dml if transaction.is_two_phase => "changes of rows",
         TransactionKind::Dml => "changes in tables without transactions",
         TransactionKind::XaPrepare => "XA PREPARE",
         TransactionKind::XaCommit => "XA COMMIT",

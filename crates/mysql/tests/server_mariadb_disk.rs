@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{first_number, last_of_domains, set_of, uuid_of};
 use xenon_mysql::{
-    BinlogPlace, DiskError, DiskLimits, Dropped, LogPaths, RelayRest, Rewind, Search, binlog_tail_outside,
+    BinlogPosition, DiskError, DiskLimits, Dropped, LogPaths, RelayRest, Rewind, Search, binlog_tail_outside,
     ended_in_order, has_shut_down, judge_transactions, keep_server_id, keep_tail, position_on_disk,
     read_summary, relay_ranges, relay_rest, start_options,
 };
@@ -256,7 +256,7 @@ async fn server_mariadb_own_transactions_are_told_apart() {
     let judged = judge_transactions(&places, &range(5, 40), Search::Everywhere, LIMITS, None).await.unwrap();
     assert_eq!(judged.harmless, range(1, 10).union(&range(21, 30)));
     assert_eq!(judged.others, range(11, 20).union(&range(31, 40)));
-    let since = Search::Since(BinlogPlace { file: "binlog.000001".to_owned(), position: 700 });
+    let since = Search::Since(BinlogPosition { file: "binlog.000001".to_owned(), position: 700 });
     let again = judge_transactions(&places, &range(5, 40), since, LIMITS, None).await.unwrap();
     assert_eq!((again.harmless, again.others), (judged.harmless, judged.others));
 }

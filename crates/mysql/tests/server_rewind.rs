@@ -511,7 +511,7 @@ async fn server_ended_in_order_or_with_a_torn_end() {
     bytes.truncate(bytes.len() - half + 40);
     std::fs::write(&tail.file, &bytes).unwrap();
     let torn = tail_of(&places, &acknowledged).await;
-    assert_eq!((torn.count, torn.whole_until), (1, tail.whole_until), "{torn:?}");
+    assert_eq!((torn.count, torn.complete_until), (1, tail.complete_until), "{torn:?}");
     let decision = decide(&facts(&places, &torn));
     assert!(matches!(decision, Decision::Rewind { .. }), "{decision:?}");
     let rewind = kept(&places, &torn, meta.path(), 300);

@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Refusal, Reply, Response};
 use xenon_election::NodeId;
-use xenon_plan::duties::{Doings, Duties, take_over};
-use xenon_plan::readers::{MemberServers, Readers, told_after};
+use xenon_plan::duties::{Duties, ServerActivity, take_over};
+use xenon_plan::readers::{MemberServers, Readers, failover_note};
 use xenon_plan::xa::UnfinishedXa;
 use xenon_plan::{Code, Warning};
 
@@ -40,7 +40,7 @@ pub struct DutiesOutcome {
     /// The former primary whose duties this node has taken up.
     pub taken_up: Option<Known>,
     /// What the server here does.
-    pub here: Option<Doings>,
+    pub here: Option<ServerActivity>,
     /// The XA transactions that are prepared on this server, if it is the primary.
     pub prepared_xa: BTreeSet<String>,
     /// What was taken up, as sentences.
@@ -184,7 +184,7 @@ impl DutiesWatch {
             for text in left.clone() {
                 out.log(EventKind::Warning, text.clone());
             }
-            for what in left.cloned().chain(told_after(&former.duties.readers)) {
+            for what in left.cloned().chain(failover_note(&former.duties.readers)) {
                 out.act(FollowUp { what, ..FollowUp::default() }.amend(&former.of, away));
             }
             (self.by_hand, self.failed) = (news.by_hand, news.failed);

@@ -13,7 +13,7 @@ use xenon_config::Config;
 use xenon_election::{GroupConfig, NodeId, State};
 use xenon_plan::disk::Disk;
 use xenon_plan::observation::ServerState;
-use xenon_plan::purge::{PurgeAnswer, PurgeRound, PurgeStage, PurgeVerdict, PurgeWatch, Standpoint};
+use xenon_plan::purge::{PurgeAnswer, PurgeRole, PurgeRound, PurgeStage, PurgeVerdict, PurgeWatch};
 use xenon_plan::{Purged, SqlError};
 
 /// The first round comes soon after the start, so that a server that purges by itself is kept from it soon.
@@ -133,12 +133,12 @@ impl Purge {
             return;
         };
         let standpoint = match (cx.core.state(), cx.core.leader()) {
-            (State::Leader, _) if cx.core.is_open_leader() => Standpoint::Leads,
+            (State::Leader, _) if cx.core.is_open_leader() => PurgeRole::Leads,
             (State::Follower | State::Idle | State::Learner, Some(leader)) => {
-                Standpoint::Follows(leader.to_string())
+                PurgeRole::Follows(leader.to_string())
             }
             // What an errant node has that the leader lacks is kept (W3); a candidate knows nothing.
-            _ => Standpoint::Neither,
+            _ => PurgeRole::Neither,
         };
         let round = PurgeRound {
             now_ms: cx.now_ms(),

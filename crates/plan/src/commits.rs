@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
 /// An acknowledgement counts as lost if a commit waits this long although the replicas have it.
-pub const LOST_MS: u64 = 3_000;
+pub const ACK_LOST_AFTER_MS: u64 = 3_000;
 /// If such commits still wait after this long, the server no longer receives acknowledgements.
-pub const DEAF_MS: u64 = 15_000;
+pub const NO_ACKS_TIMEOUT_MS: u64 = 15_000;
 /// The server counts as stuck if no pending commit finishes for this long on a responsive disk.
 pub const WEDGED_MS: u64 = 8_000;
 /// The same limit if the disk may be slow, where a huge transaction legitimately takes long.
@@ -132,12 +132,12 @@ impl Commits {
 
     /// Returns the transactions whose acknowledgements were lost.
     pub fn unreleased(&self) -> Option<&GtidSet> {
-        (self.lost.waited_ms() >= LOST_MS && !self.held.is_empty()).then_some(&self.held)
+        (self.lost.waited_ms() >= ACK_LOST_AFTER_MS && !self.held.is_empty()).then_some(&self.held)
     }
 
     /// Returns the kind of stall, once it has exceeded its limit.
     pub fn stand_still(&self, disk: &Disk) -> Option<Standstill> {
-        if self.lost.waited_ms() >= DEAF_MS {
+        if self.lost.waited_ms() >= NO_ACKS_TIMEOUT_MS {
             return Some(Standstill::Deaf { waited_ms: self.lost.waited_ms() });
         }
         let bound_ms = if disk.is_quick() { WEDGED_MS } else { WEDGED_UNSURE_MS };

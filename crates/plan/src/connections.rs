@@ -15,7 +15,7 @@ const EXTRA_PER_MEMBER: u32 = 2;
 const HEADROOM: u32 = 100;
 
 /// Whether a receiver with this error (`Last_IO_Errno`) has found no free connection.
-pub fn finds_none_free(errno: u32) -> bool {
+pub fn is_too_many_connections(errno: u32) -> bool {
     errno == TOO_MANY_CONNECTIONS
 }
 

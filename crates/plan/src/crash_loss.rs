@@ -30,7 +30,7 @@ pub fn lost_rows(history: &RunHistory, boot: Option<&str>) -> Option<String> {
 
 /// I4: returns whether a crashed server may have lost GTIDs that its replicas have. It would reuse them, and the
 /// replicas would skip the new transactions. `history` describes the crashed run, if known.
-pub fn forgot_numbers(history: Option<&RunHistory>, boot: Option<&str>) -> bool {
+pub fn may_reuse_gtids(history: Option<&RunHistory>, boot: Option<&str>) -> bool {
     let Some(history) = history else { return true };
     let has_synced = history.commits.map_or(history.synced, |commits| commits.binlog);
     !has_synced && history.boot.as_deref() != boot
@@ -38,7 +38,7 @@ pub fn forgot_numbers(history: Option<&RunHistory>, boot: Option<&str>) -> bool 
 
 /// I4: recognizes the source's error for a replica that has more of its GTIDs than it has executed or is committing.
 /// The same GTIDs may then stand for different rows.
-pub fn numbers_given_out_twice(receiver_error: &str) -> Option<&'static str> {
+pub fn reused_gtids_reason(receiver_error: &str) -> Option<&'static str> {
     let is_reported = receiver_error.contains("1236") && receiver_error.contains("has more GTIDs than the");
     is_reported.then_some(
         "it has transactions that the primary had written and has lost, as after a loss of power with sync_binlog \
@@ -58,13 +58,14 @@ mod tests {
             boot: Some("a".to_owned()),
             ..RunHistory::default()
         };
-        assert!(forgot_numbers(Some(&ran(false)), Some("b")) && forgot_numbers(None, Some("b")));
-        assert!(!forgot_numbers(Some(&ran(false)), Some("a")), "the host still had them");
-        assert!(!forgot_numbers(Some(&ran(true)), Some("b")));
+        assert!(may_reuse_gtids(Some(&ran(false)), Some("b")) && may_reuse_gtids(None, Some("b")));
+        assert!(!may_reuse_gtids(Some(&ran(false)), Some("a")), "the host still had them");
+        assert!(!may_reuse_gtids(Some(&ran(true)), Some("b")));
         // An older agent recorded only `synced`.
         let noted = |synced: bool| RunHistory { synced, boot: Some("a".to_owned()), ..RunHistory::default() };
         assert!(
-            forgot_numbers(Some(&noted(false)), Some("b")) && !forgot_numbers(Some(&noted(true)), Some("b"))
+            may_reuse_gtids(Some(&noted(false)), Some("b"))
+                && !may_reuse_gtids(Some(&noted(true)), Some("b"))
         );
     }
 
@@ -77,9 +78,9 @@ mod tests {
             "Replica has more GTIDs than the source has, using the source's SERVER_UUID.",
             "Slave has more GTIDs than the master has, using the master's SERVER_UUID.",
         ] {
-            assert!(numbers_given_out_twice(&error(more)).is_some(), "{more}");
+            assert!(reused_gtids_reason(&error(more)).is_some(), "{more}");
         }
-        assert!(numbers_given_out_twice(&error("the source has purged binary logs")).is_none());
+        assert!(reused_gtids_reason(&error("the source has purged binary logs")).is_none());
     }
 
     #[test]

@@ -5,10 +5,10 @@ use std::fmt;
 
 /// A disk with less free space is full. InnoDB extends a file by up to four 1 MiB extents, and fails the statement if
 /// it cannot.
-pub const NONE_LEFT_BYTES: u64 = 4 << 20;
+pub const FULL_BELOW_BYTES: u64 = 4 << 20;
 /// A full disk has recovered with this much free space, or an eighth of a small disk. A few MiB are not enough: the
 /// server frees temporary files and its unfinished binlog, and needs that space again at once (seen on 9.7.4).
-pub const ROOM_AGAIN_BYTES: u64 = 64 << 20;
+pub const RECOVERED_FREE_BYTES: u64 = 64 << 20;
 const RECOVERED_FREE_DIVISOR: u64 = 8;
 /// Free space is low when it is below both limits.
 const LOW_SPACE_BYTES: u64 = 1 << 30;
@@ -226,7 +226,7 @@ impl DiskWatch {
 }
 
 fn has_free_space(report: &DiskReport) -> bool {
-    let wanted = ROOM_AGAIN_BYTES.min(report.total_bytes / RECOVERED_FREE_DIVISOR);
+    let wanted = RECOVERED_FREE_BYTES.min(report.total_bytes / RECOVERED_FREE_DIVISOR);
     report.free_bytes.is_none_or(|free| free >= wanted)
 }
 
@@ -239,7 +239,7 @@ fn classify(report: &DiskReport) -> Disk {
         Written::Done | Written::NotAllowed => {}
     }
     let Some(free_bytes) = report.free_bytes else { return Disk::Well };
-    if free_bytes < NONE_LEFT_BYTES {
+    if free_bytes < FULL_BELOW_BYTES {
         return Disk::Full;
     }
     let little = free_bytes < LOW_SPACE_BYTES && free_bytes / LOW_SPACE_PERCENT < report.total_bytes / 100;

@@ -5,9 +5,9 @@ use xenon_gtid::Uuid;
 
 /// The duplicate `server_uuid` and the other node that has it, once detected.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Twin(Option<(Uuid, String)>);
+pub struct DuplicateUuid(Option<(Uuid, String)>);
 
-impl Twin {
+impl DuplicateUuid {
     /// Compares the local UUID with the leader's. A match is remembered until the local UUID changes, because the
     /// leader is gone by the time of an election.
     pub fn note(&mut self, own: Uuid, leader: Option<(&str, Uuid)>) {
@@ -37,7 +37,7 @@ mod tests {
     #[test]
     fn duplicate_uuid_is_remembered_without_leader() {
         let uuid = |last: u8| format!("3e11fa47-71ca-11e1-9e33-c80aa942956{last}").parse().expect("a uuid");
-        let mut twin = Twin::default();
+        let mut twin = DuplicateUuid::default();
         twin.note(uuid(1), Some(("db1:8801", uuid(2))));
         assert_eq!(twin.unfit(), None);
         twin.note(uuid(1), Some(("db1:8801", uuid(1))));

@@ -1,6 +1,6 @@
 //! Plans what a new primary inherits besides writes: scheduled events, external channels and binlog readers.
 
-use crate::readers::{LogSession, Reader, told_before};
+use crate::readers::{LogSession, Reader, switchover_warning};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use xenon_gtid::GtidSet;
@@ -39,7 +39,7 @@ impl Duties {
                  up there afterwards, or new rows of that system no longer arrive"
             )
         });
-        told.chain(told_before(&self.readers, successor, lacks)).collect()
+        told.chain(switchover_warning(&self.readers, successor, lacks)).collect()
     }
 }
 
@@ -87,7 +87,7 @@ pub enum EventState {
 
 /// A server's scheduled events, external channels and binlog readers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Doings {
+pub struct ServerActivity {
     /// All events, up to [`EVENTS_MAX`].
     pub events: Vec<ScheduledEvent>,
     /// `event_scheduler`: ON, OFF, or DISABLED, which no statement changes.
@@ -98,7 +98,7 @@ pub struct Doings {
     pub log_sessions: Vec<LogSession>,
 }
 
-impl Doings {
+impl ServerActivity {
     /// Returns the summary that a successor needs.
     pub fn duties(&self) -> Duties {
         let (enabled, disabled): (Vec<_>, Vec<_>) =
@@ -127,7 +127,7 @@ pub struct Succession {
 }
 
 /// Compares the new primary (`here`) with the `former` one, and plans the changes.
-pub fn take_over(former: &Duties, here: &Doings) -> Succession {
+pub fn take_over(former: &Duties, here: &ServerActivity) -> Succession {
     let asleep = here.events.iter().filter(|event| event.state == EventState::ReplicaSide).cloned();
     let (ran, others): (Vec<_>, Vec<_>) = asleep.partition(|event| former.events.contains(&event.key()));
     // A different character set would garble either the event's name or its body.
@@ -198,8 +198,8 @@ mod tests {
         }
     }
 
-    fn doings(events: Vec<ScheduledEvent>) -> Doings {
-        Doings { events, scheduler: "ON".to_owned(), ..Doings::default() }
+    fn doings(events: Vec<ScheduledEvent>) -> ServerActivity {
+        ServerActivity { events, scheduler: "ON".to_owned(), ..ServerActivity::default() }
     }
 
     #[test]
@@ -224,7 +224,7 @@ mod tests {
             [(true, "OFF", Some(true)), (false, "ON", Some(false)), (true, "DISABLED", None)]
         {
             let former = Duties { scheduler: was, ..Duties::default() };
-            let here = Doings { scheduler: is.to_owned(), ..Doings::default() };
+            let here = ServerActivity { scheduler: is.to_owned(), ..ServerActivity::default() };
             assert_eq!(take_over(&former, &here).scheduler, set, "{was} {is}");
         }
     }

@@ -85,7 +85,7 @@ impl LockWait {
 
 /// A session that a promotion waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InTheWay {
+pub struct BlockingSession {
     /// The session ID.
     pub session: u64,
     /// The sentence for the log; empty when it was reported before.
@@ -94,14 +94,14 @@ pub struct InTheWay {
 
 /// Tracks the sessions that block one promotion.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct HeldUp {
+pub struct BlockerWatch {
     last: BTreeSet<u64>,
     told: BTreeSet<u64>,
 }
 
-impl HeldUp {
+impl BlockerWatch {
     /// Returns the sessions to kill: those that blocked in the previous observation too, because most locks are brief.
-    pub fn on_observation(&mut self, waits: &[LockWait]) -> Vec<InTheWay> {
+    pub fn on_observation(&mut self, waits: &[LockWait]) -> Vec<BlockingSession> {
         let found: Vec<&LockWait> = waits.iter().filter(|wait| wait.ours && wait.is_blocking()).collect();
         let now: BTreeSet<u64> = found.iter().map(|wait| wait.session).collect();
         let stay: Vec<u64> = now.intersection(&self.last).copied().collect();
@@ -116,7 +116,7 @@ impl HeldUp {
                     wait.what()
                 )
             });
-            InTheWay { session, told: told.unwrap_or_default() }
+            BlockingSession { session, told: told.unwrap_or_default() }
         };
         stay.into_iter().map(blocker).collect()
     }
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn kills_blocker_at_second_observation_and_logs_once() {
-        let mut held_up = HeldUp::default();
+        let mut held_up = BlockerWatch::default();
         let lock = wait("GLOBAL", "INTENTION_EXCLUSIVE", "SHARED");
         assert_eq!(held_up.on_observation(std::slice::from_ref(&lock)), []);
         let other = LockWait { session: 8, ..lock.clone() };
@@ -163,7 +163,7 @@ mod tests {
             ended[0].session == 7 && ended[0].told.contains("session 7 of backup@db1 holds FLUSH TABLES")
         );
         let again = held_up.on_observation(std::slice::from_ref(&lock));
-        assert_eq!(again, [InTheWay { session: 7, told: String::new() }], "KILL takes a moment");
+        assert_eq!(again, [BlockingSession { session: 7, told: String::new() }], "KILL takes a moment");
         // A wait between two clients does not affect the promotion.
         let theirs = LockWait { ours: false, ..lock };
         assert_eq!(

@@ -9,7 +9,7 @@ use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{GtidSet, Uuid};
 
 /// The time for which non-members may delay commits that the voters have, before their sessions are killed.
-pub const HANGS_MS: u64 = 1_500;
+pub const NON_MEMBER_TIMEOUT_MS: u64 = 1_500;
 /// The replica list is refreshed at this interval, even if the client count is unchanged.
 const LIST_INTERVAL_MS: u64 = 10_000;
 /// An idle source notices a dead replica within two heartbeats of 30 s, milliseconds.
@@ -116,7 +116,7 @@ impl NonMembers {
         let (since, waiting) = before
             .filter(|(_, waiting)| !waiting.is_empty())
             .unwrap_or_else(|| (list.now_ms, list.under_way.clone()));
-        if list.now_ms.saturating_sub(since) < HANGS_MS {
+        if list.now_ms.saturating_sub(since) < NON_MEMBER_TIMEOUT_MS {
             self.held_up = Some((since, waiting));
             return Vec::new();
         }
@@ -143,7 +143,7 @@ impl NonMembers {
     }
 
     /// Returns the warning for MariaDB, where any one acknowledgement releases a commit.
-    pub fn danger_of_one(&self) -> Option<crate::Danger> {
+    pub fn single_ack_danger(&self) -> Option<crate::Danger> {
         let found = self.named()?;
         Some(crate::Danger {
             check: "outside-replicas",

@@ -30,7 +30,7 @@ pub struct PurgeAnswer {
 
 /// This node's relation to the leader, which shows that its binlog is the cluster's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standpoint {
+pub enum PurgeRole {
     /// This node leads, and its server is open.
     Leads,
     /// This node follows the named leader.
@@ -45,7 +45,7 @@ pub struct PurgeRound {
     /// A monotonic clock, milliseconds.
     pub now_ms: u64,
     /// Whether this node leads or follows.
-    pub standpoint: Standpoint,
+    pub standpoint: PurgeRole,
     /// The other members that have data.
     pub members: BTreeSet<String>,
     /// The reports of the members that answered.
@@ -288,16 +288,16 @@ impl PurgeWatch {
             self.members.entry(id.clone()).or_default();
         }
         match &round.standpoint {
-            Standpoint::Leads => {}
-            Standpoint::Follows(leader)
+            PurgeRole::Leads => {}
+            PurgeRole::Follows(leader)
                 if round.answers.get(leader).is_some_and(|answer| answer.executed.is_some()) => {}
             // Without the leader, this node cannot confirm its membership or its history. It may be the isolated one,
             // so the others' silence is not counted.
-            Standpoint::Follows(leader) => {
+            PurgeRole::Follows(leader) => {
                 self.last_round_ms = None;
                 return PurgeVerdict::Nothing(format!("the leader, {leader}, does not answer"));
             }
-            Standpoint::Neither => {
+            PurgeRole::Neither => {
                 self.last_round_ms = None;
                 return PurgeVerdict::Nothing("no leader is known, or it is not open yet".to_owned());
             }
@@ -314,7 +314,7 @@ impl PurgeWatch {
         }
         // The leader may know a member that this node does not. Any other node that disagrees is outdated itself, as
         // after being disabled, and gets the same time limit as an absent one.
-        if let Standpoint::Follows(leader) = &round.standpoint
+        if let PurgeRole::Follows(leader) = &round.standpoint
             && round.answers.get(leader).is_some_and(|answer| !answer.agrees)
         {
             return PurgeVerdict::Nothing(format!("{leader}, the leader, holds them: {OTHER_MEMBERS}"));
@@ -324,7 +324,7 @@ impl PurgeWatch {
             match known.holds(self.limit_ms) {
                 Holds::Everything(why) => return PurgeVerdict::Nothing(format!("{id} holds them: {why}")),
                 // Transactions that the leader lacks are kept for an operator to review (W3).
-                Holds::Nothing if round.standpoint == Standpoint::Follows(id.clone()) => {
+                Holds::Nothing if round.standpoint == PurgeRole::Follows(id.clone()) => {
                     return PurgeVerdict::Nothing(format!("{id}, the leader, lacks what is purged here"));
                 }
                 Holds::Nothing => {}

@@ -60,7 +60,7 @@ pub struct Purged {
 
 /// A binary log position, as in `SHOW BINARY LOG STATUS`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct BinlogPlace {
+pub struct BinlogPosition {
     /// The file name, without its directory.
     pub file: String,
     /// Offset in it, bytes.
@@ -71,7 +71,7 @@ pub struct BinlogPlace {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Search {
     /// From this position, which covers the writes since an observation.
-    Since(BinlogPlace),
+    Since(BinlogPosition),
     /// In all files that can have them, the newest first.
     Everywhere,
 }

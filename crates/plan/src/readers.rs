@@ -114,7 +114,7 @@ impl Readers {
 
 /// Returns the warning before a planned switchover. `lacks` has the transactions that are in this primary's binary log
 /// but not in the successor's.
-pub fn told_before(readers: &[Reader], successor: &str, lacks: &GtidSet) -> Option<String> {
+pub fn switchover_warning(readers: &[Reader], successor: &str, lacks: &GtidSet) -> Option<String> {
     if readers.is_empty() {
         return None;
     }
@@ -133,7 +133,7 @@ pub fn told_before(readers: &[Reader], successor: &str, lacks: &GtidSet) -> Opti
 }
 
 /// Returns the note for a failover report.
-pub fn told_after(readers: &[Reader]) -> Option<String> {
+pub fn failover_note(readers: &[Reader]) -> Option<String> {
     (!readers.is_empty()).then(|| {
         format!("{} read the binary log of the former primary, and must find the new one", named(readers))
     })
@@ -207,10 +207,10 @@ mod tests {
     #[test]
     fn warns_when_successor_lacks_binlogs() {
         let readers = [reader("cdc", "x")];
-        assert_eq!(told_before(&[], "b:1", &GtidSet::new()), None);
-        let all_there = told_before(&readers, "b:1", &GtidSet::new()).expect("a note");
+        assert_eq!(switchover_warning(&[], "b:1", &GtidSet::new()), None);
+        let all_there = switchover_warning(&readers, "b:1", &GtidSet::new()).expect("a note");
         assert!(all_there.contains("cdc@x") && !all_there.contains("1236"), "{all_there}");
         let lacks = "00000000-0000-0000-0000-00000000000a:1-5".parse().expect("a set");
-        assert!(told_before(&readers, "b:1", &lacks).is_some_and(|told| told.contains("1236")));
+        assert!(switchover_warning(&readers, "b:1", &lacks).is_some_and(|told| told.contains("1236")));
     }
 }

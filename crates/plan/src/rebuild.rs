@@ -11,7 +11,7 @@ mod stuck;
 
 pub use donor::{Candidate, NoDonor, Recipient, choose, series, server_name};
 pub use method::{CopyMethod, Side, ToolSeen, choose_way};
-pub use policy::{ClusterSeen, Denial, Need, Permit, pause_before_try_s, permit, room_needed};
+pub use policy::{ClusterSeen, Denial, Need, Permit, pause_before_try_s, permit, space_needed};
 pub use stuck::Stuck;
 
 use serde::{Deserialize, Serialize};

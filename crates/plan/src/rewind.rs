@@ -14,12 +14,12 @@ use crate::observation::CommitSync;
 
 /// The start delay if an election seems to need this node. The others may still elect a leader, and crash recovery
 /// would only take CPU from a promotion on the same machine.
-pub const NEEDED_MS: u64 = 300;
+pub const NEEDED_START_DELAY_MS: u64 = 300;
 /// The longest wait for an election, in election timeouts.
 const ELECTION_TIMEOUTS_MAX: u64 = 3;
 /// The time for a new leader to open (apply a backlog, or fetch a tail: W2) and observe its server. Afterwards its
 /// current GTID set counts as final, or this server starts without it.
-pub const OPENS_MS: u64 = 60_000;
+pub const LEADER_OPEN_TIMEOUT_MS: u64 = 60_000;
 
 /// Facts recorded while mysqld ran, which its files do not show.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -115,7 +115,7 @@ pub fn next(waiting: &Waiting) -> Next {
     }
     let Some(leader) = waiting.leader else {
         let (bound_ms, why) = match waiting.needed {
-            true => (NEEDED_MS, "too few others are heard to elect anyone without it"),
+            true => (NEEDED_START_DELAY_MS, "too few others are heard to elect anyone without it"),
             false => (ELECTION_TIMEOUTS_MAX * waiting.election_ms, "no other leader was elected"),
         };
         if waiting.waited_ms >= bound_ms {
@@ -128,10 +128,10 @@ pub fn next(waiting: &Waiting) -> Next {
             ),
         };
     };
-    if leader.heard_ms >= 2 * OPENS_MS && waiting.compared.is_none() {
+    if leader.heard_ms >= 2 * LEADER_OPEN_TIMEOUT_MS && waiting.compared.is_none() {
         return start("the leader does not report its GTID set");
     }
-    let timed_out = leader.heard_ms >= OPENS_MS;
+    let timed_out = leader.heard_ms >= LEADER_OPEN_TIMEOUT_MS;
     // An elected leader receives nothing more, so its set is also final if it needs this server in order to open.
     let finally = (leader.open && leader.observed) || timed_out || waiting.needed;
     match waiting.compared {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use xenon_gtid::GtidSet;
 use xenon_plan::disk::Disk;
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Commits, DEAF_MS, LOST_MS, Standstill, WEDGED_MS, WEDGED_UNSURE_MS};
+use xenon_plan::{ACK_LOST_AFTER_MS, Commits, NO_ACKS_TIMEOUT_MS, Standstill, WEDGED_MS, WEDGED_UNSURE_MS};
 
 /// A primary with so many sessions that wait for an acknowledgement.
 fn primary_with_waiting(waiting_sessions: u32) -> ServerState {
@@ -42,9 +42,9 @@ fn an_acknowledgement_that_was_lost_is_told_from_one_that_is_on_its_way() {
     }
     let case = |what, waiting, held, lasts_ms, unreleased| Case { what, waiting, held, lasts_ms, unreleased };
     let table = [
-        case("the voters have it", 1, "a:1-11", LOST_MS, Some("a:11")),
-        case("the voters have its marker", 1, "a:1-10,m:6", LOST_MS, Some("m:6")),
-        case("not for long enough", 1, "a:1-11", LOST_MS - 1_000, None),
+        case("the voters have it", 1, "a:1-11", ACK_LOST_AFTER_MS, Some("a:11")),
+        case("the voters have its marker", 1, "a:1-10,m:6", ACK_LOST_AFTER_MS, Some("m:6")),
+        case("not for long enough", 1, "a:1-11", ACK_LOST_AFTER_MS - 1_000, None),
         case("nobody has it", 1, "a:1-10", 60_000, None),
         case("nothing waits here", 0, "a:1-11", 60_000, None),
         case("what others have written waits at nobody", 1, "a:1-10,b:99", 60_000, None),
@@ -68,7 +68,7 @@ fn an_acknowledgement_is_lost_where_the_voters_have_all_that_waits() {
         let (mut commits, held) = (Commits::default(), set(held));
         let server = ServerState { waits_for_one: true, ..primary_with_waiting(1) };
         commits.on_observation(&server, &held, &uuid(MARKERS));
-        watch(&mut commits, 1_000, 1_000 + LOST_MS, |commits| {
+        watch(&mut commits, 1_000, 1_000 + ACK_LOST_AFTER_MS, |commits| {
             commits.on_observation(&server, &held, &uuid(MARKERS))
         });
         assert_eq!(commits.unreleased().cloned(), unreleased.map(set), "{held}");
@@ -80,7 +80,7 @@ fn progress_ends_it_and_without_any_the_server_is_deaf() {
     let mut commits = Commits::default();
     let (mut server, held) = (primary_with_waiting(1), set("a:1-11"));
     commits.on_observation(&server, &held, &uuid(MARKERS));
-    watch(&mut commits, 1_000, 1_000 + DEAF_MS, |commits| {
+    watch(&mut commits, 1_000, 1_000 + NO_ACKS_TIMEOUT_MS, |commits| {
         commits.on_observation(&server, &held, &uuid(MARKERS))
     });
     assert!(matches!(commits.stand_still(&Disk::Well), Some(Standstill::Deaf { .. })));

@@ -1,8 +1,8 @@
 //! L6: a disk that is full, read-only, failing or stalled, distinguished from one that is busy.
 
 use xenon_plan::disk::{
-    BUSY_STALLED_MS, Disk, DiskReport, DiskWatch, NONE_LEFT_BYTES, ROOM_AGAIN_BYTES, STALLED_MS, Written,
-    worst,
+    BUSY_STALLED_MS, Disk, DiskReport, DiskWatch, FULL_BELOW_BYTES, RECOVERED_FREE_BYTES, STALLED_MS,
+    Written, worst,
 };
 
 const GIB: u64 = 1 << 30;
@@ -28,8 +28,8 @@ fn verdicts_of_reports() {
         (report(Done, GIB / 2), Disk::Low { free_bytes: GIB / 2 }),
         (DiskReport { total_bytes: 4 * GIB, ..report(Done, GIB / 2) }, Disk::Well),
         // InnoDB could not make a file longer.
-        (report(Done, NONE_LEFT_BYTES - 1), Disk::Full),
-        (report(Done, NONE_LEFT_BYTES), Disk::Low { free_bytes: NONE_LEFT_BYTES }),
+        (report(Done, FULL_BELOW_BYTES - 1), Disk::Full),
+        (report(Done, FULL_BELOW_BYTES), Disk::Low { free_bytes: FULL_BELOW_BYTES }),
         // root's own reserve, which is not counted when mysqld is root.
         (DiskReport { free_bytes: None, ..report(Done, 0) }, Disk::Well),
         (report(NoSpace, GIB), Disk::Full),
@@ -69,10 +69,10 @@ fn a_full_one_has_room_again_with_more_than_a_server_that_fails_gives_up() {
     // What mysqld has given up, and takes again in a moment.
     watch.on_report(report(Written::Done, 16 << 20));
     assert_eq!(watch.verdict(), Disk::Full);
-    watch.on_report(report(Written::Done, ROOM_AGAIN_BYTES - 1));
+    watch.on_report(report(Written::Done, RECOVERED_FREE_BYTES - 1));
     assert_eq!(watch.verdict(), Disk::Full);
-    watch.on_report(report(Written::Done, ROOM_AGAIN_BYTES));
-    assert_eq!(watch.verdict(), Disk::Low { free_bytes: ROOM_AGAIN_BYTES });
+    watch.on_report(report(Written::Done, RECOVERED_FREE_BYTES));
+    assert_eq!(watch.verdict(), Disk::Low { free_bytes: RECOVERED_FREE_BYTES });
     // From above, little is little only.
     watch.on_report(report(Written::Done, 16 << 20));
     assert_eq!(watch.verdict(), Disk::Low { free_bytes: 16 << 20 });

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::GtidSet;
 use xenon_plan::purge::{
-    FILES_KEPT, FileSearch, PurgeAnswer, PurgeRound, PurgeVerdict, PurgeWatch, Standpoint,
+    FILES_KEPT, FileSearch, PurgeAnswer, PurgeRole, PurgeRound, PurgeVerdict, PurgeWatch,
 };
 
 const INTERVAL: u64 = 1_000;
@@ -26,7 +26,7 @@ fn has(last: u64) -> PurgeAnswer {
 struct Group {
     watch: PurgeWatch,
     now_ms: u64,
-    standpoint: Standpoint,
+    standpoint: PurgeRole,
     purged: GtidSet,
 }
 
@@ -35,7 +35,7 @@ impl Group {
         Group {
             watch: PurgeWatch::new(INTERVAL, LIMIT),
             now_ms: 5_000_000,
-            standpoint: Standpoint::Leads,
+            standpoint: PurgeRole::Leads,
             purged: GtidSet::new(),
         }
     }
@@ -184,7 +184,7 @@ fn a_rebuild_without_an_end_holds_until_the_limit() {
 #[test]
 fn a_follower_purges_nothing_without_its_leader() {
     let mut group = Group::new();
-    group.standpoint = Standpoint::Follows("b".to_owned());
+    group.standpoint = PurgeRole::Follows("b".to_owned());
     for _ in 0..2 {
         group.round(&[("b", has(50)), ("c", has(50))]);
     }
@@ -196,7 +196,7 @@ fn a_follower_purges_nothing_without_its_leader() {
     // This node was let go of by b, or has purged what b never had.
     group.purged = set(95);
     assert!(why(group.round(&[("b", has(90)), ("c", has(97))])).contains("lacks what is purged here"));
-    group.standpoint = Standpoint::Neither;
+    group.standpoint = PurgeRole::Neither;
     assert!(why(group.round(&[("b", has(99)), ("c", has(99))])).contains("no leader"));
 }
 
@@ -225,7 +225,7 @@ fn nothing_goes_while_members_change() {
     );
 
     // If it is the leader, it is this node that is behind.
-    group.standpoint = Standpoint::Follows("c".to_owned());
+    group.standpoint = PurgeRole::Follows("c".to_owned());
     assert!(why(group.round(&[("b", has(63)), ("c", other)])).contains("c, the leader, holds them"));
 }
 

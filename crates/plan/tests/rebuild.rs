@@ -68,14 +68,14 @@ fn it_may_be_cancelled_while_the_data_folder_is_whole_and_its_server_runs() {
 fn another_copy_is_made_only_where_it_may_do_better() {
     let purged = Need::CannotFollow { error: "1236: purged".to_owned() };
     let table = [
-        (Stuck::Needs(purged.clone()), purged.patience_s(), true),
+        (Stuck::Needs(purged.clone()), purged.grace_period_s(), true),
         (Stuck::CrashLoop("mysqld has ended 5 times".to_owned()), 0, true),
         (Stuck::Applier("1062: duplicate".to_owned()), 60, false),
         (Stuck::Receiver("Message: Access denied for user 'xenon'".to_owned()), 60, false),
         (Stuck::Out, 5, false),
     ];
-    for (stuck, patience_s, may_repeat) in table {
-        assert_eq!((stuck.patience_s(), stuck.may_repeat()), (patience_s, may_repeat), "{stuck}");
+    for (stuck, grace_period_s, may_repeat) in table {
+        assert_eq!((stuck.grace_period_s(), stuck.may_repeat()), (grace_period_s, may_repeat), "{stuck}");
     }
 }
 
@@ -244,6 +244,6 @@ fn tries_are_bounded_with_growing_pauses() {
     assert_eq!(by_itself.len(), 6);
     assert!(by_itself.is_sorted());
     assert_eq!(pause_before_try_s(0, true), None);
-    assert_eq!(room_needed(0), 128 << 20);
-    assert_eq!(room_needed(100 << 30), 105 << 30);
+    assert_eq!(space_needed(0), 128 << 20);
+    assert_eq!(space_needed(100 << 30), 105 << 30);
 }

@@ -3,8 +3,8 @@
 
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rewind::{
-    Compared, Decision, Facts, NEEDED_MS, Named, NewLeader, Next, OPENS_MS, RunHistory, Tail, Waiting,
-    decide, next,
+    Compared, Decision, Facts, LEADER_OPEN_TIMEOUT_MS, NEEDED_START_DELAY_MS, Named, NewLeader, Next,
+    RunHistory, Tail, Waiting, decide, next,
 };
 
 const OWN: Uuid = Uuid::from_bytes([1; 16]);
@@ -87,9 +87,9 @@ fn w1_nothing_is_waited_for_where_nothing_newer_can_come() {
     assert!(is_start(&next(&Waiting { primary_in: None, ..waiting() })), "it was a replica");
     assert!(is_start(&next(&Waiting { leads: true, ..waiting() })), "T4: a paused leader's server");
     let needed = Waiting { needed: true, ..waiting() };
-    assert!(!is_start(&next(&Waiting { waited_ms: NEEDED_MS - 1, ..needed.clone() })));
+    assert!(!is_start(&next(&Waiting { waited_ms: NEEDED_START_DELAY_MS - 1, ..needed.clone() })));
     assert!(
-        is_start(&next(&Waiting { waited_ms: NEEDED_MS, ..needed })),
+        is_start(&next(&Waiting { waited_ms: NEEDED_START_DELAY_MS, ..needed })),
         "two nodes: the other one cannot be elected"
     );
     assert!(!is_start(&next(&Waiting { waited_ms: 3 * T - 1, ..waiting() })));
@@ -104,7 +104,7 @@ fn w1_a_leader_counts_when_it_is_open_and_has_looked_since() {
     assert_eq!(next(&heard(leader(true, false, 0))), Next::Compare { finally: false });
     assert_eq!(next(&heard(leader(true, true, 0))), Next::Compare { finally: true });
 
-    assert!(is_start(&next(&heard(leader(true, false, 2 * OPENS_MS)))), "it never says");
+    assert!(is_start(&next(&heard(leader(true, false, 2 * LEADER_OPEN_TIMEOUT_MS)))), "it never says");
 
     // What it lacks before it is open it may fetch (W2).
     let provisional =
@@ -116,7 +116,7 @@ fn w1_a_leader_counts_when_it_is_open_and_has_looked_since() {
     assert!(matches!(next(&provisional(leader(false, false, 0), true)), Next::Wait { .. }));
     assert_eq!(next(&provisional(leader(true, true, 0), true)), Next::Compare { finally: true });
     assert_eq!(
-        next(&provisional(leader(false, false, OPENS_MS), true)),
+        next(&provisional(leader(false, false, LEADER_OPEN_TIMEOUT_MS), true)),
         Next::Compare { finally: true },
         "I2 holds from its election on"
     );

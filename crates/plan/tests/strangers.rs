@@ -3,7 +3,7 @@
 
 use crate::support::*;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, HANGS_MS, NonMembers};
+use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, NON_MEMBER_TIMEOUT_MS, NonMembers};
 
 const VOTERS: [u8; 2] = [1, 2];
 
@@ -50,7 +50,7 @@ fn where_one_acknowledgement_is_enough_the_warning_says_what_is_lost() {
     let mut list = list(0, &[1, 2, 9], "");
     list.replicas[2].server_uuid = xenon_gtid::mariadb::uuid_of(0, 9);
     non_members.on_list(&list, &voters(), &all(), 3);
-    let told = non_members.danger_of_one().expect("it is named").to_string();
+    let told = non_members.single_ack_danger().expect("it is named").to_string();
     assert!(told.starts_with("10.0.0.9 (server_id 9) acknowledges"), "{told}");
     assert!(told.contains("SET GLOBAL rpl_semi_sync_slave_enabled = OFF"), "{told}");
 }
@@ -110,19 +110,19 @@ fn one_that_holds_up_what_the_voters_have_is_ended() {
         non_members.on_list(&list(now, &[1, 2, 9], under_way), &voters(), &set(held), 3)
     };
     assert!(observe(0, "a:5", "a:1-4").is_empty());
-    assert!(observe(HANGS_MS * 2, "a:5", "a:1-4").is_empty(), "the voters hold it up");
-    let from = HANGS_MS * 3;
+    assert!(observe(NON_MEMBER_TIMEOUT_MS * 2, "a:5", "a:1-4").is_empty(), "the voters hold it up");
+    let from = NON_MEMBER_TIMEOUT_MS * 3;
     assert!(observe(from, "a:5", "a:1-5").is_empty());
-    assert!(observe(from + HANGS_MS - 1, "a:5", "a:1-5").is_empty());
-    assert_eq!(observe(from + HANGS_MS, "a:5", "a:1-5"), [9], "its session, and no voter's");
-    assert!(observe(from + HANGS_MS + 1, "a:5", "a:1-5").is_empty(), "it has had no time to go");
+    assert!(observe(from + NON_MEMBER_TIMEOUT_MS - 1, "a:5", "a:1-5").is_empty());
+    assert_eq!(observe(from + NON_MEMBER_TIMEOUT_MS, "a:5", "a:1-5"), [9], "its session, and no voter's");
+    assert!(observe(from + NON_MEMBER_TIMEOUT_MS + 1, "a:5", "a:1-5").is_empty(), "it has had no time to go");
 
     // Commits that go on are held up by nobody.
-    let from = HANGS_MS * 10;
+    let from = NON_MEMBER_TIMEOUT_MS * 10;
     assert!(observe(from, "a:6", "a:1-6").is_empty());
-    assert!(observe(from + HANGS_MS / 2, "", "a:1-6").is_empty());
-    assert!(observe(from + HANGS_MS, "a:7", "a:1-7").is_empty());
-    assert!(observe(from + HANGS_MS * 2, "a:8", "a:1-8").is_empty(), "another one each time");
+    assert!(observe(from + NON_MEMBER_TIMEOUT_MS / 2, "", "a:1-6").is_empty());
+    assert!(observe(from + NON_MEMBER_TIMEOUT_MS, "a:7", "a:1-7").is_empty());
+    assert!(observe(from + NON_MEMBER_TIMEOUT_MS * 2, "a:8", "a:1-8").is_empty(), "another one each time");
 }
 
 #[test]

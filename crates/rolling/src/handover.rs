@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 use xenon_api::{EventKind, NodeStatus, Request, Response};
 
 /// The time that the target of a handover gets to become writable.
-pub const OPENS_WITHIN: Duration = Duration::from_secs(15);
+pub const WRITABLE_TIMEOUT: Duration = Duration::from_secs(15);
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const EVENTS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 

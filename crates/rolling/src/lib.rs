@@ -13,7 +13,7 @@ mod switchover;
 mod tests;
 mod versions;
 
-pub use handover::{OPENS_WITHIN, last_event, serves, wait_for_primary};
+pub use handover::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
 pub use plan::{DryRun, Ended, Plan, Work};
 pub use switchover::{SwitchedOver, plan_switchover, switch_over};
 

@@ -66,7 +66,7 @@ pub async fn switch_over(
                 let target = target
                     .or_else(|| named_in(&message))
                     .ok_or_else(|| Failed::unexpected_response(leader))?;
-                let bound = handover::OPENS_WITHIN;
+                let bound = handover::WRITABLE_TIMEOUT;
                 handover::wait_for_primary(agents, target.as_str(), Some((leader, seen)), bound).await?;
                 return Ok(SwitchedOver { target, took: begun.elapsed() });
             }

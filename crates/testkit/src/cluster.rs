@@ -51,7 +51,7 @@ pub struct Options {
     /// More keys for the agents' configurations: section, key, value.
     pub agent_keys: Vec<(String, String, serde_json::Value)>,
     /// Enables the agents' client ports: [`Node::clients`] and [`Node::readers`].
-    pub leads_clients: bool,
+    pub has_client_ports: bool,
     /// The cluster's short name. If set, each agent is also configured with its [`Node::name`].
     pub cluster_name: Option<String>,
     /// Variables of the agents' environment.
@@ -79,7 +79,7 @@ impl Options {
             bins,
             server_lines: Vec::new(),
             agent_keys: Vec::new(),
-            leads_clients: false,
+            has_client_ports: false,
             cluster_name: None,
             environment: Vec::new(),
             network: None,
@@ -166,7 +166,7 @@ impl LocalCluster {
             settings: Settings {
                 server: options.server_lines,
                 agent: options.agent_keys,
-                leads_clients: options.leads_clients,
+                has_client_ports: options.has_client_ports,
                 cluster_name: options.cluster_name,
                 environment: options.environment,
                 user: options.user,

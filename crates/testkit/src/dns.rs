@@ -32,7 +32,7 @@ impl Names {
     }
 
     /// Starts or stops dropping all queries.
-    pub fn fall_silent(&self, silent: bool) {
+    pub fn drop_queries(&self, silent: bool) {
         self.silent.store(silent, Ordering::Relaxed);
     }
 

@@ -119,7 +119,7 @@ impl fmt::Display for Fault {
 
 /// A fault that was caused in a cluster.
 #[derive(Debug)]
-pub struct Struck {
+pub struct InjectedFault {
     /// The injected fault.
     pub fault: Fault,
     /// The time at which the fault began.
@@ -143,7 +143,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// The target process, network namespace or disk does not exist.
-    pub async fn strike(&self, fault: Fault) -> Result<Struck> {
+    pub async fn strike(&self, fault: Fault) -> Result<InjectedFault> {
         let node = self.node(fault.node())?;
         let mut at = Instant::now();
         let held = match fault {
@@ -197,14 +197,14 @@ impl LocalCluster {
                 Held::Connections(vec![sql])
             }
         };
-        Ok(Struck { fault, at, there: Instant::now(), held })
+        Ok(InjectedFault { fault, at, there: Instant::now(), held })
     }
 
     /// Ends a fault. Damage that the agents can repair is left to them.
     ///
     /// # Errors
     /// The fault cannot be reverted.
-    pub async fn heal(&self, struck: Struck) -> Result<()> {
+    pub async fn heal(&self, struck: InjectedFault) -> Result<()> {
         let node = self.node(struck.fault.node())?;
         match (struck.fault, struck.held) {
             (Fault::Cut(index, way, reach), _) => self.hosts()?.mend(index, way, reach),

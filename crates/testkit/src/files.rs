@@ -49,7 +49,7 @@ pub(crate) struct Settings {
     /// More keys for the agent's configuration: section, key, value.
     pub(crate) agent: Vec<(String, String, serde_json::Value)>,
     /// Enables the agents' client ports.
-    pub(crate) leads_clients: bool,
+    pub(crate) has_client_ports: bool,
     /// Variables of the agents' environment.
     pub(crate) environment: Vec<(String, String)>,
     /// The cluster's short name. If set, the nodes are named too.
@@ -145,7 +145,7 @@ fn configuration(node: &Node, accounts: &Accounts, base: &Base, settings: &Setti
     {
         mysql.insert("user".to_owned(), "root".into());
     }
-    if settings.leads_clients
+    if settings.has_client_ports
         && let Some(sections) = config.as_object_mut()
     {
         let client = serde_json::json!({ "listen": node.clients(), "read-listen": node.readers() });

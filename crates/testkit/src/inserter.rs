@@ -45,7 +45,7 @@ pub struct InserterOptions {
     /// Timeout of one insert, after which its outcome is unknown.
     pub patience: Duration,
     /// Whether to probe replicas with inserts that they must refuse.
-    pub tempts: bool,
+    pub probes_replicas: bool,
 }
 
 impl Default for InserterOptions {
@@ -54,7 +54,7 @@ impl Default for InserterOptions {
             every: Duration::from_millis(10),
             search_every: Duration::from_millis(1),
             patience: Duration::from_secs(20),
-            tempts: true,
+            probes_replicas: true,
         }
     }
 }
@@ -66,7 +66,7 @@ impl InserterOptions {
         Self {
             every: Duration::from_millis(200),
             search_every: Duration::from_millis(200),
-            tempts: false,
+            probes_replicas: false,
             ..Self::default()
         }
     }
@@ -268,7 +268,7 @@ async fn run(
                     outstanding += send_to_others(&lanes, silent.unwrap_or(usize::MAX), &mut seq);
                 }
             }
-            _ = probe.tick(), if options.tempts && current.is_some() => {
+            _ = probe.tick(), if options.probes_replicas && current.is_some() => {
                 outstanding += send_to_others(&lanes, current.unwrap_or(usize::MAX), &mut seq);
             }
             () = search => outstanding += send_to_others(&lanes, usize::MAX, &mut seq),

@@ -55,13 +55,13 @@ pub struct Network {
 struct Hosts {
     namespaces: BTreeMap<usize, Namespace>,
     cuts: BTreeSet<(usize, Way, Reach)>,
-    walls: BTreeSet<Wall>,
+    walls: BTreeSet<FirewallRule>,
     is_relayed: bool,
 }
 
 /// A firewall rule that blocks traffic from one host to one port of another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wall {
+pub struct FirewallRule {
     /// The index of the source host.
     pub from: usize,
     /// The index of the destination host.
@@ -180,7 +180,7 @@ impl Network {
     ///
     /// # Errors
     /// The rules cannot be set.
-    pub fn wall(&self, walls: &[Wall]) -> Result<()> {
+    pub fn wall(&self, walls: &[FirewallRule]) -> Result<()> {
         self.change(|hosts| hosts.walls = walls.iter().copied().collect())
     }
 
@@ -234,7 +234,7 @@ fn rules(hosts: &Hosts) -> String {
     if hosts.is_relayed {
         text.push_str("add rule bridge faults cuts iifname != \"clients\" oifname != \"clients\" drop\n");
     }
-    for Wall { from, to, port: number } in &hosts.walls {
+    for FirewallRule { from, to, port: number } in &hosts.walls {
         let (from, to) = (port(*from), port(*to));
         let _ = writeln!(
             text,
@@ -267,7 +267,7 @@ mod tests {
     #[test]
     fn generates_drop_rules() {
         let cuts = BTreeSet::from([(0, Way::Both, Reach::Everybody), (1, Way::Outgoing, Reach::Nodes)]);
-        let walls = BTreeSet::from([Wall { from: 0, to: 2, port: 3306 }]);
+        let walls = BTreeSet::from([FirewallRule { from: 0, to: 2, port: 3306 }]);
         assert_eq!(
             rules(&Hosts { cuts, walls, ..Hosts::default() }),
             "flush chain bridge faults cuts\n\

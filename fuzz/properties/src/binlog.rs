@@ -35,21 +35,21 @@ fn check(log: LogKind, bytes: &[u8], summary: &Summary, transactions: &[Transact
         assert!(transaction.start >= last_end && transaction.end > transaction.start);
         last_end = transaction.end;
     }
-    assert!(last_end <= summary.whole_until && summary.whole_until <= bytes.len() as u64);
+    assert!(last_end <= summary.complete_until && summary.complete_until <= bytes.len() as u64);
     let mut gtids = GtidSet::new();
     transactions.iter().filter_map(|t| t.gtid).for_each(|gtid| add_received(&mut gtids, gtid));
     assert_eq!(summary.complete, gtids);
     assert!(summary.all().contains_set(&gtids));
     match &summary.end {
-        End::Torn(tear) => assert!(summary.whole_until <= tear.at && tear.at <= bytes.len() as u64),
-        End::Whole | End::Closed => assert_eq!(summary.whole_until, bytes.len() as u64),
+        End::Torn(tear) => assert!(summary.complete_until <= tear.at && tear.at <= bytes.len() as u64),
+        End::Whole | End::Closed => assert_eq!(summary.complete_until, bytes.len() as u64),
     }
-    let cut = &bytes[..usize::try_from(summary.whole_until).unwrap()];
+    let cut = &bytes[..usize::try_from(summary.complete_until).unwrap()];
     let again = scan(log, cut, |_| ()).unwrap();
     assert_eq!((&again.complete, &again.previous), (&summary.complete, &summary.previous));
 
     // The next file may have the end of its last transaction, and may be anything.
-    let mut next = Scan::new(log, bytes.len() as u64).goes_on_from(summary.unfinished);
+    let mut next = Scan::new(log, bytes.len() as u64).resume_transaction(summary.unfinished);
     if next.feed(bytes, |_| ()).is_ok() {
         assert!(next.finish().unwrap().transactions <= summary.transactions + 1);
     }

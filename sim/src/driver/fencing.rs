@@ -66,7 +66,7 @@ impl World {
         let works = killed > now && self.setup.fence_device.is_some_and(|device| device.works);
         if works {
             let core = self.nodes[target].agent.as_ref().map(|agent| agent.core());
-            if core.is_some_and(|core| core.leads_for_sure() && core.record().term > term) {
+            if core.is_some_and(|core| core.is_confirmed_leader() && core.record().term > term) {
                 let sentence =
                     format!("{} powers off the newer leader {}", self.nodes[at].id, self.nodes[target].id);
                 self.history.broken("D5", sentence);

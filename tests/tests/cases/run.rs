@@ -4,7 +4,7 @@ use crate::{Case, On, Step};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::NodeStatus;
-use xenon_testkit::{Base, Fault, LocalCluster, Options, Sql, Struck, Whom};
+use xenon_testkit::{Base, Fault, InjectedFault, LocalCluster, Options, Sql, Whom};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
 
 /// A statement of the administrator's ends within this.
@@ -58,7 +58,7 @@ struct Scene {
     leader: usize,
     former: Option<usize>,
     fault: Option<Instant>,
-    struck: Vec<Struck>,
+    struck: Vec<InjectedFault>,
     held: Vec<tokio::task::JoinHandle<Result<()>>>,
 }
 

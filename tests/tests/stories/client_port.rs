@@ -17,7 +17,7 @@ const ANSWER: Duration = Duration::from_secs(20);
 
 async fn begin() -> Result<(Story, usize)> {
     let mut options = options(3)?;
-    options.leads_clients = true;
+    options.has_client_ports = true;
     Story::begin_with(options, COMES_UP).await
 }
 
@@ -199,7 +199,7 @@ fn mariadb() -> Result<Option<Base>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_clients_of_mariadb_stay_connected_in_switchovers() -> Result<()> {
     let Some(base) = mariadb()? else { return Ok(()) };
-    let options = Options { base, leads_clients: true, ..options(3)? };
+    let options = Options { base, has_client_ports: true, ..options(3)? };
     switch_over_and_over(Story::begin_with(options, COMES_UP).await?, 20).await
 }
 
@@ -208,7 +208,7 @@ async fn nightly_clients_of_mariadb_stay_connected_in_switchovers() -> Result<()
 fn nightly_a_server_learns_where_its_client_is() -> Result<()> {
     let Some(base) = mariadb()? else { return Ok(()) };
     let change = |options: &mut Options| {
-        (options.base, options.leads_clients) = (base, true);
+        (options.base, options.has_client_ports) = (base, true);
         options.server_lines.push("proxy-protocol-networks=10.77.0.0/24".to_owned());
         options.agent_keys.push(("client".to_owned(), "proxy-protocol".to_owned(), true.into()));
     };

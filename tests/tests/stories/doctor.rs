@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use xenon_api::{Finding, Level};
 use xenon_options::{Condition, SETTINGS, deviations, option_file};
-use xenon_testkit::{Base, Family, LocalCluster, Wall};
+use xenon_testkit::{Base, Family, FirewallRule, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, on_hosts, options_of};
 
 async fn accepts_the_recommended_file(family: Family) -> Result<()> {
@@ -62,8 +62,8 @@ fn nightly_who_cannot_reach_whom() -> Result<()> {
         let agent: u16 = other_id.as_str().rsplit(':').next().context("a port")?.parse()?;
         let network = story.cluster.network().context("hosts of their own")?;
         network.wall(&[
-            Wall { from: one, to: other, port: agent },
-            Wall { from: other, to: one, port: nodes[one].mysql_port },
+            FirewallRule { from: one, to: other, port: agent },
+            FirewallRule { from: other, to: one, port: nodes[one].mysql_port },
         ])?;
         let (code, found) = ways(&story, leader).await?;
         ensure!(code == Some(1), "{code:?}: {found:#?}");

@@ -13,7 +13,7 @@ use xenon_tests::{COMES_UP, HEALS, Story, options, strike, xenoncli};
 
 async fn begin() -> Result<(Story, usize)> {
     let mut options = options(3)?;
-    options.leads_clients = true;
+    options.has_client_ports = true;
     options.agent_keys.push(("client".to_owned(), "drain".to_owned(), 4000.into()));
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     story.cluster.admin(primary).await?.run("CREATE TABLE app.pairs (id BIGINT PRIMARY KEY)", HEALS).await?;

@@ -76,7 +76,7 @@ async fn run_drivers(family: Family) -> Result<()> {
 fn create_cluster(family: Family, certificate: &Path) -> Result<LocalCluster> {
     let key = certificate.with_file_name("key.pem");
     let mut options = options_of(family, 3)?;
-    options.leads_clients = true;
+    options.has_client_ports = true;
     options.agent_keys.push(("client".to_owned(), "drain".to_owned(), 4000.into()));
     // Sixteen runtimes that start at once must not cause an election.
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3000.into()));

@@ -50,7 +50,7 @@ fn prepare_xa(id: u64) -> [String; 4] {
 
 async fn begin(family: Family) -> Result<(Story, usize)> {
     let mut options = options_of(family, 3)?;
-    options.leads_clients = true;
+    options.has_client_ports = true;
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     let mut admin = story.cluster.admin(primary).await?;
     admin.run("CREATE TABLE app.fenced (id BIGINT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;

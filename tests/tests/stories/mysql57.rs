@@ -58,7 +58,7 @@ async fn connect_with_tls(cluster: &LocalCluster, address: &str) -> Result<Conn>
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     let Some(mut options) = options_of_release(RELEASE, 3)? else { return Ok(()) };
-    options.leads_clients = true;
+    options.has_client_ports = true;
     let cluster = LocalCluster::create(options)?;
     let (encrypted, plain) = (0, 1);
     let data = cluster.node(encrypted)?.data();

@@ -29,7 +29,7 @@ async fn fails_over(story: &Story, leader: usize, bound: Duration) -> Result<usi
 fn addresses_everywhere_and_a_silent_name_server() -> Result<()> {
     on_hosts_with(3, looks_up_names, async |story, leader| {
         let names = story.cluster.network().context("hosts")?.serve_names()?;
-        names.fall_silent(true);
+        names.drop_queries(true);
         let output = story.xenoncli(leader, &["doctor", "-o", "json"]).await?;
         let json: serde_json::Value = serde_json::from_slice(&output.stdout)?;
         let findings: Vec<Finding> = serde_json::from_value(json["findings"].clone())?;
@@ -51,7 +51,7 @@ fn replicas_that_log_in_for_long_are_waited_for() -> Result<()> {
     };
     on_hosts_with(3, change, async |story, leader| {
         let names = story.cluster.network().context("hosts")?.serve_names()?;
-        names.fall_silent(true);
+        names.drop_queries(true);
         let begun = Instant::now();
         let now = fails_over(&story, leader, Duration::from_secs(25)).await?;
         story.event(now, "put skip_name_resolve=ON into [mysqld]", begun, Duration::from_secs(5)).await?;
@@ -84,9 +84,9 @@ fn replicas_find_a_source_whose_name_has_no_address() -> Result<()> {
         };
         let used = source((leader + 1) % 3).await?;
         ensure!(used == Names::of(leader), "names are there, and not used: {used}");
-        names.fall_silent(true);
+        names.drop_queries(true);
         let now = fails_over(&story, leader, Duration::from_secs(20)).await?;
-        names.fall_silent(false);
+        names.drop_queries(false);
         story.some_more().await?;
         let used = source(3 - leader - now).await?;
         ensure!(used == format!("10.77.0.{}", now + 1), "it follows {used}");
@@ -120,13 +120,13 @@ fn an_agent_starts_before_its_own_name_has_an_address() -> Result<()> {
         };
         // Fresh, and as the only member of its cluster.
         for words in [["cluster", "add", &name].as_slice(), &["cluster", "status"]] {
-            names.fall_silent(true);
+            names.drop_queries(true);
             cluster.start_agent(0)?;
             let runs = async || cluster.mysqld(0).ok();
             let server = cluster.wait_until(COMES_UP, "the agent starts its server", runs).await?.value;
             let log = std::fs::read_to_string(node.agent_log())?;
             ensure!(log.contains(&format!("{} cannot be resolved", Names::of(0))), "{log}");
-            names.fall_silent(false);
+            names.drop_queries(false);
             let answer = async || xenoncli(words);
             let said = cluster.wait_until(COMES_UP, "the agent answers by its name", answer).await?.value;
             println!("{said}");

@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::JobState;
-use xenon_testkit::{Damage, Fault, Reach, Signal, Struck, Volume, Way};
+use xenon_testkit::{Damage, Fault, InjectedFault, Reach, Signal, Volume, Way};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, on_hosts, options, strike};
 
 const SEEN: Duration = Duration::from_secs(30);
@@ -125,7 +125,7 @@ fn copies(job: &xenon_api::JobStatus) -> bool {
 }
 
 /// Begins a rebuild, and strikes while it copies: again, should the copy have been quicker than the fault.
-async fn struck_while_it_copies(story: &mut Story, node: usize, fault: Fault) -> Result<Struck> {
+async fn struck_while_it_copies(story: &mut Story, node: usize, fault: Fault) -> Result<InjectedFault> {
     for _ in 0..5 {
         story.begin_rebuild(node, Some(10)).await?;
         story.job(node, "it copies, or is over", SEEN, |job| copies(job) || !job.is_active()).await?;

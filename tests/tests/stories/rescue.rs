@@ -37,7 +37,7 @@ async fn leads(cluster: &LocalCluster, node: usize) -> Result<()> {
 /// Two nodes; the replica is gone, the primary goes on alone with what `write` does, and dies for good.
 async fn alone_and_dead(
     write: impl AsyncFnOnce(&mut Sql) -> Result<()>,
-) -> Result<(LocalCluster, usize, xenon_testkit::Struck)> {
+) -> Result<(LocalCluster, usize, xenon_testkit::InjectedFault)> {
     let cluster = LocalCluster::create(options(2)?)?;
     let leader = cluster.serve(COMES_UP).await?;
     let mut sql = cluster.admin(leader).await?;

@@ -97,7 +97,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
         certificates: at
             .certificates
             .iter()
-            .map(|(key, path)| (*key, xenon_channel::certificate_ends(path)))
+            .map(|(key, path)| (*key, xenon_channel::certificate_expiry(path)))
             .collect(),
         semi_sync_files: at.plugin_dir.as_deref().is_some_and(has_semi_sync),
         clone_file: at.plugin_dir.as_deref().is_some_and(|folder| folder.join("mysql_clone.so").is_file()),

@@ -5,7 +5,7 @@ use crate::output::{self, Output};
 use crate::session::{REQUEST_TIMEOUT, Session};
 use tokio::time::Instant;
 use xenon_api::Request;
-use xenon_rolling::{OPENS_WITHIN, last_event, serves, wait_for_primary};
+use xenon_rolling::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
 
 pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Outcome {
     let local = session.local();
@@ -29,7 +29,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
         if no_wait {
             return output::done(output, local, &format!("{local} leads already"));
         }
-        wait_for_primary(session, local, None, OPENS_WITHIN).await?;
+        wait_for_primary(session, local, None, WRITABLE_TIMEOUT).await?;
         return output::done(output, local, &format!("{local} leads, and its server is open for writes"));
     }
     let Some(leader) = own.leader.as_ref().map(ToString::to_string) else {
@@ -47,7 +47,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
     }
     // The first leader's events are irrelevant if another leader performs the handover.
     let told = (by == leader).then_some((leader.as_str(), seen));
-    wait_for_primary(session, local, told, OPENS_WITHIN).await?;
+    wait_for_primary(session, local, told, WRITABLE_TIMEOUT).await?;
     let took = begun.elapsed().as_millis();
     output::done(output, local, &format!("{local} leads, and its server is open for writes, after {took} ms"))
 }
@@ -59,7 +59,7 @@ pub(crate) async fn with_errant(session: &Session, no_wait: bool, output: Output
     if no_wait {
         return output::done(output, &by, &message);
     }
-    wait_for_primary(session, local, None, OPENS_WITHIN).await?;
+    wait_for_primary(session, local, None, WRITABLE_TIMEOUT).await?;
     let what = format!(
         "{local} leads, and its server is open for writes; its errant transactions are the cluster's now"
     );

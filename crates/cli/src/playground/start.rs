@@ -69,7 +69,7 @@ pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Opti
     let mut options = Options::new(usize::from(arguments.nodes), base, Bins::find()?);
     options.dir = Some(folder.to_owned());
     options.keep = arguments.keep;
-    options.leads_clients = true;
+    options.has_client_ports = true;
     options.cluster_name = Some("playground".to_owned());
     // The dashboard of each node; like everything else it listens on loopback addresses only.
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));

@@ -328,12 +328,12 @@ fn t1_l1_a_target_that_is_slow_to_open_is_heard_and_has_a_lease_all_the_same() {
 fn t1_the_target_waits_for_its_marker_beside_an_older_agent() {
     let mut node = leader_that_hears("n2");
     hand_over(&mut node, Some("n2"));
-    assert!(node.core.target_is_served());
+    assert!(node.core.target_may_open_early());
     let (round, config) = (node.round().max(2), node.core.record().config.clone().unwrap().id);
     let receives_from = view("n2", "").server.map(|server| server.server_uuid);
     let report = Report { acknowledging: true, receives_from, ..Report::default() };
     node.hear("n3", Message::HeartbeatReply { term: 2, round, config, report });
-    assert!(!node.core.target_is_served());
+    assert!(!node.core.target_may_open_early());
 }
 
 #[test]

@@ -109,7 +109,7 @@ pub(super) fn read_relay_log(
     let file = File::open(path).map_err(io)?;
     let file_bytes = file.metadata().map_err(io)?.len();
     let mut listing = Listing::new(LogKind::Relay, unfinished);
-    let (mut at, mut whole_until, mut complete, mut transactions) =
+    let (mut at, mut complete_until, mut complete, mut transactions) =
         (FIRST_EVENT, FIRST_EVENT, GtidSet::new(), 0);
     loop {
         let ends = event_ends(&file, path, at, file_bytes)?;
@@ -123,7 +123,7 @@ pub(super) fn read_relay_log(
             let step = event.and_then(|event| listing.step(&ListedEvent { end, ..event }));
             if let Some(transaction) = step.map_err(|source| unreadable(path, source))? {
                 transaction.gtid.into_iter().for_each(|gtid| xenon_binlog::add_received(&mut complete, gtid));
-                (whole_until, transactions) = (end, transactions + 1);
+                (complete_until, transactions) = (end, transactions + 1);
                 each(&transaction);
             }
             at = end;
@@ -142,7 +142,7 @@ pub(super) fn read_relay_log(
         in_use: false,
         server_version: None,
         end,
-        whole_until,
+        complete_until,
     })
 }
 

@@ -73,7 +73,7 @@ fn read_behind(
     }
     budget.bytes_left -= file_bytes;
     let unreadable = |source| DiskError::Unreadable { path: path.to_owned(), source };
-    let mut scan = Scan::new(log, file_bytes).goes_on_from(unfinished);
+    let mut scan = Scan::new(log, file_bytes).resume_transaction(unfinished);
     let mut piece = vec![0; PIECE_BYTES];
     while let Some(bytes) = next(&mut file, &mut piece, path, budget)? {
         scan.feed(bytes, &mut each).map_err(unreadable)?;

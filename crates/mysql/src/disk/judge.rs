@@ -127,7 +127,7 @@ fn see(judged: &mut Judged, transaction: &Transaction, gtids: &GtidSet, own: Opt
         true => judged.harmless.union_with(gtids),
         false => judged.others.union_with(gtids),
     }
-    if is_own && (is_alone || transaction.is_of_accounts) {
+    if is_own && (is_alone || transaction.is_account_statement) {
         judged.set_up.union_with(gtids);
     }
 }

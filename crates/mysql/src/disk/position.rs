@@ -30,7 +30,7 @@ pub struct FileSeen {
     /// The file.
     pub path: PathBuf,
     /// End of its last complete transaction or file event, bytes.
-    pub whole_until: u64,
+    pub complete_until: u64,
     /// Its torn end, if it has one.
     pub tear: Option<Tear>,
     /// The server died with it open (of a binary log).
@@ -152,7 +152,7 @@ impl FileSeen {
             xenon_binlog::End::Torn(tear) => Some(tear),
             xenon_binlog::End::Closed | xenon_binlog::End::Whole => None,
         };
-        Self { path, whole_until: summary.whole_until, tear, in_use: summary.in_use }
+        Self { path, complete_until: summary.complete_until, tear, in_use: summary.in_use }
     }
 }
 

@@ -143,7 +143,7 @@ impl Rewind {
         let (number, start) = match (&tail.without_rows, is_mariadb(&old_server_uuid)) {
             (_, false) => (0, tail.start),
             (Some((number, transaction)), true) => (*number, transaction.start),
-            (None, true) => (files.len() - 1, tail.whole_until),
+            (None, true) => (files.len() - 1, tail.complete_until),
         };
         let file = files.get(number).unwrap_or(&tail.file);
         let meta = std::fs::metadata(file).map_err(io_error("read", file))?;

@@ -23,7 +23,7 @@ pub struct BinlogTail {
     /// The files behind that one, in order.
     pub later_files: Vec<PathBuf>,
     /// End of the last complete transaction of the last file, bytes; what is behind it is torn.
-    pub whole_until: u64,
+    pub complete_until: u64,
     /// The same of each of its files, in order. MariaDB leaves a torn end where it is, and goes on in the next file.
     pub ends: Vec<u64>,
     /// Their GTIDs.
@@ -114,7 +114,7 @@ pub(super) fn tail_of(
         return Err(DiskError::NotInTheFiles { why: why.to_owned() });
     };
 
-    let (mut outside, mut begins_in, mut whole_until, mut in_use) = (Outside::of(set), None, 0, false);
+    let (mut outside, mut begins_in, mut complete_until, mut in_use) = (Outside::of(set), None, 0, false);
     let mut seen = Seen::default();
     let before = files.get(from).map(|path| previous(LogKind::Binlog, path, budget)).transpose()?.flatten();
     let mut remaining = before.map_or_else(|| purged.clone(), |before| before.union(&purged));
@@ -132,8 +132,8 @@ pub(super) fn tail_of(
             }
         })?;
         executed.union_with(&summary.all());
-        (whole_until, in_use) = (summary.whole_until, summary.in_use);
-        ends.push(whole_until);
+        (complete_until, in_use) = (summary.complete_until, summary.in_use);
+        ends.push(complete_until);
         let version = summary.server_version.filter(|version| version.starts_with("5."));
         unverified = version.or(unverified);
         if begins_in.is_none() && outside.start().is_some() {
@@ -147,7 +147,7 @@ pub(super) fn tail_of(
         file,
         start,
         later_files,
-        whole_until,
+        complete_until,
         ends: ends.split_off(number - from),
         gtids: outside.gtids().clone(),
         // Empty ones leave nothing to undo.
@@ -183,7 +183,7 @@ impl Seen {
         if transaction.kind == TransactionKind::Empty {
             self.empty.extend(transaction.gtid);
         }
-        if !transaction.in_two_phases {
+        if !transaction.is_two_phase {
             self.not_undone.get_or_insert(*transaction);
         }
         if transaction.changes_nothing {

@@ -35,7 +35,7 @@ impl XaState {
                     // The server wrote again, so that earlier crash was recovered. Recovery does not move the position.
                     tail.clear();
                 }
-                if transaction.kind == TransactionKind::Dml && transaction.in_two_phases {
+                if transaction.kind == TransactionKind::Dml && transaction.is_two_phase {
                     tail.push(LoggedPrepare {
                         file: file.clone(),
                         start: transaction.start,

@@ -222,7 +222,7 @@ fn found(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xenon_plan::{HeldUp, holds_all_writes};
+    use xenon_plan::{BlockerWatch, holds_all_writes};
 
     fn session(id: u64, user: &str, command: &str, state: &str, statement: &str) -> Session {
         Session {
@@ -243,7 +243,7 @@ mod tests {
     fn ended(waiting: Session, rows: &[(u64, u64)], held: &[Held]) -> Vec<u64> {
         let sessions = [waiting, session(7, "backup", "Sleep", "", ""), session(8, "agent", "Sleep", "", "")];
         let waits = found(&sessions, &rows.iter().copied().collect(), held, &|id| id == 8);
-        let mut held_up = HeldUp::default();
+        let mut held_up = BlockerWatch::default();
         held_up.on_observation(&waits);
         held_up.on_observation(&waits).into_iter().map(|found| found.session).collect()
     }

@@ -399,7 +399,7 @@ impl ServiceAddress {
 /// quarter of the time from there to an election. `None` while this node does not lead, or does not know yet that
 /// it still does (T3).
 fn until(cx: &Context) -> Option<Instant> {
-    if !cx.core.leads_for_sure() {
+    if !cx.core.is_confirmed_leader() {
         return None;
     }
     if cx.core.outlives_its_lease() {

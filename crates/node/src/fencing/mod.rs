@@ -277,5 +277,5 @@ fn authority(cx: &Context) -> Option<Instant> {
         true => cx.now + cx.clock.election(),
         false => cx.clock.lease_until()?,
     };
-    (cx.core.leads_for_sure() && until > cx.now).then_some(until)
+    (cx.core.is_confirmed_leader() && until > cx.now).then_some(until)
 }

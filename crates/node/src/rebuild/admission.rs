@@ -9,7 +9,7 @@ use xenon_api::{BlockCause, BlockedRepair, DonorFacts, Refusal, Reply, Request, 
 use xenon_election::NodeId;
 use xenon_plan::rebuild::{
     Candidate, CopyMethod, Denial, Donor, Permit, Recipient, Side, ToolSeen, choose, choose_way, permit,
-    room_needed,
+    space_needed,
 };
 
 /// How long the leader may take to grant the rebuild lock.
@@ -80,7 +80,7 @@ pub async fn preflight(
 
 /// Checks that the copy fits, and returns the bytes that it needs.
 fn check_space(space: &DiskSpace, donor: &str, facts: &DonorFacts) -> Result<u64, BlockedRepair> {
-    let needed = room_needed(facts.data_bytes);
+    let needed = space_needed(facts.data_bytes);
     if space.free_bytes < needed {
         let detail = format!(
             "{} are needed beside {} (the data of {} and a little more), and {} are free: the old data is kept until \

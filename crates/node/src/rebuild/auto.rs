@@ -52,8 +52,9 @@ impl Rebuild {
         let auto = &self.auto;
         let (need, since, _) = auto.need.as_ref().filter(|_| auto.obstacle.current().is_none())?;
         let policy = cx.core.record().config.as_ref()?.rejoin;
-        let left =
-            Duration::from_secs(need.patience_s()).saturating_sub(cx.now.duration_since(*since)).as_secs();
+        let left = Duration::from_secs(need.grace_period_s())
+            .saturating_sub(cx.now.duration_since(*since))
+            .as_secs();
         (policy == Rejoin::Auto).then(|| format!("rebuild begins in {left} s: {need}"))
     }
 
@@ -91,7 +92,7 @@ impl Rebuild {
             auto.need.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
         auto.need = Some((need.clone(), since, now));
         let only_copy = self.gaps.unlogged.only_copy(cx);
-        if only_copy.is_none() && now - since < Duration::from_secs(need.patience_s()) {
+        if only_copy.is_none() && now - since < Duration::from_secs(need.grace_period_s()) {
             return;
         }
         // A backup may be too old to replicate from there: that was the operator's attempt, and a copy of another node

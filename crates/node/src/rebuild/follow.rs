@@ -51,7 +51,7 @@ impl Rebuild {
         let since =
             job.stuck.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
         job.stuck = Some((stuck.clone(), since, now));
-        if now - since < Duration::from_secs(stuck.patience_s()) {
+        if now - since < Duration::from_secs(stuck.grace_period_s()) {
             return;
         }
         job.stuck = None;

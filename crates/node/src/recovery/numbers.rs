@@ -13,7 +13,7 @@ use crate::{Context, Out};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};
 use xenon_gtid::{Uuid, mariadb};
-use xenon_plan::{LogPaths, forgot_numbers};
+use xenon_plan::{LogPaths, may_reuse_gtids};
 
 /// The state of that check, for a dead server that is to be started.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -52,7 +52,7 @@ impl Recovery {
             let is_mariadb = places.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
             if is_mariadb
                 || !cx.core.has_the_only_data()
-                || !forgot_numbers(history.as_ref(), boot.as_deref())
+                || !may_reuse_gtids(history.as_ref(), boot.as_deref())
             {
                 self.crash.numbers = Numbers::Settled;
                 return true;

@@ -6,7 +6,7 @@ use crate::action::{Action, Question};
 use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
-use xenon_plan::{Connections, Room, SqlError, finds_none_free};
+use xenon_plan::{Connections, Room, SqlError, is_too_many_connections};
 
 /// The check interval while replicas cannot connect. Each replica retries once a second.
 const KEPT_OUT_INTERVAL: Duration = Duration::from_secs(1);
@@ -66,5 +66,5 @@ impl Server {
 
 /// Counts the members that cannot replicate from this server because it has no free connection.
 fn kept_out(cx: &ServerContext) -> usize {
-    cx.core.receiver_errors().into_iter().filter(|errno| finds_none_free(*errno)).count()
+    cx.core.receiver_errors().into_iter().filter(|errno| is_too_many_connections(*errno)).count()
 }

@@ -12,7 +12,7 @@ use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
 use xenon_gtid::{GtidSet, NUMBER_MAX, Uuid, mariadb};
 use xenon_plan::observation::ServerState;
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
-use xenon_plan::{BinlogPlace, Judged, Search, brief};
+use xenon_plan::{BinlogPosition, Judged, Search, brief};
 
 /// The delay before searching again for transactions that may have been only in the relay log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -75,7 +75,7 @@ struct Own {
     closed: bool,
     /// The binlog end positions at the last two observations, oldest first. The GTID set is read before the position,
     /// so a transaction that is missing from the set may precede that position.
-    ends: Option<(BinlogPlace, BinlogPlace)>,
+    ends: Option<(BinlogPosition, BinlogPosition)>,
 }
 
 /// How much of the binary log is read.
@@ -123,7 +123,7 @@ impl Harmless {
     }
 
     /// Returns the server's own new transactions in `executed`, and the binlog position to scan from.
-    fn grown(&self, executed: &GtidSet) -> Option<(GtidSet, BinlogPlace)> {
+    fn grown(&self, executed: &GtidSet) -> Option<(GtidSet, BinlogPosition)> {
         let own = self.own.as_ref().filter(|own| own.closed)?;
         let new = self.unknown(&executed.only_uuid(&own.uuid).subtract(&own.gtids));
         let (from, _) = own.ends.clone()?;
@@ -131,7 +131,7 @@ impl Harmless {
     }
 
     fn note(&mut self, state: &ServerState) {
-        let end = BinlogPlace { file: state.binlog_file.clone(), position: state.binlog_position };
+        let end = BinlogPosition { file: state.binlog_file.clone(), position: state.binlog_position };
         let before = self.own.take().filter(|own| own.uuid == state.server_uuid).and_then(|own| own.ends);
         // A short observation does not show where the log ends.
         let ends = match before {

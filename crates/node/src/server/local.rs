@@ -10,7 +10,7 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::account::AccountWatch;
 use xenon_plan::health::{Health, Probe};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{DesiredRole, HistoryWatch, Planned, RestartPolicy, Twin, Variables};
+use xenon_plan::{DesiredRole, DuplicateUuid, HistoryWatch, Planned, RestartPolicy, Variables};
 
 /// A node that crashed or hung as the primary within this window is not preferred, so that leadership does not flap.
 const RECENT_FAILURE_WINDOW: Duration = Duration::from_secs(600);
@@ -116,7 +116,7 @@ pub(crate) struct Local {
     pub(super) doing: Vec<String>,
     pub(super) warnings: Vec<Warning>,
     /// Another member's server has the `server_uuid` of this one.
-    pub(super) twin: Twin,
+    pub(super) twin: DuplicateUuid,
     /// When the server last answered as the primary.
     pub(super) served: Option<Instant>,
     /// The position that the last freeze has read.
@@ -257,7 +257,7 @@ impl Local {
             restart: None,
             doing: Vec::new(),
             warnings: Vec::new(),
-            twin: Twin::default(),
+            twin: DuplicateUuid::default(),
             served: None,
             frozen: None,
         }

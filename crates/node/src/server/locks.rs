@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Warning};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::{DesiredRole, HeldUp, LockWait, SqlError, holds_all_writes};
+use xenon_plan::{BlockerWatch, DesiredRole, LockWait, SqlError, holds_all_writes};
 
 /// The interval between lock checks while a promotion makes no progress. Most promotions finish sooner.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(crate) struct LockWatch {
-    held_up: HeldUp,
+    held_up: BlockerWatch,
     /// A promotion, of this node or of its leader, waits for this server.
     delays_promotion: bool,
     asking: bool,
@@ -38,7 +38,7 @@ impl LockWatch {
         self.delays_promotion =
             local.is_promoting() && !depends_on_copy(cx, local) || must_apply_before_acknowledging(cx, local);
         if !self.delays_promotion {
-            self.held_up = HeldUp::default();
+            self.held_up = BlockerWatch::default();
         } else if self.wake_at(local).is_some_and(|at| at <= now) {
             self.ask(now, out);
         }

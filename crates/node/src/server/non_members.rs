@@ -30,7 +30,7 @@ impl NonMemberWatch {
 
     /// Reports that a non-voter's acknowledgement can replace a voter's, on servers that wait for only one.
     pub(super) fn danger(&self) -> Option<xenon_plan::Danger> {
-        self.watch.danger_of_one().filter(|_| self.waits_for_one)
+        self.watch.single_ack_danger().filter(|_| self.waits_for_one)
     }
 
     /// Queries the acknowledging replicas when a check is due.

@@ -10,8 +10,8 @@ use xenon_election::{Event, LocalView, Series, ServerView, Wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::{
-    DesiredRole, SqlError, Step, cannot_apply, is_ahead_of_source, is_promoted, numbers_given_out_twice,
-    plan, unfit,
+    DesiredRole, SqlError, Step, cannot_apply, is_ahead_of_source, is_promoted, plan, reused_gtids_reason,
+    unfit,
 };
 
 /// The polling interval while the receiver is connecting.
@@ -55,7 +55,7 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         lost_rows: state
             .replication
             .as_ref()
-            .and_then(|replication| numbers_given_out_twice(&replication.receiver_error))
+            .and_then(|replication| reused_gtids_reason(&replication.receiver_error))
             .map(str::to_owned),
         receives_from: state
             .replication

@@ -286,7 +286,7 @@ impl Server {
                 out.phase("closed");
                 if let Ok(executed) = &result {
                     self.local.handing_over = Some(cx.now);
-                    if cx.core.target_is_served() {
+                    if cx.core.target_may_open_early() {
                         self.local.clients_first = Some(cx.now + CLIENTS_FIRST_WINDOW);
                     }
                     if let Some(server) = self.local.server_mut() {

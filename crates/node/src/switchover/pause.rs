@@ -91,7 +91,7 @@ impl Switchover {
     pub(crate) fn answer_pause(&mut self, cx: &Context, out: &mut Out) {
         let Some(pausing) = &self.pausing else { return };
         let holds = cx.core.pause_has_settled();
-        if !holds && cx.now < pausing.until && cx.core.leads_for_sure() {
+        if !holds && cx.now < pausing.until && cx.core.is_confirmed_leader() {
             return;
         }
         let Some(Pausing { answer, reply, .. }) = self.pausing.take() else { return };
@@ -117,7 +117,7 @@ impl Switchover {
             return None;
         }
         let is_due = until_unix_ms <= cx.unix_ms && self.pause_end.next_try.is_none_or(|at| at <= cx.now);
-        if is_due && cx.core.leads_for_sure() {
+        if is_due && cx.core.is_confirmed_leader() {
             self.pause_end.next_try = Some(cx.now + END_INTERVAL);
             return Some((Ask::Resume, Asker::PauseEnd));
         }

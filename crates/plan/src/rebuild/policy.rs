@@ -99,7 +99,7 @@ impl Need {
 
     /// Returns the grace period in seconds. A disk may be mounted late, and a rewind may remove errant transactions
     /// (W1).
-    pub fn patience_s(&self) -> u64 {
+    pub fn grace_period_s(&self) -> u64 {
         match self {
             Need::Invalid { .. } => 10,
             Need::DataLost { .. } => 15,
@@ -205,6 +205,6 @@ pub fn pause_before_try_s(number: u32, automatic: bool) -> Option<u64> {
 }
 
 /// Returns the free space, in bytes, that a copy of this size needs.
-pub fn room_needed(data_bytes: u64) -> u64 {
+pub fn space_needed(data_bytes: u64) -> u64 {
     data_bytes.saturating_add((data_bytes / MARGIN_DIVISOR).max(MARGIN_MIN_BYTES))
 }

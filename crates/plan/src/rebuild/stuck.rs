@@ -25,9 +25,9 @@ pub enum Stuck {
 
 impl Stuck {
     /// Returns how many seconds the condition must last before the rebuild is aborted.
-    pub fn patience_s(&self) -> u64 {
+    pub fn grace_period_s(&self) -> u64 {
         match self {
-            Stuck::Needs(need) => need.patience_s(),
+            Stuck::Needs(need) => need.grace_period_s(),
             Stuck::CrashLoop(_) => 0,
             Stuck::Applier(_) | Stuck::Receiver(_) => REPLICATION_TIMEOUT_S,
             Stuck::Out => DISABLED_TIMEOUT_S,

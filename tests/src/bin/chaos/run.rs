@@ -7,8 +7,8 @@ use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeStatus, Request};
 use xenon_testkit::{
-    Check, Delay, Fault, History, Inserter, InserterOptions, LocalCluster, Sighting, Struck, WriterWatch,
-    check,
+    Check, Delay, Fault, History, InjectedFault, Inserter, InserterOptions, LocalCluster, Sighting,
+    WriterWatch, check,
 };
 use xenon_tests::workload::Workload;
 
@@ -180,7 +180,7 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    async fn heal(&mut self, struck: Struck) -> Result<()> {
+    async fn heal(&mut self, struck: InjectedFault) -> Result<()> {
         let fault = struck.fault;
         if fault.delays_answers() {
             self.delays.push(Delay { node: fault.node(), from: struck.there, until: Instant::now() });

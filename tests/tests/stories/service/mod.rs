@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use xenon_address::{Mac, Routes, Wire};
-use xenon_testkit::{Network, Options, Process, Sql, Struck};
+use xenon_testkit::{InjectedFault, Network, Options, Process, Sql};
 use xenon_tests::{HEALS, Story, on_hosts_with};
 
 pub(crate) const V4: &str = "10.77.0.100";
@@ -248,7 +248,7 @@ impl Watched {
         &self,
         story: &Story,
         what: &str,
-        struck: &Struck,
+        struck: &InjectedFault,
         from: usize,
     ) -> Result<usize> {
         let now = story

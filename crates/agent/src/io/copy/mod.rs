@@ -376,7 +376,7 @@ pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<B
     );
     Ok(BackupFacts {
         data_bytes: manifest.bytes,
-        wanted_bytes: xenon_plan::rebuild::room_needed(manifest.bytes),
+        wanted_bytes: xenon_plan::rebuild::space_needed(manifest.bytes),
         free_bytes: room.free_bytes,
         own_data: own_data(&order.mysql_client, &room.data).await,
         executed: manifest.gtid_executed,
