@@ -9,20 +9,19 @@ use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance};
 use xenon_election::{Rejoin, State};
 use xenon_plan::rebuild::{Ended, Need, Phase};
 
-/// Between two checks whether a rebuild is needed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after the cluster has refused a rebuild.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What is known of the need of a rebuild.
+/// Tracks whether this node needs a rebuild.
 #[derive(Default)]
 pub(crate) struct Auto {
-    /// The need, since when, and when it was seen last.
+    /// The reason, with the times when it was first and last seen.
     need: Option<(Need, Instant, Instant)>,
     next_check: Option<Instant>,
-    /// Why nothing is done about it.
+    /// The reason why the rebuild does not start.
     pub(super) obstacle: Obstacle,
-    /// The last rebuild was given up: an operator has to begin the next one, until the need is gone.
+    /// The last rebuild failed permanently. While the need persists, only an operator can start another.
     given_up: bool,
 }
 
@@ -47,7 +46,7 @@ impl Auto {
 }
 
 impl Rebuild {
-    /// A rebuild that begins by itself when its need has lasted long enough.
+    /// Returns the countdown to an automatic rebuild, for the status.
     pub(super) fn announced_rebuild(&self, cx: &Context) -> Option<String> {
         let auto = &self.auto;
         let (need, since, _) = auto.need.as_ref().filter(|_| auto.obstacle.current().is_none())?;
@@ -74,7 +73,7 @@ impl Rebuild {
         let takes_part = !cx.leads() && !matches!(cx.core.state(), State::Stopped | State::Candidate);
         let policy = config.rejoin;
         let Some(need) = self.need_of_rebuild(cx).filter(|_| takes_part) else {
-            // A receiver that is tried again shows no error for a moment.
+            // A restarted receiver briefly shows no error.
             let flickers = self.auto.need.as_ref().is_some_and(|(need, _, seen)| {
                 matches!(need, Need::CannotFollow { .. }) && now - *seen < FLICKER_GRACE
             });
@@ -85,7 +84,7 @@ impl Rebuild {
             return self.outlive_last(cx, out);
         };
         let auto = &mut self.auto;
-        // What it is exactly may change while it lasts.
+        // Compare only the kind, because the details may change.
         let same = |before: &Need| std::mem::discriminant(before) == std::mem::discriminant(&need);
         let since =
             auto.need.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
@@ -94,8 +93,7 @@ impl Rebuild {
         if only_copy.is_none() && now - since < Duration::from_secs(need.patience_s()) {
             return;
         }
-        // A backup may be too old to replicate from there: that was the operator's attempt, and a copy of another node
-        // has yet to be made.
+        // A restored backup may be too old to replicate from. That failure must not prevent a rebuild from a donor.
         let is_new = |job: &Job| job.journal.backup.is_some() && job.journal.phase == Phase::Follow;
         let last = self.job.as_ref().filter(|job| !job.journal.outlived);
         let last = last.filter(|job| job.journal.ended != Some(Ended::Failed) || !is_new(job));
@@ -114,7 +112,7 @@ impl Rebuild {
         }
     }
 
-    /// Why this node cannot come back as it is.
+    /// Returns why this node cannot rejoin with its current data.
     pub(super) fn need_of_rebuild(&self, cx: &Context) -> Option<Need> {
         let record = cx.core.record();
         let lost_rows = record
@@ -130,7 +128,7 @@ impl Rebuild {
         need.or_else(|| self.gaps.need()).or_else(|| self.gaps.unlogged.need())
     }
 
-    /// A rebuild that was cancelled or given up counts only for the need of that time, which is over.
+    /// Once replication is healthy, a cancelled or failed rebuild no longer blocks automatic ones.
     fn outlive_last(&mut self, cx: &Context, out: &mut Out) {
         if !follows_well(cx) {
             return;
@@ -143,8 +141,8 @@ impl Rebuild {
     }
 }
 
-/// Why a rebuild is not begun unasked. One that was given up is not begun again, however long ago that was: each round
-/// of tries loads a donor and holds everybody's binlogs.
+/// Returns why an operator must start the rebuild. A permanently failed rebuild is never restarted automatically,
+/// because its attempts load a donor and block binlog purging on all nodes.
 fn waits_for_a_person(policy: Rejoin, cancelled: bool, given_up: bool) -> Option<&'static str> {
     match policy {
         Rejoin::Ask => Some("run: xenoncli mysql rebuildme (the policy is `ask`)"),

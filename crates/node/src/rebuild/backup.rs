@@ -1,7 +1,6 @@
-//! Backups of this node: one at a time, and none beside a rebuild or restore. The agent does the work.
+//! Schedules backups of this node, one at a time and never during a rebuild or restore. The agent does the IO.
 //!
-//! A note in the agent's folder says where one is being made, so that an agent that was killed in the middle removes
-//! what is there of it when it is started again.
+//! The agent persists the destination, so that it can remove a partial backup after a crash.
 
 use super::{Progress, Rebuild, bytes};
 use crate::action::Action;
@@ -12,16 +11,16 @@ use xenon_api::{BackupOptions, EventKind, JobKind, JobState, JobStatus, Reply, R
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// What is to be backed up, and where.
+/// The parameters of a backup.
 #[derive(Debug, Clone)]
 pub struct BackupRequest {
     /// The backup's number.
     pub number: u64,
-    /// The folder that it is written to.
+    /// The destination directory.
     pub to: PathBuf,
     /// The limit in MiB a second; 0: none.
     pub throttle_mib_per_s: u32,
-    /// The data folder, as the server has said it.
+    /// The data directory that the server reported.
     pub data_dir: Option<PathBuf>,
     /// This node's cluster.
     pub cluster: Option<Uuid>,
@@ -34,14 +33,14 @@ pub struct BackupRequest {
 pub struct BackupEvent {
     /// The backup's number.
     pub number: u64,
-    /// What is reported.
+    /// The progress or result.
     pub what: BackupOutcome,
 }
 
 /// The progress or the end of a backup.
 #[derive(Debug, Clone)]
 pub enum BackupOutcome {
-    /// The backup can be made, with this size in bytes; or why not.
+    /// The estimated size in bytes, or the reason why the backup cannot start.
     Checked(Result<u64, String>),
     /// The phase, and how far it is.
     At {
@@ -67,7 +66,7 @@ pub enum BackupOutcome {
     Failed(String),
 }
 
-/// What the node knows of its backups.
+/// The running or most recent backup.
 #[derive(Default)]
 pub(crate) struct Backups {
     job: Option<Job>,
@@ -80,7 +79,7 @@ struct Job {
     progress: Progress,
     began: Instant,
     to: String,
-    /// The operator who waits for what the check says.
+    /// The caller who waits for the preflight check.
     reply: Option<Caller>,
 }
 
@@ -89,7 +88,7 @@ impl Backups {
         self.job.as_ref().is_some_and(|job| job.status.is_active())
     }
 
-    /// When the last one began, milliseconds since 1970, and how it stands.
+    /// Returns the last backup's start time in Unix milliseconds, and its state.
     pub(super) fn outcome(&self) -> Option<(u64, JobState)> {
         self.job.as_ref().map(|job| (job.status.started_unix_ms, job.status.state))
     }
@@ -157,7 +156,7 @@ fn line_of(phase: &str) -> Option<&'static str> {
 }
 
 impl Rebuild {
-    /// The answer comes when it is known that the backup can be made.
+    /// Starts a backup. The caller is answered after the preflight check.
     pub(crate) fn on_backup_call(
         &mut self,
         cx: &Context,
@@ -214,7 +213,7 @@ impl Rebuild {
         Reply::Ok(Response::Done { message })
     }
 
-    /// Cancels one kind of job: over HTTP each has a path of its own.
+    /// Cancels the running job only if it is of this kind, because each kind has its own HTTP path.
     pub(crate) fn cancel_job(&mut self, cx: &Context, out: &mut Out, kind: JobKind) -> Reply {
         let rebuild = self.job.as_ref().filter(|job| job.is_active());
         let rebuild = rebuild.map(|job| match job.journal.backup {
@@ -280,7 +279,7 @@ impl Rebuild {
         out.log(kind, text);
     }
 
-    /// Removes what an earlier agent has left of a backup. Called at the start.
+    /// Removes the files of an interrupted backup when the agent starts.
     pub(crate) fn clean_up_backup(&mut self, cx: &Context, out: &mut Out, to: PathBuf) {
         let line = format!("the agent ended during a backup to {}: its files are removed", to.display());
         out.log(EventKind::Job, line.clone());
@@ -289,7 +288,7 @@ impl Rebuild {
         out.act(Action::RemoveBackup { number, to });
     }
 
-    /// The refusal while another long job runs: one at a time.
+    /// Returns a refusal if another long-running job is active.
     pub(super) fn other_job(&self) -> Option<Reply> {
         if let Some(job) = self.job.as_ref().filter(|job| job.is_active()) {
             let (word, phase) = (job.journal.word(), job.journal.phase);
@@ -306,7 +305,7 @@ impl Rebuild {
     }
 }
 
-/// A backup proves that it is what this server has, not that this server has what the cluster has.
+/// Returns why this node's data may differ from the cluster's, which verifying the backup cannot detect.
 fn doubtful_data(cx: &Context) -> Option<String> {
     let record = cx.core.record();
     if !record.errant.is_empty() {

@@ -1,4 +1,4 @@
-//! Requests of operators and other agents about rebuilds.
+//! Starts and cancels rebuilds, and runs their admission checks.
 
 use super::work::{CheckRequest, Dropped, PhaseRequest, Work};
 use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
@@ -15,15 +15,15 @@ use xenon_plan::rebuild::{Ended, Journal, Phase, Recipient};
 
 /// A check that was refused is repeated at this interval.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a node must replicate well before its automatic rebuild is called off.
+/// An automatic rebuild is cancelled after replication has been healthy for this long.
 const HEALTHY_WINDOW: Duration = Duration::from_secs(1);
 /// How long a refused check is repeated before that costs an attempt.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
-/// An agent that has just started does not know yet what its server is like.
+/// The time that a newly started agent needs to learn its server's state.
 const STARTUP_WINDOW: Duration = Duration::from_secs(20);
 
 impl Rebuild {
-    /// The answer comes when the check has ended.
+    /// Starts a rebuild for an operator. The caller is answered after the admission check.
     pub(crate) fn on_rebuild_call(
         &mut self,
         cx: &Context,
@@ -193,7 +193,7 @@ impl Rebuild {
     /// Whether an automatic rebuild still has a reason: an operator may have repaired the data while the agent was
     /// down.
     fn still_needed(&mut self, cx: &Context, out: &mut Out) -> bool {
-        // One that lacks databases without GTIDs replicates as well as any.
+        // Healthy replication does not rule out missing data that was written without GTIDs.
         if !follows_well(cx) || self.gaps.need().is_some() || self.gaps.unlogged.need().is_some() {
             if let Some(job) = &mut self.job {
                 job.well_since = None;
@@ -203,7 +203,7 @@ impl Rebuild {
                 || cx.now.duration_since(cx.agent.began) > STARTUP_WINDOW;
         }
         if let Some(job) = &mut self.job {
-            // A receiver that was just started again has not yet heard that what it lacks is purged.
+            // A restarted receiver may not have hit the purged-binlog error yet.
             let now = cx.now;
             if now - *job.well_since.get_or_insert(now) < HEALTHY_WINDOW {
                 job.again = Some(now + CHECK_INTERVAL);
@@ -214,8 +214,8 @@ impl Rebuild {
         false
     }
 
-    /// The copy is there, and this node's own data is about to be given up for it: is there still a reason? What the
-    /// leader lacked it may have by now, and a disk may have been mounted.
+    /// Returns whether an automatic rebuild has lost its reason before the swap. The leader may have the errant
+    /// transactions by now, or a missing disk may have been mounted.
     pub(super) fn is_needless(&mut self, cx: &Context, out: &mut Out) -> bool {
         let need = self.need_of_rebuild(cx);
         let Some(job) = self.job.as_mut().filter(|job| job.journal.automatic) else { return false };
@@ -223,7 +223,7 @@ impl Rebuild {
             job.needless_since = None;
             return false;
         }
-        // A receiver that is tried again shows no error for a moment.
+        // A restarted receiver briefly shows no error.
         let now = cx.now;
         if now - *job.needless_since.get_or_insert(now) < FLICKER_GRACE {
             job.again = Some(now + CHECK_INTERVAL);
@@ -248,7 +248,7 @@ impl Rebuild {
 
     fn cancel_automatic(&mut self, cx: &Context, out: &mut Out, text: String) {
         if let Some(job) = &mut self.job {
-            // No operator has said so: should it be needed again, the policy begins another.
+            // No operator cancelled this rebuild, so the policy may start another.
             (job.journal.ended, job.journal.outlived) = (Some(Ended::Cancelled), true);
             job.line(text.clone());
             out.log(EventKind::Job, text);
@@ -257,7 +257,7 @@ impl Rebuild {
         self.end_copy(cx, out);
     }
 
-    /// Answers an operator who waits; a rebuild that was begun before, or by the agent itself, is tried again.
+    /// Reports a refusal to the waiting operator, or schedules a retry if there is none.
     pub(super) fn on_check_refused(&mut self, cx: &Context, out: &mut Out, refused: BlockedRepair) {
         let Some(job) = &mut self.job else { return };
         let begun = !job.journal.automatic || job.journal.tries > 0;
@@ -273,7 +273,7 @@ impl Rebuild {
             return;
         }
         if job.journal.automatic && job.journal.tries == 0 {
-            // Nothing was begun: it waits until the cluster allows it, and says why it does not.
+            // Nothing has started. Show the reason and wait until the cluster allows the rebuild.
             self.auto.refused(cx.now, out, refused);
             self.job = None;
             return;
@@ -372,7 +372,7 @@ impl Rebuild {
             && (has_error || self.need_of_rebuild(cx).is_some())
     }
 
-    /// What every phase needs to know.
+    /// Builds the parameters that all phases share.
     pub(super) fn copy_order(&self, cx: &Context) -> PhaseRequest {
         let journal = self.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
         PhaseRequest {
@@ -383,13 +383,13 @@ impl Rebuild {
         }
     }
 
-    /// W3. `None` of a restore over data by force, and of data that was never part of this cluster: there all of it is
-    /// an operator's to judge.
+    /// W3: describes the transactions to quarantine. Returns `None` for a forced restore and for data from outside this
+    /// cluster, where all old data is kept for the operator.
     fn dropped_by(&self, cx: &Context, journal: &Journal) -> Option<Dropped> {
         if journal.foreign || journal.backup.is_some() && journal.force {
             return None;
         }
-        // Of a server that does not answer nothing is known: then more is kept than need be.
+        // If the server does not answer, the set is empty and more is kept than necessary.
         let mut known = cx.server.observed().map(|server| server.executed.clone()).unwrap_or_default();
         // A copy from a lagging donor may not have caught up with the old data yet.
         if let Some((_, leader)) = cx.core.followed() {
@@ -397,7 +397,7 @@ impl Rebuild {
         }
         let record = cx.core.record();
         if let Some(config) = record.config.as_ref().filter(|_| record.term > 0) {
-            // Markers of terms that came to nothing are nobody's data.
+            // The markers of failed terms contain no data.
             known.insert_range(config.cluster, None, 1, record.term);
         }
         let why = match journal.backup {
@@ -410,7 +410,8 @@ impl Rebuild {
     }
 }
 
-/// What the leader's server gave out and has lost (I4): no other node may have it, and the quarantine keeps it.
+/// I4: returns the GTIDs that the leader's server assigned and then lost. No donor may have them, so they are
+/// quarantined.
 fn forgotten_by_leader(cx: &Context, received: &GtidSet) -> GtidSet {
     let has_lost_rows =
         cx.core.record().possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.rows);

@@ -1,4 +1,4 @@
-//! The copy is in its place: does the node replicate with it, or will it never?
+//! The follow phase of a rebuild: waits until the node replicates with the new data, or fails the attempt.
 
 use super::{FLICKER_GRACE, Rebuild};
 use crate::{Context, Out};
@@ -14,7 +14,7 @@ impl Rebuild {
                         form one: xenoncli cluster add)";
             return self.enter(cx, out, Phase::Clean, line.to_owned());
         }
-        // One that was removed, or switched off, follows nobody however long it is waited for.
+        // A removed or disabled node will never replicate, so do not wait.
         let restored = self.job.as_ref().is_some_and(|job| job.journal.backup.is_some());
         if restored && cx.core.state() == State::Stopped {
             let line = "mysqld serves the backup's data, read-only; this node takes no part in the cluster (add it: \
@@ -28,25 +28,25 @@ impl Rebuild {
         self.enter(cx, out, Phase::Clean, "S16-S18  this node follows again and has caught up".to_owned());
     }
 
-    /// An applier that stops on an error is started again every few seconds, and runs for a moment each time; but it
-    /// gets no further. One that has much to apply is not waited for until it is done: others wait for their turn.
+    /// Returns whether the applier makes progress. A failing applier also runs briefly after each restart, so its state
+    /// proves nothing. The backlog need not be finished, because other rebuilds may be queued.
     fn applies(&mut self, cx: &Context) -> bool {
         let (Some(server), Some(job)) = (cx.server.observed(), &mut self.job) else { return false };
         let before = job.applied.get_or_insert_with(|| server.executed.clone());
         server.unapplied().is_empty() || server.executed != *before
     }
 
-    /// Others wait for their turn, and members keep their binlogs for it, so it does not go on for ever.
+    /// Fails the attempt if replication stays broken, because it blocks other rebuilds and binlog purging.
     fn end_if_stuck(&mut self, cx: &Context, out: &mut Out) {
         let now = cx.now;
         let stuck = stuck(cx);
         let Some(job) = &mut self.job else { return };
         let Some(stuck) = stuck else {
-            // A receiver or an applier that is tried again shows no error for a moment.
+            // A restarted receiver or applier briefly shows no error.
             job.stuck.take_if(|(_, _, seen)| now - *seen > FLICKER_GRACE);
             return;
         };
-        // What it is exactly may change while it lasts.
+        // Compare only the kind, because the details may change.
         let same = |before: &Stuck| std::mem::discriminant(before) == std::mem::discriminant(&stuck);
         let since =
             job.stuck.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
@@ -55,13 +55,13 @@ impl Rebuild {
             return;
         }
         job.stuck = None;
-        // How this one ends says nothing of what the node will need when it takes part again.
+        // A failure while the node is disabled must not block an automatic rebuild after it rejoins.
         job.journal.outlived = stuck == Stuck::Out;
         let why = format!("{stuck}; {}", self.where_the_old_data_is());
         self.attempt_failed(cx, out, &why, stuck.may_repeat());
     }
 
-    /// Where the old data is kept: an operator may want to look at it.
+    /// Describes for the operator where the old data is kept.
     pub(super) fn where_the_old_data_is(&self) -> String {
         let old = self.job.as_ref().and_then(|job| job.old_data.as_ref());
         match old {
@@ -74,19 +74,17 @@ impl Rebuild {
     }
 }
 
-/// This node replicates from the leader, has nothing that the leader lacks, and has not possibly lost
-/// transactions.
+/// Returns whether this node replicates and has neither errant nor possibly lost transactions.
 pub(super) fn follows_well(cx: &Context) -> bool {
     let follows =
         cx.server.observed().and_then(|server| server.replication.as_ref()).is_some_and(|replication| {
             replication.receiver == ReceiverState::Running && replication.applier_running
         });
     let state = cx.core.state();
-    // F2: the state of a member that is leaving, or never leads, does not say that it has errant transactions.
+    // F2: the state of a leaving or idle member does not reveal errant transactions.
     let settled =
         matches!(state, State::Follower | State::Learner | State::Idle) && cx.core.record().errant.is_empty();
-    // S3: possibly lost transactions are settled when it has what the leader had; a leader meanwhile has all there
-    // is (I2).
+    // S3: a possible loss clears when the node has caught up with the leader, which has all transactions (I2).
     let caught_up = cx.core.record().possible_loss.is_none();
     settled && follows && caught_up
 }
@@ -99,10 +97,10 @@ fn stuck(cx: &Context) -> Option<Stuck> {
         return Some(Stuck::CrashLoop(warning));
     }
     let server = cx.server.observed();
-    // F2: until a leader is compared with what the copy has, this is still said of the data before it.
+    // F2: the errant set describes the old data until the copy has been compared with a leader.
     let errant = cx.core.record().errant.clone();
     let errant = if server.is_some() && cx.core.leader().is_some() { errant } else { Default::default() };
-    // The host may have lost power since the copy was proved.
+    // The host may have lost power since the copy was verified.
     let loss = cx.core.record().possible_loss.as_ref().filter(|loss| loss.rows);
     if let Some(need) =
         Need::of(&cx.server.faults().folder, server, &errant, loss.map(|loss| loss.reason.as_str()))
@@ -113,7 +111,7 @@ fn stuck(cx: &Context) -> Option<Stuck> {
     if !replication.applier_running && !replication.applier_error.is_empty() {
         return Some(Stuck::Applier(replication.applier_error.clone()));
     }
-    // Without a leader there is nobody to follow, and nothing wrong here.
+    // A receiver error is expected while there is no leader.
     let out = replication.receiver != ReceiverState::Running && !replication.receiver_error.is_empty();
     (out && cx.core.leader().is_some()).then(|| Stuck::Receiver(replication.receiver_error.clone()))
 }

@@ -1,7 +1,7 @@
-//! W5: what was imported into the primary without GTIDs (`SET sql_log_bin=0`) reaches nobody by replication. So the
-//! databases and tables of a server that has just come in are compared with the primary's when it has caught up, and
-//! it is rebuilt if it lacks some. Those of a member are compared now and then. What it lacks then is for an operator to
-//! judge, since it may be there on purpose.
+//! W5: detects databases and tables that were imported on the primary with `sql_log_bin=0` and never replicated.
+//!
+//! A new member is compared with the primary after it catches up, and is rebuilt if it lacks any. Existing members are
+//! compared periodically and only warn, because the difference may be intended.
 
 use super::unlogged::Unlogged;
 use crate::action::Action;
@@ -13,21 +13,21 @@ use xenon_election::State;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rebuild::Need;
 
-/// Between two comparisons. What clients create between the two answers has arrived by the next one.
+/// The interval between comparisons. A table created during one comparison has replicated by the next.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The same of a server that lacks something: until it is rebuilt, or an operator has imported that there, too.
+/// The interval once data is known to be missing, until a rebuild or a manual import.
 const LACKING_INTERVAL: Duration = Duration::from_secs(30);
-/// When the data of a member is compared: so long after the start, and then at intervals.
+/// The initial delay and the interval of an existing member's audits.
 const AUDIT_DELAY: Duration = Duration::from_secs(20);
 const AUDIT_INTERVAL: Duration = Duration::from_secs(600);
-/// What is missing in so many comparisons in a row is lacked. Jobs of clients drop tables and create them again.
+/// A name must be missing this many times in a row, because client jobs drop and recreate tables.
 const CONFIRMATIONS: u32 = 3;
-/// Comparisons without an answer, or of databases alone, before that is all there is.
+/// An audit ends after this many comparisons that covered only databases, or that got no answer.
 const INCOMPLETE_MAX: u32 = 5;
 const SILENT_MAX: u32 = 30;
-/// Comparisons that find something missing each time, and never the same.
+/// An audit ends after this many comparisons whose missing names keep changing.
 const RESTLESS_MAX: u32 = 30;
-/// Names that a sentence has.
+/// The number of names listed in a message.
 const NAMES_SHOWN: usize = 3;
 
 /// The leader's data that a server lacks and cannot get by replication.
@@ -41,18 +41,18 @@ pub struct Lacked {
     pub purged: GtidSet,
 }
 
-/// What this server lacks though it has all GTIDs.
+/// Tracks the data that this server lacks despite a complete GTID set.
 #[derive(Default)]
 pub(crate) struct Gaps {
     /// The server that is compared; a rebuilt one has another `server_uuid`.
     server: Option<Uuid>,
     /// The comparison is still to be made.
     due: bool,
-    /// It is that of a server that has just come in.
+    /// The server has just joined.
     is_newcomer: bool,
-    /// There has been one that ended.
+    /// At least one audit has finished.
     is_over: bool,
-    /// When the next one begins.
+    /// The start of the next audit.
     audit_at: Option<Instant>,
     /// Comparisons without an answer.
     silent: u32,
@@ -65,7 +65,7 @@ pub(crate) struct Gaps {
     /// The server had all GTIDs when the comparison began, so a missing name is not replication lag.
     compares_names: bool,
     pub(super) unlogged: Unlogged,
-    /// What was missing in the last comparison, and in how many in a row.
+    /// The names missing in the last comparison, each with its consecutive count.
     missing: BTreeMap<String, u32>,
 }
 
@@ -78,12 +78,12 @@ impl Gaps {
         self.lacked().next().is_some()
     }
 
-    /// W5: why the server has to be rebuilt, if it has just come in and lacks something.
+    /// W5: returns the reason to rebuild a new member that lacks data.
     pub(crate) fn need(&self) -> Option<Need> {
         Some(Need::Unlogged { names: self.names()? }).filter(|_| self.is_newcomer)
     }
 
-    /// What an operator has to judge.
+    /// Returns the warning for an existing member that lacks data.
     pub(crate) fn warning(&self) -> Option<String> {
         let names = self.names().filter(|_| !self.is_newcomer)?;
         Some(format!(
@@ -93,7 +93,7 @@ impl Gaps {
         ))
     }
 
-    /// `None` when it lacks nothing.
+    /// Formats the missing names, if there are any.
     fn names(&self) -> Option<String> {
         let count = self.lacked().count();
         let mut names = self.lacked().take(NAMES_SHOWN).collect::<Vec<_>>().join(", ");
@@ -126,7 +126,7 @@ impl Gaps {
             (self.due, self.is_newcomer) = (true, false);
             (self.silent, self.incomplete, self.restless) = (0, 0, 0);
         }
-        // What its filters leave out it lacks on purpose.
+        // Replication filters omit data deliberately.
         let is_filtered = server.replication.as_ref().is_some_and(|it| !it.left_out.is_empty());
         if !self.due || is_filtered {
             return;
@@ -144,7 +144,7 @@ impl Gaps {
         out.act(Action::CompareData { leader });
     }
 
-    /// What this server lacks of the leader's data; `None`: one of the two does not say.
+    /// Handles a comparison result. `None` means that one of the servers did not answer.
     pub(super) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
         self.asking = false;
         if let Some(found) = found.as_ref().filter(|found| !found.purged.is_empty()) {
@@ -178,7 +178,7 @@ impl Gaps {
         self.next = Some(now + interval);
     }
 
-    /// `Some` when that was the last comparison; with the reason if something is left open.
+    /// Records a result. Returns `Some` if the audit is over, with a reason if it was incomplete.
     fn note(&mut self, found: Lacked) -> Option<Option<String>> {
         let before = std::mem::take(&mut self.missing);
         let times = |name: &String| before.get(name).map_or(1, |times| times.saturating_add(1));

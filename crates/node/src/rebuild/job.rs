@@ -11,8 +11,7 @@ use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_plan::rebuild::{Ended, Journal, Phase, Stuck, pause_before_try_s};
 
-/// A copy whose start takes longer is taken for one that does not start. Redo of what changed during a long copy is
-/// applied then, so it is generous.
+/// The time limit for starting mysqld on the copy. It is generous because the redo of a long copy is applied then.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The window over which the speed is measured.
 const SPEED_WINDOW: Duration = Duration::from_secs(10);
@@ -36,7 +35,7 @@ pub(crate) struct Progress {
 impl Progress {
     pub(super) fn on_bytes(&mut self, now: Instant, done: u64, total: u64) {
         self.done = done;
-        // The donor's own number is a guess of what its files hold; the servers know better once they have counted.
+        // The donor's size is an estimate, which the servers correct during the copy.
         self.total = self.total.max(total).max(done);
         self.seen.push_back((now, done));
         while self.seen.len() > 2 && self.seen.front().is_some_and(|(at, _)| now - *at > SPEED_WINDOW) {
@@ -59,46 +58,46 @@ pub(crate) struct Job {
     pub(super) old_data: Option<PathBuf>,
     /// The number of the work under way.
     pub(super) work: Option<u64>,
-    /// The operator who waits for what the check says.
+    /// The caller who waits for the admission check.
     pub(super) reply: Option<Caller>,
     /// The answer to that operator, given when the journal is on disk.
     pub(super) promise: Option<String>,
     pub(super) progress: Progress,
     lines: VecDeque<String>,
     lines_before: u64,
-    /// Nothing is begun for the rebuild before.
+    /// The job is paused until this time.
     pub(super) again: Option<Instant>,
-    /// The journal could not be written, and is written again then.
+    /// The time to retry a failed journal write.
     pub(super) unwritten: Option<Instant>,
     pub(super) attempt: Attempt,
     /// The other members were checked again, and this node's data is not the last copy of anything.
     pub(super) may_stop: bool,
-    /// When mysqld was killed for it.
+    /// The time when the rebuild killed mysqld.
     pub(super) killed: Option<Instant>,
     pub(super) began: Instant,
     /// When the leader was last asked for the rebuild lock.
     pub(super) lock_asked: Option<Instant>,
-    /// When the donor was last told how far the copy is.
+    /// The time of the last progress report to the donor.
     pub(super) donor_told: Option<Instant>,
-    /// It was logged that a test makes the rebuild wait.
+    /// A pause requested by a test has been logged.
     pub(super) pause_is_told: bool,
     /// S3: the core knows that the data is about to be replaced.
     pub(super) core_is_told: bool,
     /// S3: the core knows that the copy is verified.
     pub(super) proof_is_told: bool,
-    /// Since when the node replicates as if nothing were wrong with it.
+    /// The time since which replication has been healthy.
     pub(super) well_since: Option<Instant>,
-    /// Since when the check refuses.
+    /// The time since which admission has been refused.
     pub(super) checks_since: Option<Instant>,
     /// The rebuild waits until another node is done, and that was logged.
     pub(super) in_line: bool,
     /// The reason why the last check refused.
     pub(super) obstacle: Obstacle,
-    /// Since when the reason for the rebuild is gone.
+    /// The time since which the rebuild has been unnecessary.
     pub(super) needless_since: Option<Instant>,
-    /// What was applied when the node first seemed to replicate well with the copy.
+    /// The executed set when replication first looked healthy on the copy.
     pub(super) applied: Option<GtidSet>,
-    /// What keeps the node from replicating with the copy, since when, and when that was seen last.
+    /// The replication problem on the copy, with the times when it was first and last seen.
     pub(super) stuck: Option<(Stuck, Instant, Instant)>,
 }
 
@@ -138,7 +137,7 @@ impl Job {
         self.journal.ended.is_none()
     }
 
-    /// The copy is complete, and it is not known yet that the others can do without this node's own data.
+    /// Returns whether the copy is complete but the node has no permission to discard its own data yet.
     pub(super) fn waits_for_leave(&self) -> bool {
         self.is_active() && self.journal.phase == Phase::Stop && !self.may_stop && self.killed.is_none()
     }
@@ -152,7 +151,7 @@ impl Job {
             && self.obstacle.current().is_none()
     }
 
-    /// This attempt has failed: the next one begins after a pause, or the rebuild is given up. Says which.
+    /// Schedules a retry or ends the job as failed. Returns the log message.
     pub(super) fn fail(&mut self, now: Instant, why: &str, may_repeat: bool) -> String {
         why.clone_into(&mut self.journal.last_error);
         self.obstacle.clear();
@@ -183,7 +182,7 @@ impl Job {
         self.lines.push_back(text);
     }
 
-    /// Takes the progress of a piece of work; gives the line that is worth an event.
+    /// Records progress. Returns a line to log, if there is one.
     pub(super) fn told(&mut self, now: Instant, told: Told) -> Option<String> {
         match told {
             Told::Bytes { done, total } => {
@@ -239,7 +238,7 @@ impl Job {
     }
 }
 
-/// A number of bytes, as operators read it.
+/// Formats a size in KiB, MiB or GiB.
 pub fn bytes(count: u64) -> String {
     match count {
         0..1_048_576 => format!("{} KiB", count >> 10),
@@ -252,7 +251,7 @@ pub fn bytes(count: u64) -> String {
 mod tests {
     use super::*;
 
-    /// Tries until it is given up.
+    /// Counts the attempts until the job fails permanently.
     fn tries(journal: Journal, may_repeat: bool) -> u32 {
         let now = Instant::now();
         let mut job = Job::new(now, journal, None);

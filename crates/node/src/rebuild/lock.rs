@@ -34,7 +34,7 @@ impl Rebuild {
         let now = cx.now;
         let leader_is_closed = cx.core.followed().is_some_and(|(_, leader)| !leader.open);
         let Some(job) = self.job.as_mut().filter(|job| job.holds_lock()) else { return };
-        // W4: it catches up only with an open leader, and that may wait for a voter that needs the lock.
+        // W4: catching up needs a writable leader, which may be waiting for a voter that needs the lock.
         let over = leader_is_closed && job.journal.phase == Phase::Follow;
         if job.lock_asked.is_some_and(|at| now - at < RENEW_INTERVAL) {
             return;
@@ -53,7 +53,7 @@ impl Rebuild {
 
 pub(super) fn report_lock(cx: &Context, out: &mut Out, over: bool) {
     let Some(leader) = cx.core.leader().cloned() else { return };
-    // A leader that does not hear it lets the lock expire.
+    // If this request is lost, the lock expires.
     let request = Request::MayRebuild { node: cx.core.id().clone(), over };
     out.act(Action::Tell { node: leader, request });
 }

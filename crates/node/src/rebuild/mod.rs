@@ -1,9 +1,7 @@
-//! W4: rebuilds of this node. The node decides on the phases; the agent does the work of one phase at a time and
-//! reports back.
+//! W4: the state machine that rebuilds this node. The node chooses the phases, and the agent runs one at a time.
 //!
-//! Level-triggered like everything here: `Rebuild::drive` takes the phase and the work under way, and begins what
-//! is next. Every phase is in the journal before it begins, so a killed agent continues
-//! (`xenon_plan::rebuild::resume`).
+//! `Rebuild::drive` is level-triggered: it derives the next work from the current phase. Each phase is journaled before
+//! it begins, so the agent resumes after a crash (`xenon_plan::rebuild::resume`).
 
 pub mod admission;
 mod auto;
@@ -41,25 +39,25 @@ use xenon_election::{Event, NodeId, Replaced, State};
 use xenon_plan::health::Verdict;
 use xenon_plan::rebuild::{Ended, Journal, OnDisk, Phase, Resume};
 
-/// A receiver that cannot go on is tried again every five seconds, and shows no error meanwhile.
+/// A failing receiver is restarted every five seconds, which briefly clears its error.
 const FLICKER_GRACE: Duration = Duration::from_secs(8);
-/// A server that does not let the agent in with the donor's accounts is not waited for any longer.
+/// The swap is rolled back if the server on the copy still denies the agent access after this long.
 const DENIED_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whoever starts mysqld (`mysql.monitor-disabled`) has so long to start it on the copy, before the agent does.
+/// With `mysql.monitor-disabled`, an external supervisor has this long to start mysqld before the agent does.
 const OTHER_STARTER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What the node knows of rebuilds: of its own, and as the leader of others'.
+/// This node's rebuild state as a recipient, a donor and the leader.
 #[derive(Default)]
 pub(crate) struct Rebuild {
     job: Option<Job>,
     /// As the leader: who holds the rebuild lock, and until when unless it is renewed.
     turn: Option<(NodeId, Instant)>,
-    /// As the donor: the copy that is made from here, and until when it counts unless it is reported again.
+    /// As the donor: the copy in progress, and when its last report expires.
     given: Option<(GivenCopy, Instant)>,
     auto: auto::Auto,
     last_work: u64,
-    /// Phases at which a test makes it wait, so that a failure strikes it there.
+    /// The phases at which a test pauses the job to inject a fault.
     held_at: Vec<String>,
     backups: Backups,
     /// W4: a copy is being streamed to another node, one at a time.
@@ -67,31 +65,31 @@ pub(crate) struct Rebuild {
     gaps: Gaps,
 }
 
-/// What a rebuild needs of the server and of the core.
+/// A request from the rebuild to the server component or the election core.
 pub(crate) enum ForRebuild {
     KillMysqld,
-    /// A start on the copy is due, which earlier crashes do not delay. `by_agent`: nobody else sees to it.
+    /// Reset the restart back-off for the start on the copy. With `by_agent`, also start mysqld.
     Start {
         by_agent: bool,
     },
-    /// Whoever was to start mysqld has not.
+    /// Start mysqld, because the external supervisor has not.
     StartMysqld,
-    /// The core is to hear this, if anything; when its record is on disk, [`Rebuild::may_swap`] follows.
+    /// Pass the event to the election core, and call [`Rebuild::may_swap`] once the record is saved.
     Swap(Option<Event>),
     /// The old data takes the place of the copy: [`Rebuild::put_back`] follows.
     PutBack,
-    /// Another folder has the name of the data folder now.
+    /// The data directory has been replaced.
     DataIsBack,
-    /// The core is to hear this, if anything; then [`Rebuild::may_follow`] follows.
+    /// Pass the event to the election core, then call [`Rebuild::may_follow`].
     Prove(Option<Event>),
 }
 
-/// What an earlier agent has left of a rebuild.
+/// The rebuild state found on disk when the agent starts.
 #[derive(Debug, Clone)]
 pub struct LeftRebuild {
     /// Its journal.
     pub journal: Journal,
-    /// What the disk shows of the swap.
+    /// The progress of the directory swap.
     pub on_disk: OnDisk,
     /// Where the old data is, or will be.
     pub old_data: Option<PathBuf>,
@@ -103,7 +101,6 @@ impl Rebuild {
         self.held_at = phases;
     }
 
-    /// W5: what the server lacks though it has all GTIDs.
     pub(crate) fn gaps(&self) -> &Gaps {
         &self.gaps
     }
@@ -122,23 +119,23 @@ impl Rebuild {
         self.job.as_ref().filter(|job| job.is_active()).map(|job| job.journal.phase)
     }
 
-    /// Begins a job. The last one's files may still be being removed from the same folder: the new job waits for that.
+    /// Begins a job. It waits for the previous job's cleanup, which uses the same directory.
     fn begin(&mut self, mut job: Job) {
         job.work = self.job.take().and_then(|last| last.work);
         self.job = Some(job);
     }
 
-    /// Nobody else may start mysqld meanwhile.
+    /// Returns whether only the rebuild may start mysqld.
     pub(crate) fn holds_mysqld(&self) -> bool {
         self.changing().is_some_and(Phase::holds_mysqld)
     }
 
-    /// The server's role waits meanwhile.
+    /// Returns whether the rebuild suspends planning for the server's role.
     pub(crate) fn holds_role(&self) -> bool {
         self.changing().is_some_and(Phase::holds_role)
     }
 
-    /// The phase, unless this node goes on as it is until the others are well, which may take hours.
+    /// Returns the phase, except while the node runs normally and waits, possibly for hours, for permission to swap.
     fn changing(&self) -> Option<Phase> {
         self.phase().filter(|_| !self.job.as_ref().is_some_and(Job::waits_for_leave))
     }
@@ -249,8 +246,7 @@ impl Rebuild {
         here
     }
 
-    /// W4: the copy is verified; from here on this node's own data is changed. V4: until the swap this node votes from
-    /// its old files.
+    /// W4: stops mysqld after the copy is verified. Until the swap, the node votes from its old files (V4).
     fn stop_for_rebuild(&mut self, cx: &Context, out: &mut Out, is_cutting: bool) -> Option<ForRebuild> {
         if cx.leads() {
             self.attempt_failed(cx, out, "this node leads now, and a leader is never rebuilt", true);
@@ -262,16 +258,16 @@ impl Rebuild {
         if self.spare_only_copy(cx, out) {
             return None;
         }
-        // Of a server that does not answer nothing is known.
+        // The need cannot be judged unless the server answers.
         if cx.server.observed().is_some() && self.is_needless(cx, out) {
             return None;
         }
         let journal = self.job.as_ref().map(|job| &job.journal)?;
-        // A restore onto a fresh node gives up nothing, and may have no cluster yet.
+        // A restore onto a fresh node discards nothing, and may have no cluster yet.
         let asks = if journal.backup.is_some() { is_counted_on(cx, journal) } else { !journal.force };
         let Some(job) = &mut self.job else { return None };
         job.may_stop |= !asks;
-        // Also where mysqld has died meanwhile: what is on its disk may be the last copy all the same.
+        // Ask even if mysqld has died, because its disk may hold the last copy.
         if job.waits_for_leave() {
             let order = Box::new(self.check_order(cx, None, false, true));
             self.work(cx, out, Work::MayStop(order));
@@ -280,7 +276,7 @@ impl Rebuild {
         if is_mysqld_there(cx) {
             return self.end_mysqld_for_rebuild(cx, out);
         }
-        // W3: as it is known now that its server has ended.
+        // W3: the errant set is final now that mysqld has stopped.
         let errant = cx.core.record().errant.clone();
         if let Some(job) = &mut self.job {
             job.journal.errant = errant;
@@ -291,11 +287,11 @@ impl Rebuild {
         Some(ForRebuild::Swap((!is_told).then_some(Event::DataReplaced { by: Replaced::Copied, reason })))
     }
 
-    /// Whether the record on disk allows the swap; else the attempt has failed.
+    /// Returns whether the saved record allows the swap, and fails the attempt if not.
     #[must_use]
     pub(crate) fn may_swap(&mut self, cx: &Context, out: &mut Out) -> bool {
         let record = cx.core.record();
-        // S3: nothing is changed in the folder before the possible loss is on disk.
+        // S3: the possible loss must be on disk before the data directory changes.
         let told = record.possible_loss.is_some() || record.term == 0 || record.config.is_none();
         let may_swap = cx.core.is_saved() && told;
         if !may_swap {
@@ -309,7 +305,7 @@ impl Rebuild {
         may_swap
     }
 
-    /// mysqld is down, and what was known of its files is forgotten.
+    /// Begins the swap. The caller has stopped mysqld and forgotten its log paths.
     pub(crate) fn swap(&mut self, cx: &Context, out: &mut Out) {
         let donor = self.donor_name();
         self.enter(
@@ -368,8 +364,8 @@ impl Rebuild {
                     && cx.now.duration_since(at) > OTHER_STARTER_TIMEOUT
                     && cx.agent.has_program
                 {
-                    // Nobody else does. Two servers that start at once would wait for each other's locks; and in a
-                    // container without the program only the other one can.
+                    // Start only as a fallback: two simultaneous starts would wait for each other's locks, and a
+                    // container without the mysqld binary must leave it to the supervisor.
                     return Some(ForRebuild::StartMysqld);
                 }
                 if let Some(error) = cx.server.access_denied()
@@ -389,7 +385,7 @@ impl Rebuild {
         None
     }
 
-    /// mysqld is down, and what was known of its files is forgotten.
+    /// Rolls back the swap. The caller has stopped mysqld and forgotten its log paths.
     pub(crate) fn put_back(&mut self, cx: &Context, out: &mut Out) {
         self.work(cx, out, Work::PutBack);
     }
@@ -416,7 +412,7 @@ impl Rebuild {
         donor.map(|donor| donor.id.clone()).unwrap_or_default()
     }
 
-    /// The next phase; the journal has it before anything is done for it.
+    /// Enters a phase and journals it before any of its work starts.
     fn enter(&mut self, cx: &Context, out: &mut Out, phase: Phase, line: String) {
         let Some(job) = &mut self.job else { return };
         job.journal.phase = phase;
@@ -429,18 +425,18 @@ impl Rebuild {
         self.note_journal(cx, out);
     }
 
-    /// This attempt has failed: the next one begins after a pause, or the rebuild is given up.
+    /// Fails the current attempt, releases the lock and removes the copy.
     fn attempt_failed(&mut self, cx: &Context, out: &mut Out, why: &str, may_repeat: bool) {
         let Some(job) = &mut self.job else { return };
         let text = job.fail(cx.now, why, may_repeat);
         job.line(text.clone());
         out.log(EventKind::Warning, text);
         self.release_lock_if_over(cx, out);
-        // Not only before the next try: its room may be what this node's own server lacks.
+        // Remove the copy now, because the local server may need the disk space.
         self.end_copy(cx, out);
     }
 
-    /// Writes the journal; what follows waits for it, since a journal under way is work.
+    /// Writes the journal. The write counts as work, so the next step waits for it.
     fn note_journal(&mut self, cx: &Context, out: &mut Out) {
         self.work(cx, out, Work::Note);
     }
@@ -461,7 +457,6 @@ fn is_mysqld_there(cx: &Context) -> bool {
     cx.server.is_running() || cx.server.is_in_transit()
 }
 
-/// A journal for a rebuild that begins.
 fn journal_of(started_unix_ms: u64, by: String, reason: String, automatic: bool) -> Journal {
     Journal { by, reason, automatic, started_unix_ms, ..Journal::default() }
 }

@@ -1,4 +1,4 @@
-//! Reports about the work of a rebuild, and what follows from them.
+//! Handles the progress and result of each rebuild phase, and chooses the next phase.
 
 use super::work::{Checked, PhaseEvent, PhaseOutcome};
 use super::{ForRebuild, Rebuild, job};
@@ -10,11 +10,10 @@ use xenon_api::{BlockedRepair, EventKind, Reply, Response};
 use xenon_election::Event;
 use xenon_plan::rebuild::{Ended, Permit, Phase};
 
-/// Pause before something is written again that the disk did not take.
+/// The retry interval after a failed write of the journal or the record.
 const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Rebuild {
-    /// Takes a report about the work under way.
     #[must_use]
     pub(crate) fn on_phase_event(
         &mut self,
@@ -34,7 +33,7 @@ impl Rebuild {
             PhaseOutcome::Told(_) => {}
             PhaseOutcome::Noted(Ok(())) => {
                 job.unwritten = None;
-                // Nothing is promised yet by one that waited for the last one's end.
+                // A job that only waited for its predecessor's cleanup has no answer to send yet.
                 if let Some(message) = job.promise.take()
                     && let Some(reply) = job.reply.take()
                 {
@@ -47,8 +46,7 @@ impl Rebuild {
                     && let Some(reply) = job.reply.take()
                 {
                     let has_begun = job.journal.phase != Phase::Check;
-                    // The operator hears that nothing is done, so nothing is; and it is no attempt that would keep the
-                    // policy from one.
+                    // The operator gets a refusal, so end the job. This failure must not block an automatic rebuild.
                     (job.journal.ended, job.journal.outlived) = (Some(Ended::Failed), true);
                     job.journal.last_error.clone_from(&why);
                     out.answer(reply, Reply::refused(why, "check the disk of raft.meta-datadir"));
@@ -125,7 +123,7 @@ impl Rebuild {
                 let why = format!("the old data could not be put back, and that is tried again: {why}");
                 if let Some(job) = &mut self.job {
                     job.again = Some(cx.now + Duration::from_secs(5));
-                    // Once, not every five seconds: what else happened tonight must not be pushed out of the events.
+                    // Log only once, so that retries do not push other events out of the history.
                     if job.journal.last_error == why {
                         return None;
                     }
@@ -136,10 +134,10 @@ impl Rebuild {
             }
             PhaseOutcome::Cleaned(Ok(kept)) => self.on_rebuilt(cx, out, kept),
             PhaseOutcome::Cleaned(Err(why)) => {
-                // The node follows: what is left over is room on a disk, no more.
+                // The node replicates, so leftover files only cost disk space.
                 self.on_rebuilt(cx, out, Some(format!("the old data could not be removed: {why}")));
             }
-            // Half done, perhaps: no server may start on that.
+            // The swap may be half done, and mysqld must not start in that state.
             PhaseOutcome::Swapped(Err(why)) => self.enter_put_back(cx, out, &why),
             PhaseOutcome::Copied(Err(why)) | PhaseOutcome::Verified(Err(why)) => {
                 self.attempt_failed(cx, out, &why, true);
@@ -165,7 +163,7 @@ impl Rebuild {
         }
     }
 
-    /// The core has heard that the copy is verified: says whether that is on disk, and the node follows with it now.
+    /// Enters the follow phase once the election core has saved that the copy is verified. Returns whether it did.
     #[must_use]
     pub(crate) fn may_follow(&mut self, cx: &Context, out: &mut Out, is_saving: bool) -> bool {
         if !cx.core.is_saved() {
@@ -185,8 +183,8 @@ impl Rebuild {
         true
     }
 
-    /// S1's spirit: what is not noted is not begun. Between the swap and the end what is on the disk says enough, and
-    /// room may come of going on.
+    /// Handles a failed journal write. As in S1, an unrecorded phase does not start. After the swap, the job continues:
+    /// the directories show its state, and finishing may free disk space.
     fn on_unwritten(&mut self, cx: &Context, out: &mut Out, why: &str) {
         let Some(job) = &mut self.job else { return };
         job.unwritten = Some(cx.now + SAVE_RETRY_INTERVAL);
@@ -194,7 +192,7 @@ impl Rebuild {
             return;
         }
         if job.journal.phase <= Phase::Swap {
-            // The data folder is as it was: mysqld may start on it again.
+            // The data directory is unchanged, so mysqld may start on it again.
             return self.attempt_failed(cx, out, why, true);
         }
         job.again = Some(cx.now + SAVE_RETRY_INTERVAL);
@@ -205,8 +203,8 @@ impl Rebuild {
         out.log(EventKind::Warning, why);
     }
 
-    /// A try that cannot be noted is not begun, and costs none; and an end that is not on disk is not known to the
-    /// next agent. Says whether the job waits for that.
+    /// Retries a failed journal write and returns whether the job must wait. An unrecorded attempt neither starts nor
+    /// counts, and an unrecorded end would be unknown after an agent restart.
     pub(super) fn note_journal_again(&mut self, cx: &Context, out: &mut Out, now: Instant) -> bool {
         let Some(job) = &mut self.job else { return false };
         let is_wanted = !job.is_active() || job.journal.phase == Phase::Check;
@@ -223,7 +221,7 @@ impl Rebuild {
         let has_left = caller.is_some_and(|caller| out.has_left(caller));
         let Some(job) = &mut self.job else { return };
         if checked.is_ok() && has_left {
-            // They were told that there is no answer, and must not be surprised later.
+            // The caller has timed out and does not expect a rebuild to start later.
             out.log(EventKind::Job, "no rebuild: the caller left before the check had ended");
             self.job = None;
             return report_lock(cx, out, true);

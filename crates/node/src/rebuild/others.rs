@@ -1,4 +1,4 @@
-//! What the other members say of themselves, as far as a rebuild depends on it.
+//! Derives the inputs for rebuild admission and donor selection from the other members' statuses.
 
 use super::work::CheckRequest;
 use xenon_api::{JobKind, JobStatus, NodeStatus};
@@ -9,7 +9,7 @@ use xenon_plan::rebuild::{Candidate, ClusterSeen, Phase};
 /// A member, and its status, or why there is none.
 pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, String>);
 
-/// The one of the highest term, of those that say that they lead.
+/// Returns the member that claims leadership in the highest term.
 pub(super) fn leader_of(polled: &[Polled]) -> Option<NodeId> {
     let leads = |(id, status): &Polled| {
         let status = status.as_ref().ok().filter(|status| status.state == "LEADER")?;
@@ -53,14 +53,15 @@ fn lacked_purged(order: &CheckRequest, statuses: &[Polled], member: &NodeStatus)
     leader.map(|leader| leader.mysql.purged.subtract(&member.mysql.executed)).unwrap_or_default()
 }
 
-/// `waited`: a leader that is still closed gets no acknowledgements, perhaps for want of this very node.
+/// Summarizes the cluster's health. With `waited`, a read-only leader counts as healthy, because it may be waiting for
+/// this node's acknowledgement.
 pub(super) fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
     let well = |status: &NodeStatus| {
         let follows = status.mysql.replication.as_ref().is_some_and(|r| r.io_running && r.sql_running);
         let role = match status.state.as_str() {
             "LEADER" => status.mysql.writable || waited,
             "FOLLOWER" => follows,
-            // What it has acknowledged it has, whatever it has besides (F2).
+            // F2: a node with errant transactions still has everything that it acknowledged.
             "INVALID" => true,
             _ => false,
         };

@@ -1,4 +1,4 @@
-//! A restore: a rebuild whose data comes from a backup. The same phases, the same journal, the same way back.
+//! Restores a backup. A restore is a rebuild with another data source, and shares its phases, journal and rollback.
 
 use super::{Job, Rebuild, journal_of};
 use crate::{Caller, Context, Out};
@@ -7,7 +7,7 @@ use xenon_election::State;
 use xenon_plan::rebuild::Journal;
 
 impl Rebuild {
-    /// The answer comes when the check has ended.
+    /// Starts a restore. The caller is answered after the admission check.
     pub(crate) fn on_restore_call(
         &mut self,
         cx: &Context,
@@ -52,8 +52,7 @@ impl Rebuild {
     }
 }
 
-/// Whether the cluster counts on the data that a restore gives up. A fresh server has none, and that of a node
-/// that takes no part is for an operator to judge.
+/// Returns whether the cluster relies on the data that a restore discards. It does not for a fresh or disabled node.
 pub(super) fn is_counted_on(cx: &Context, journal: &Journal) -> bool {
     let fresh = cx.server.observed().is_some_and(|server| server.executed.is_empty());
     let takes_part = cx.core.record().config.is_some() && cx.core.state() != State::Stopped;

@@ -1,5 +1,5 @@
-//! The node that copies reports its progress to the donor, so that operators see there what loads it. The donor's own
-//! server says nothing of a CLONE, and of a stream the donor knows only what it has sent.
+//! Reports copy progress to the donor, so that its status explains the load. The donor's mysqld does not report a
+//! CLONE, and for a stream the donor knows only the bytes sent.
 
 use super::{Job, Rebuild};
 use crate::action::Action;
@@ -9,9 +9,8 @@ use xenon_api::{CopyMethod, GivenCopy, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_plan::rebuild::Phase;
 
-/// How often progress is reported.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// A copy that is not reported for so long has ended: its node is gone.
+/// The donor assumes that the recipient is gone after this long without a report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Rebuild {
@@ -50,7 +49,7 @@ impl Rebuild {
             bytes_total: job.progress.total,
             bytes_per_s: job.progress.bytes_per_s(),
         };
-        // A donor that does not hear it serves its data all the same.
+        // A lost report does not affect the copy.
         let (node, request) = (NodeId::new(donor.id.clone()), Request::Copies { copy, over });
         out.act(Action::Tell { node, request });
     }

@@ -1,15 +1,15 @@
-//! What others see of rebuilds, restores and backups.
+//! Reports rebuilds, restores and backups in the status and metrics.
 
 use super::Rebuild;
 use crate::Context;
 use xenon_api::{BackupStatus, BlockCause, BlockedRepair, Code, Command, JobKind, JobStatus, Warning};
 use xenon_plan::rebuild::{Ended, Phase};
 
-/// How the last job of its kind stands, for counters.
+/// The state of the latest job of one kind, for metrics.
 pub(crate) struct JobOutcome {
     pub(crate) began_unix_ms: u64,
     pub(crate) kind: JobKind,
-    /// How it has ended, as a word.
+    /// The result label, or `None` while the job runs.
     pub(crate) ended: Option<&'static str>,
 }
 
@@ -32,8 +32,7 @@ impl Rebuild {
         [rebuild, backup]
     }
 
-    /// What this node does by itself to get sound data again, or is about to do: nobody is to do that by hand
-    /// meanwhile.
+    /// Describes the running or imminent repair, so that operators do not start one manually.
     pub(crate) fn repair(&self, cx: &Context) -> Option<String> {
         let job = self
             .job
@@ -61,7 +60,7 @@ impl Rebuild {
         job.obstacle.current().cloned().or(failure)
     }
 
-    /// In the words of the Go tool's table.
+    /// Returns the job state with the names that the Go version's table uses.
     pub(crate) fn backup_status(&self, cx: &Context) -> BackupStatus {
         let Some(job) = self.job_status(cx) else {
             return BackupStatus { state: "NONE".to_owned(), last_error: String::new() };
@@ -75,16 +74,16 @@ impl Rebuild {
         BackupStatus { state: state.to_owned(), last_error: job.last_error }
     }
 
-    /// The one under way, else the one that began last.
+    /// Returns the active job, or else the most recent one.
     pub(crate) fn job_status(&self, cx: &Context) -> Option<JobStatus> {
         let rebuild = self.job.as_ref().filter(|_| !self.is_rechecking());
         let jobs = [rebuild.map(|job| job.status(cx.now)), self.backups.status()];
         jobs.into_iter().flatten().max_by_key(|job| (job.is_active(), job.started_unix_ms))
     }
 
-    /// Why this node wants nobody's binlogs purged for the time being; the others read it in its status.
+    /// Returns why no member may purge binlogs. Peers read this from the status.
     pub(crate) fn holds_binlogs(&self) -> Option<String> {
-        // A copy is as old as its beginning, and what came since then must come by replication.
+        // Transactions since the start of the copy must arrive by replication.
         let rebuild = self.phase().map(|phase| format!("it is being rebuilt, phase {phase}"));
         rebuild.or_else(|| self.backups.is_active().then(|| "a backup of it is being made".to_owned()))
     }

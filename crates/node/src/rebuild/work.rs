@@ -6,12 +6,12 @@ use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Permit, Recipient};
 
-/// What every phase needs to know.
+/// The parameters that all phases share.
 #[derive(Debug, Clone, Default)]
 pub struct PhaseRequest {
     /// The journal of the rebuild.
     pub journal: Journal,
-    /// The data folder, as the server has said it.
+    /// The data directory that the server reported.
     pub data_dir: Option<PathBuf>,
     /// This node's cluster.
     pub cluster: Option<Uuid>,
@@ -19,25 +19,25 @@ pub struct PhaseRequest {
     pub dropped: Option<Dropped>,
 }
 
-/// W3: what is given up with the old data.
+/// W3: describes the transactions that are discarded with the old data.
 #[derive(Debug, Clone)]
 pub struct Dropped {
     /// Errant transactions.
     pub errant: GtidSet,
     /// Transactions that are known to exist elsewhere.
     pub known: GtidSet,
-    /// A word for the folder's name.
+    /// A label for the quarantine directory's name.
     pub reason: String,
-    /// A sentence for whoever finds it.
+    /// The explanation that is stored in the quarantine.
     pub why: String,
 }
 
-/// What the check needs to know: whether the cluster allows a rebuild, and who can be the donor.
+/// The input for the admission check and donor selection.
 #[derive(Debug, Clone)]
 pub struct CheckRequest {
     /// This node.
     pub me: NodeId,
-    /// Who leads.
+    /// The current leader.
     pub leader: Option<NodeId>,
     /// The other members that have data, and whether they are voters.
     pub others: Vec<(NodeId, bool)>,
@@ -53,47 +53,46 @@ pub struct CheckRequest {
     pub recipient: Recipient,
     /// The donor that an operator has named.
     pub from: Option<String>,
-    /// An operator insists.
+    /// The operator passed `--force`.
     pub force: bool,
-    /// Only the answer is wanted: nothing is begun.
+    /// Check only, without starting a rebuild.
     pub dry_run: bool,
-    /// The policy asks for it, not an operator.
+    /// The rejoin policy started this rebuild.
     pub automatic: bool,
     /// The copy method that an operator has named.
     pub wanted: Option<CopyMethod>,
-    /// The data folder, as the server has said it.
+    /// The data directory that the server reported.
     pub data_dir: Option<PathBuf>,
 }
 
-/// One phase, or what belongs to one.
+/// A unit of work that the agent runs for a rebuild.
 #[derive(Debug, Clone)]
 pub enum Work {
     /// Write the journal.
     Note,
     /// Check whether a rebuild may begin.
     Check(Box<CheckRequest>),
-    /// Check whether a restore from this backup may begin; with the cluster, where that counts on the data that is
-    /// given up.
+    /// Check whether a restore from this backup may begin.
     CheckBackup {
-        /// Its folder.
+        /// The backup directory.
         backup: PathBuf,
-        /// Data of this node's own does not prevent it.
+        /// Restore even if this node has data.
         force: bool,
-        /// As for a rebuild.
+        /// The admission check, if the cluster relies on the data to be discarded.
         cluster: Option<Box<CheckRequest>>,
     },
-    /// Copy the data beside the data folder.
+    /// Copy the data to a directory next to the data directory.
     Copy {
-        /// This node's own server serves, and can take the copy.
+        /// The local server is healthy and can receive the copy.
         own: bool,
     },
-    /// Verify the copy, and prepare it for its place.
+    /// Verify the copy and prepare it for the swap.
     Verify,
     /// Check again whether the others can do without this node's data.
     MayStop(Box<CheckRequest>),
     /// Move the old data aside, and the copy into its place.
     Swap,
-    /// Make the server on the copy a member's own: with all that the donor had, and without a source.
+    /// Ensure that the server on the copy has all of the donor's transactions and no replication source.
     Settle,
     /// Remove the copy, and put the old data back.
     PutBack,
@@ -110,7 +109,7 @@ pub struct Checked {
     pub donor: Donor,
     /// The copy method.
     pub way: CopyMethod,
-    /// What was found, for the operator.
+    /// The findings to show to the operator.
     pub lines: Vec<String>,
 }
 
@@ -124,11 +123,11 @@ pub enum Told {
         /// Bytes in all.
         total: u64,
     },
-    /// Something worth an event.
+    /// A line for the event log.
     Line(String),
 }
 
-/// What is reported of a piece of work.
+/// The progress or result of a unit of work.
 #[derive(Debug, Clone)]
 pub enum PhaseOutcome {
     /// Progress: the work goes on.
@@ -139,25 +138,25 @@ pub enum PhaseOutcome {
     Checked(Box<Result<Checked, BlockedRepair>>),
     /// The copy is complete, or why not.
     Copied(Result<(), String>),
-    /// The copy is verified: where the old data will be; or why it cannot be used.
+    /// The result of the verification, with the path that the old data will be moved to.
     Verified(Result<Option<PathBuf>, String>),
-    /// This node's own data may go, or why not yet.
+    /// The permission to discard this node's data, or the reason to wait.
     MayStop(Result<Permit, BlockedRepair>),
-    /// The copy is in its place, or why not.
+    /// The result of the swap.
     Swapped(Result<(), String>),
-    /// The server on the copy is this node's own, or why not.
+    /// The result of [`Work::Settle`].
     Settled(Result<(), String>),
-    /// The old data is in its place again, or why not.
+    /// The result of the rollback.
     PutBack(Result<(), String>),
-    /// What was kept of the old data, as a sentence.
+    /// The result of the cleanup, with a description of any data that was kept.
     Cleaned(Result<Option<String>, String>),
 }
 
-/// What became of one [`Work`].
+/// A report about one [`Work`].
 #[derive(Debug, Clone)]
 pub struct PhaseEvent {
     /// The number of the work.
     pub work: u64,
-    /// What is reported.
+    /// The progress or result.
     pub what: PhaseOutcome,
 }
