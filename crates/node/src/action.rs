@@ -1,5 +1,5 @@
-//! Actions: what a node wants done outside of itself. The agent or the simulator carries them out in order and reports
-//! back with an [`Input`](crate::Input); it decides nothing.
+//! The side effects that a node requests. The agent or simulator executes them in order, makes no decisions, and
+//! reports each result as an [`Input`](crate::Input).
 
 use crate::Caller;
 use crate::formation::{KnownCluster, Newcomers};
@@ -19,13 +19,13 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rewind::Tail;
 use xenon_plan::{LogPaths, Search};
 
-/// One thing to do.
+/// A side effect for the driver to execute.
 #[derive(Debug, Clone)]
 pub enum Action {
     /// S1: make the record durable, in both slots. Before [`Input::Saved`](crate::Input::Saved) nothing else is done,
     /// and no other input is given.
     Save(Box<Record>),
-    /// Write a file in the agent's own folder.
+    /// Write a file in the agent's state directory.
     Note(Note),
     /// Send a message to another agent.
     Send {
@@ -41,11 +41,11 @@ pub enum Action {
         /// The request.
         request: Request,
     },
-    /// Report to the leader what became known of a former primary.
+    /// Send the leader follow-ups about a former primary.
     TellLeader {
         /// The leader.
         leader: NodeId,
-        /// What became known.
+        /// The additions to the failover report.
         follow_up: Vec<FollowUp>,
     },
     /// Answer a caller.
@@ -71,13 +71,13 @@ pub enum Action {
         /// When it began, milliseconds since 1970, as in its report.
         began_unix_ms: u64,
     },
-    /// The failover or handover is over: add its events to the report, and keep that.
+    /// Add the events of the finished failover or handover to its report, and store the report.
     KeepReport(Box<Report>),
     /// Add something to the newest report about an old primary.
     Amend {
         /// The old primary.
         node: NodeId,
-        /// What became known of it.
+        /// The addition to the report.
         follow_up: FollowUp,
         /// The old primary is back, or not waited for any more.
         back: bool,
@@ -97,18 +97,18 @@ pub enum Action {
     },
     /// Abandon the operation under way: nothing of it may take effect later.
     Abandon,
-    /// Ask the server something besides observations.
+    /// Query the server outside the regular observations.
     Ask(Question),
     /// Start mysqld, read-only.
     StartMysqld {
-        /// The data folder, as the server has reported it.
+        /// The data directory that the server reported.
         data_dir: Option<PathBuf>,
         /// The agent purges the binlogs, so the server must not do so by age.
         agent_purges: bool,
     },
     /// Find the process of a server that answers.
     FindMysqld {
-        /// The data folder, as the server has reported it.
+        /// The data directory that the server reported.
         data_dir: Option<PathBuf>,
     },
     /// Check at this interval whether mysqld's process still runs.
@@ -126,22 +126,22 @@ pub enum Action {
         /// Its process ID; a process that has ended is left alone.
         pid: i32,
     },
-    /// End idle sessions of a server that shuts down: the sooner they end, the sooner it is back.
+    /// Close idle sessions to speed up the server's shutdown.
     CloseIdle,
-    /// Make test writes to a disk, or make them otherwise from now on.
+    /// Start test writes to a disk, or update their target.
     WatchDisk(Target),
-    /// Make no more test writes in this folder.
+    /// Stop test writes in this directory.
     LeaveDisk(PathBuf),
     /// Kill these sessions.
     EndSessions {
         /// Their connection IDs.
         sessions: Vec<u64>,
-        /// A promotion waits for them: it is reported when one may not be killed.
+        /// The sessions block a promotion, so a failure to kill one must be reported.
         for_promotion: bool,
     },
     /// Set `max_connections`.
     SetMaxConnections(u32),
-    /// F2: read in the binary log what these transactions of the server do.
+    /// F2: scan the binary log to find out whether these transactions change rows.
     Judge {
         /// How much of the log may be read.
         reading: Reading,
@@ -172,13 +172,13 @@ pub enum Action {
     },
     /// W1: cut the quarantined tail off the binary log.
     CutTail,
-    /// Remove the note of the rewind.
+    /// Remove the rewind's journal.
     ForgetRewind,
     /// I4: find out whether the dead server had shut down.
     AskEnd(Box<LogPaths>),
     /// I4: give a dead server another `server_uuid`.
     RenameServer {
-        /// Its data folder.
+        /// Its data directory.
         data_dir: PathBuf,
         /// The new `server_uuid`.
         server_uuid: Uuid,
@@ -189,7 +189,7 @@ pub enum Action {
         leader: NodeId,
         /// The cluster's UUID.
         cluster: Uuid,
-        /// The quarantine's folder.
+        /// The quarantine directory.
         quarantine: PathBuf,
     },
     /// Do a piece of work for a rebuild or restore.
@@ -198,14 +198,14 @@ pub enum Action {
         id: u64,
         /// The work.
         work: Work,
-        /// What the work needs to know.
+        /// The parameters of the work.
         order: Box<PhaseRequest>,
     },
     /// Abandon the work for a rebuild or restore.
     AbandonRebuild,
     /// Find out what a rebuild would do, for an operator.
     DryRun {
-        /// What is checked.
+        /// The input for the admission check.
         order: Box<CheckRequest>,
         /// The caller.
         caller: Caller,
@@ -214,23 +214,23 @@ pub enum Action {
     Backup(BackupRequest),
     /// Cancel the backup, and remove its files.
     CancelBackup,
-    /// Remove what an earlier agent has left of a backup.
+    /// Remove the files of an interrupted backup.
     RemoveBackup {
         /// The number under which the removal is reported.
         number: u64,
-        /// The backup's folder.
+        /// The backup directory.
         to: PathBuf,
     },
     /// Describe this node as a donor to another agent that wants to copy its data.
     DescribeDonor {
-        /// What the node knows.
+        /// The node state that the answer needs.
         order: Box<DonorRequest>,
         /// The caller.
         caller: Caller,
     },
-    /// List the work of clients, and what else blocks a switchover.
+    /// List client activity and anything else that blocks a switchover.
     ListBlockers {
-        /// The pause before that.
+        /// The delay before the check.
         pause: Duration,
         /// Host and port of the server that this one would replicate from.
         target: Option<(String, u16)>,
@@ -267,7 +267,7 @@ pub enum Action {
         /// The leader's call.
         caller: Caller,
     },
-    /// Ask the servers of members whose agents are silent from whom they replicate.
+    /// Query the replication source of each member whose agent is unreachable.
     AskSources {
         /// The `server_uuid` of the server here.
         own: Uuid,
@@ -278,7 +278,7 @@ pub enum Action {
     ObserveDuties {
         /// The leader to ask; `None`: this node is the primary.
         leader: Option<NodeId>,
-        /// What is known so far.
+        /// The last known duties.
         known: Option<crate::duties::Known>,
     },
     /// C6: ask the other members what they have, and what they know of those that may be lost.
@@ -292,14 +292,14 @@ pub enum Action {
     AskForPurge(Box<GroupConfig>),
     /// Purge binlogs that nobody needs.
     Purge {
-        /// What may be purged; `None`: nothing, but the server is kept from purging by itself.
+        /// The GTIDs that may be purged. With `None`, only the server's own expiry is disabled.
         within: Option<GtidSet>,
     },
     /// Inspect nodes that are to join or form a cluster.
     InspectNewcomers {
         /// The nodes.
         newcomers: Newcomers,
-        /// What this node knows.
+        /// This node's view of the cluster.
         known: KnownCluster,
     },
     /// W5: find databases and tables that the leader has and this server lacks.
@@ -307,18 +307,18 @@ pub enum Action {
         /// The leader.
         leader: NodeId,
     },
-    /// Answer what operators ask about a server and its host.
+    /// Answer an operator's query about the server or its host.
     People {
         /// The request.
         request: Request,
         /// The caller.
         caller: Caller,
-        /// What the node knows.
+        /// The node state that the answer needs.
         snapshot: Box<Snapshot>,
     },
     /// Pass a request to the address worker.
     Address(AddressRequest),
-    /// Run a hook of the config; one that still runs is ended first.
+    /// Run a configured hook, after killing any hook that is still running.
     RunHook {
         /// The command.
         command: crate::HookCommand,
@@ -326,10 +326,10 @@ pub enum Action {
         environment: Vec<(&'static str, String)>,
         /// It is the start command.
         up: bool,
-        /// How long it may take.
+        /// The timeout.
         bound: Duration,
     },
-    /// End the start command that runs.
+    /// Kill the running start command.
     EndHook,
     /// Probe or fence a former leader.
     Fence(crate::FenceAction),
@@ -360,7 +360,7 @@ pub enum ServedStream {
         method: CopyMethod,
         /// The limit in MiB a second; 0: none.
         throttle_mib_s: u32,
-        /// The data folder here.
+        /// The local data directory.
         data_dir: PathBuf,
     },
 }
@@ -368,23 +368,23 @@ pub enum ServedStream {
 /// A question to the server, or to its files.
 #[derive(Debug, Clone)]
 pub enum Question {
-    /// Where are its files?
+    /// Read the paths of the server's files.
     ServerPaths,
-    /// Where are its logs (V4)?
+    /// V4: read the paths of the server's logs.
     Logs,
-    /// Who is in the middle of a commit?
+    /// List the sessions that are committing.
     Committing,
-    /// How many replication threads sleep because the disk was full? They are killed, to be started again.
+    /// Kill and count the replication threads that wait for disk space, so that they can be restarted.
     SpaceWaiters,
-    /// L5: does the server start read-only, whoever starts it? It is made to.
+    /// L5: persist the settings that make the server start read-only.
     ClosedStart,
-    /// L4: who acknowledges?
+    /// L4: list the semi-sync replicas.
     Acknowledging,
     /// How many connections are free?
     Connections,
     /// Which tables is the applier working on?
     ApplierTables,
-    /// Who waits for whose locks?
+    /// List the lock waits.
     Locks,
     /// S3: did its last run end by a shutdown?
     HowItEnded {
@@ -400,14 +400,14 @@ pub enum Question {
 /// A request to the address worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AddressRequest {
-    /// The address may be wanted here soon: find out who has it.
+    /// Find out which host has the address, because this node may need it soon.
     Prepare,
-    /// Take the address, and hold it until then.
+    /// Take the address and hold it until the deadline.
     Take {
         /// The address is dropped then, unless it was extended.
         until: Instant,
     },
-    /// Hold the address until then.
+    /// Extend the deadline.
     Hold {
         /// The address is dropped then, unless it was extended.
         until: Instant,
@@ -416,17 +416,16 @@ pub enum AddressRequest {
     Drop,
 }
 
-/// What a comparison of a dead server's binary log with a leader's set has found.
+/// The result of comparing a dead server's binary log with the leader's GTID set.
 #[derive(Debug, Clone)]
 pub struct TailFound {
-    /// What is outside of the set, if anything; or why that cannot be read.
+    /// The transactions outside that set, if any, or the read error.
     pub tail: Result<Option<Tail>, String>,
-    /// The server did not just die: its own log shows that an orderly shutdown had begun, perhaps while no agent
-    /// watched.
+    /// The server's log shows that an orderly shutdown had begun, possibly while no agent was running.
     pub shut_down: bool,
 }
 
-/// The files of the agent's own folder that the node keeps.
+/// The files that the node keeps in the agent's state directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NoteFile {
     /// The run history of mysqld.
@@ -441,7 +440,7 @@ pub enum NoteFile {
     Throttle,
     /// Where the server keeps its logs.
     Logs,
-    /// What the primary does beside taking writes.
+    /// The primary's scheduled events, replication channels and binlog readers.
     Duties,
     /// The list of members, for operators.
     Members,
@@ -451,16 +450,16 @@ pub enum NoteFile {
     Fencing,
 }
 
-/// A file to write. A newer text of the same file may take its place before it is written.
+/// A state file to write. A newer version may supersede it before it is written.
 #[derive(Debug, Clone)]
 pub struct Note {
     /// The file.
     pub file: NoteFile,
     /// The text; `None` removes the file.
     pub text: Option<Vec<u8>>,
-    /// The actions after it wait until it is on disk, or a little longer.
+    /// Later actions wait for the write.
     pub is_awaited: bool,
-    /// Who is answered then, with what, and what is added if the disk does not take it.
+    /// The caller to answer after the write, the message, and the text to append if the write fails.
     pub answer: Option<(Caller, String, &'static str)>,
 }
 

@@ -1,30 +1,30 @@
-//! Requests to the election core. Rooms say what they want asked; the node asks, and brings the answer back.
+//! Requests from components to the election core. The node submits each request and routes the answer back.
 
 use crate::Caller;
 use xenon_election::Request as Ask;
 
-/// What the core is to be asked, and for whom.
+/// A request and the recipient of its answer.
 pub(crate) type CoreRequest = (Ask, Asker);
 
-/// Who waits for the core's answer.
+/// The recipient of the election core's answer.
 #[derive(Debug)]
 pub(crate) enum Asker {
-    /// The caller, and nobody else.
+    /// A caller who gets the answer directly.
     Caller(Caller),
-    /// The caller, who is answered when the pause holds; and when that ends, if it does by itself.
+    /// A caller who is answered when the pause takes effect, and the pause's optional end time.
     Pause(Caller, Option<u64>),
-    /// The time of a pause has come.
+    /// A timed pause has expired.
     PauseEnd,
-    /// The node is in maintenance, and leads.
+    /// A leader in maintenance hands over.
     Maintenance,
-    /// A cluster is formed; with what it begins with, as a sentence.
+    /// A cluster is being formed. `what` describes its initial data.
     Form { caller: Caller, what: Option<String> },
-    /// The switchover that no blocker keeps waiting any more.
+    /// A switchover has no blockers left.
     Switchover,
     /// mysqld is shut down after the handover.
     Shutdown(Caller),
     /// The agent ends after the handover.
     Stop,
-    /// The node takes no part after it.
+    /// The node is disabled after the handover.
     Disable,
 }

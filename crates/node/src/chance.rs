@@ -1,4 +1,4 @@
-//! Random numbers of a node, all from one seed: the same on every machine.
+//! The node's seeded random number generator, which gives the same sequence on every machine.
 
 use std::ops::Range;
 use xenon_gtid::Uuid;
@@ -25,8 +25,7 @@ impl Chance {
         range.start + share * (range.end - range.start)
     }
 
-    /// An identifier that no other has (RFC 9562, version 4).
-    /// One that no person would choose, so that it is nobody else's.
+    /// Returns a random `server_id` above the range that operators usually choose from.
     pub(crate) fn server_id(&mut self) -> u32 {
         const CHOSEN_BY_PEOPLE: u32 = 1 << 24;
         CHOSEN_BY_PEOPLE + (self.next() >> 33) as u32

@@ -39,8 +39,7 @@ impl Clock {
             Delay::ClientsFirst => now + CLIENTS_FIRST_DELAY.min(ms(self.times.heartbeat_ms)),
             Delay::HandOver => now + HANDOVER_TIMEOUT,
             Delay::Election { rank } => now + self.election_timeout(chance, rank),
-            // L1: counted from the sending, not from the answer. A round whose sending is not known any more
-            // is as old as a round can be.
+            // L1: the lease counts from when the heartbeat was sent. If that time is no longer known, it expires now.
             Delay::LeaseFrom { round } => self
                 .rounds
                 .iter()
@@ -89,7 +88,7 @@ impl Clock {
         self.armed.get(&Timer::Lease).copied()
     }
 
-    /// Takes one timer that has run out.
+    /// Removes and returns one expired timer.
     pub(crate) fn pop(&mut self, now: Instant) -> Option<Timer> {
         let timer = self.armed.iter().find(|(_, at)| **at <= now).map(|(timer, _)| *timer)?;
         self.armed.remove(&timer);
@@ -133,7 +132,7 @@ mod tests {
         assert_eq!(clock.next().unwrap() - now, Duration::from_millis(300));
         clock.arm(now, &mut chance, Timer::Lease, Delay::LeaseFrom { round: 2 }, 3);
         assert_eq!(clock.next().unwrap() - now, Duration::from_millis(800));
-        // Another term's round says nothing.
+        // A round from another term does not extend the lease.
         clock.arm(now, &mut chance, Timer::Lease, Delay::LeaseFrom { round: 2 }, 4);
         assert_eq!(clock.pop(now), Some(Timer::Lease));
     }

@@ -1,5 +1,5 @@
-//! What a part of the node may know of the others: it reads them, changes only itself, and asks for all else by
-//! actions.
+//! Read-only views of the node for its components. A component changes only its own state and emits actions for the
+//! rest.
 
 use crate::clock::Clock;
 use crate::members::peers::Peers;
@@ -18,7 +18,7 @@ pub(crate) struct Agent {
     /// Identifies this boot of the host.
     pub(crate) boot: Option<String>,
     pub(crate) pid: u32,
-    /// There is a program that could be started as mysqld.
+    /// A mysqld executable is available.
     pub(crate) has_program: bool,
     pub(crate) config_path: String,
 }
@@ -47,7 +47,7 @@ impl Context<'_> {
         leads(self.core)
     }
 
-    /// The refusal of what only a leader does.
+    /// Returns a refusal unless this node is the leader.
     pub(crate) fn must_lead(&self) -> Option<Reply> {
         if self.core.state() == State::Leader {
             return None;
@@ -65,13 +65,13 @@ impl Context<'_> {
     }
 }
 
-/// The core leads, even if it serves nobody at the moment.
+/// Returns whether this node is the leader, even a suspended one.
 fn leads(core: &Election) -> bool {
     core.state() == State::Leader
         || matches!(core.directive(), Directive::Lead { .. } | Directive::Suspend { .. })
 }
 
-/// Borrows the fields one by one, so that a part may change itself meanwhile.
+/// Borrows the fields individually, so that a component can be borrowed mutably at the same time.
 macro_rules! context {
     ($node:expr) => {
         $crate::context::Context {
@@ -88,7 +88,7 @@ macro_rules! context {
 }
 pub(crate) use context;
 
-/// The same for the server, which is part of every other room's context. Of those rooms it learns a few facts.
+/// The context for the server component, which cannot use `Context` because it is part of it.
 pub(crate) struct ServerContext<'a> {
     pub(crate) now: Instant,
     pub(crate) agent: &'a Agent,

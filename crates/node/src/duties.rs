@@ -1,9 +1,8 @@
-//! What a primary does besides taking writes: scheduled events run, rows of other systems come in by replication
-//! channels of their own, and others read its binary log. Its successor takes that up, or says what an operator must
-//! do for it.
+//! Transfers a primary's duties: scheduled events, inbound replication channels and external binlog readers. A new
+//! primary takes them over or tells the operator what to do, as `xenon_plan::duties` decides.
 //!
-//! The leader observes its own server every few seconds. The others ask it, and keep the answer on disk, for a dead
-//! leader cannot be asked. What is taken up is decided in `xenon_plan::duties`.
+//! The leader polls its server every few seconds. Followers fetch and persist the result, because they need it after
+//! the leader has died.
 
 use crate::action::{Action, Note, NoteFile};
 use crate::report::follow_up::FollowUp;
@@ -18,9 +17,9 @@ use xenon_plan::readers::{MemberServers, Readers, told_after};
 use xenon_plan::xa::UnfinishedXa;
 use xenon_plan::{Code, Warning};
 
-/// Between two observations. What was enabled or disabled since the last one before a crash is not known.
+/// The polling interval. Changes between the last poll and a crash are missed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// After a promotion the first clients come first.
+/// Gives a new primary's first clients priority.
 const AFTER_PROMOTION_DELAY: Duration = Duration::from_secs(1);
 
 /// The duties of one primary.
@@ -32,22 +31,22 @@ pub struct Known {
     pub duties: Duties,
 }
 
-/// The result of an observation, or of taking duties up.
+/// The result of polling or taking over duties.
 #[derive(Debug, Clone, Default)]
 pub struct DutiesOutcome {
-    /// What the primary does.
+    /// The primary's duties.
     pub known: Option<Known>,
-    /// The former primary whose duties this node has taken up.
+    /// The former primary whose duties this node has taken over.
     pub taken_up: Option<Known>,
-    /// What the server here does.
+    /// The local server's current activities.
     pub here: Option<Doings>,
     /// The XA transactions that are prepared on this server, if it is the primary.
     pub prepared_xa: BTreeSet<String>,
-    /// What was taken up, as sentences.
+    /// Descriptions of the duties that were taken over.
     pub done: Vec<String>,
-    /// What an operator must do by hand.
+    /// The steps that an operator must perform.
     pub by_hand: Vec<String>,
-    /// What could not be taken up.
+    /// The errors from taking over duties.
     pub failed: Vec<String>,
 }
 
@@ -57,26 +56,26 @@ enum LastObservation {
     UnderWay,
 }
 
-/// What the node knows of the primary's duties.
+/// Tracks the primary's duties.
 pub(crate) struct DutiesWatch {
     known: Option<Known>,
     next: Instant,
     running: bool,
     led: bool,
-    /// What the former primary did, until another node leads.
+    /// The former primary's duties, kept until another node leads.
     former: Option<Duties>,
-    /// What of that this one does not do: for an operator, and for errors.
+    /// The duties that still need an operator.
     by_hand: Vec<String>,
     failed: Vec<String>,
-    /// After it has ceased to lead: its successor asks what it did at the end.
+    /// The final poll after stepping down, whose result the successor fetches.
     last_observation: Option<LastObservation>,
-    /// Who reads this server's binary log, and read the former primary's.
+    /// The binlog readers of this server and of the former primary.
     readers: Readers,
     xa: UnfinishedXa,
 }
 
 impl DutiesWatch {
-    /// Takes what is known from before this agent started.
+    /// Loads the saved duties.
     pub(crate) fn new(now: Instant, noted: Option<Vec<u8>>) -> DutiesWatch {
         DutiesWatch {
             known: noted.and_then(|text| serde_json::from_slice(&text).ok()),
@@ -105,7 +104,7 @@ impl DutiesWatch {
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Context { now, core, .. } = *cx;
         let leads = core.is_open_leader();
-        // Not sooner: a primary that has lost its lease for a moment leads on, and what was left to do still is.
+        // Reset only when another node leads. Open tasks must survive a brief loss of the lease.
         if core.leader().is_some_and(|leader| leader != core.id()) {
             (self.former, self.by_hand, self.failed) = (None, Vec::new(), Vec::new());
             self.readers = Readers::default();
@@ -132,12 +131,12 @@ impl DutiesWatch {
         }
     }
 
-    /// The primary that is known of last, also from before this agent started.
+    /// Returns the last known primary, which survives an agent restart.
     pub(crate) fn primary(&self) -> Option<&NodeId> {
         self.known.as_ref().map(|known| &known.of)
     }
 
-    /// For another agent that asks. It may know better than this node does, which is `me`.
+    /// Answers another agent. Refuses during a transfer, when that agent may have newer information.
     pub(crate) fn reply(&self, me: &NodeId) -> Reply {
         let takes_up = self.led && self.primary().is_some_and(|primary| primary != me);
         match takes_up || self.last_observation.is_some() {
@@ -146,7 +145,6 @@ impl DutiesWatch {
         }
     }
 
-    /// The duties of the primary that is known of last.
     pub(crate) fn known(&self) -> Option<&Duties> {
         self.known.as_ref().map(|known| &known.duties)
     }
@@ -196,7 +194,7 @@ impl DutiesWatch {
             self.failed.retain(|_| !left.enable.is_empty() || left.scheduler.is_some());
         }
         if let Some(known) = news.known.as_mut().filter(|_| !self.led && news.here.is_some()) {
-            // Who is a member only a leader knows.
+            // Only a leader can distinguish members from external readers.
             known.duties.readers = self.answer().readers;
         } else if let (Some(known), Some(here)) = (news.known.as_mut(), &news.here) {
             let (known_servers, unknown) = cx.core.member_servers();

@@ -16,14 +16,13 @@ use xenon_api::{EventKind, Reply, Response};
 use xenon_election::{NodeId, Request as Ask, Term};
 use xenon_gtid::Uuid;
 
-/// A new cluster has elected its leader by then. Each voter after the first waits longer, so that only one of them
-/// inspects.
+/// The time allowed for a new cluster's first election. Voters are staggered, so that only one of them inspects.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 const STAGGER_DELAY: Duration = Duration::from_secs(4);
 /// Between two inspections of a cluster without a leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What this node knows before it inspects others.
+/// This node's view of the cluster, as input for an inspection.
 #[derive(Debug, Clone)]
 pub struct KnownCluster {
     /// This node.
@@ -32,7 +31,7 @@ pub struct KnownCluster {
     pub joins: Option<Uuid>,
     /// The leader.
     pub leader: Option<NodeId>,
-    /// Who belongs to this node's cluster already.
+    /// The current members.
     pub members: Vec<NodeId>,
 }
 
@@ -52,36 +51,35 @@ pub struct Newcomers {
 /// How nodes come into a cluster.
 #[derive(Debug, Clone)]
 pub enum Entry {
-    /// This node leads, and takes them in.
+    /// They join the cluster that this node leads.
     Join,
     /// They form a cluster with this node, and all vote at once.
     Together,
     /// This node forms a cluster alone, and they join it.
     Around {
-        /// What the cluster starts with, as a sentence.
+        /// A description of the cluster's initial data.
         what: String,
         /// The newest term that one of them has been in.
         after: Term,
     },
 }
 
-/// As many voters have a majority with one acknowledgement.
+/// The largest number of voters for which the primary and one acknowledgement make a quorum.
 const VOTERS_OF_ONE: usize = 3;
 
 /// A cluster that has never had a leader, and why that is so.
 #[derive(Default)]
 pub(crate) struct Formation {
-    /// When it is inspected next.
+    /// The time of the next inspection.
     next: Option<Instant>,
     asked: bool,
-    /// What an operator has to do about it.
+    /// The action required of the operator.
     warning: Option<String>,
 }
 
 impl Formation {
-    /// Forms a cluster again, as `cluster add` would do it, if that needs no decision of an operator. One whose nodes
-    /// were not all there when it was formed, or that was formed by an older agent, may consist of servers with
-    /// diverged histories: then nobody is ever elected.
+    /// Re-forms a cluster that has never elected a leader, as `cluster add` would, unless an operator must decide. A
+    /// cluster formed with absent nodes or by an older agent may have diverged histories, which block every election.
     pub(crate) fn mend(&mut self, cx: &Context, out: &mut Out) {
         if !cx.core.has_never_had_a_leader() || cx.core.is_paused() {
             *self = Formation::default();
@@ -120,7 +118,6 @@ impl Formation {
     }
 }
 
-/// What this node knows, for an inspection.
 fn known_cluster(cx: &Context) -> KnownCluster {
     let config = cx.core.record().config.as_ref();
     let members: Vec<NodeId> =
@@ -134,13 +131,13 @@ fn known_cluster(cx: &Context) -> KnownCluster {
     }
 }
 
-/// The answer comes when the nodes have been inspected.
+/// Starts an inspection. The caller is answered when it ends.
 pub(crate) fn inspect_newcomers(cx: &Context, out: &mut Out, newcomers: Newcomers) {
     let known = known_cluster(cx);
     out.act(Action::InspectNewcomers { newcomers, known });
 }
 
-/// The nodes were inspected, and nothing is against them. The core refuses what has become wrong meanwhile.
+/// Builds the membership request for nodes that passed inspection. The election core refuses it if it is outdated.
 #[must_use]
 pub(crate) fn on_newcomers(
     cx: &Context,
@@ -172,8 +169,8 @@ pub(crate) fn on_newcomers(
     };
     if cx.config.raft.super_idle { &mut idle_nodes } else { &mut voters }.push(me);
     if cx.server.observed().is_none_or(|server| server.waits_for_one) && voters.len() > VOTERS_OF_ONE {
-        // L4. This node, the last one, keeps its vote. Where the server is yet to say what it can, too: the leader
-        // raises the others later, if it can wait for them (C3).
+        // L4: limit the voters if the server can wait for only one acknowledgement, or has not been observed yet. This
+        // node, last in the list, keeps its vote. The leader promotes the others later if it can (C3).
         joining.extend(voters.drain(VOTERS_OF_ONE - 1..voters.len() - 1));
     }
     let form = Ask::Form { cluster: chance.uuid(), voters, joining, idle: idle_nodes, after };

@@ -1,4 +1,4 @@
-//! Inputs: everything that a node is told.
+//! The events that the driver delivers to a node.
 
 use crate::Caller;
 use crate::action::TailFound;
@@ -32,10 +32,10 @@ use xenon_plan::{
     ToPersist,
 };
 
-/// One thing that happened.
+/// An event for the node to handle.
 #[derive(Debug)]
 pub enum Input {
-    /// Time has gone by: [`Node::wake_at`](crate::Node::wake_at) has come.
+    /// The deadline from [`Node::wake_at`](crate::Node::wake_at) has passed.
     Wake,
     /// The record is on disk, or why not.
     Saved(Result<(), String>),
@@ -49,20 +49,20 @@ pub enum Input {
     Answered(Caller, Reply),
     /// A member, whose identity is verified, asks for a stream.
     Stream(Box<StreamRequest>, Caller),
-    /// An observation of the server has ended. `began`: what was changed later is not in it.
+    /// An observation of the server has ended.
     Observed {
-        /// When it began.
+        /// The start time. Later changes may be missing from the result.
         began: Instant,
-        /// What it shows.
+        /// The server's state, or the error.
         result: Box<Result<ServerState, SqlError>>,
     },
     /// A probe has ended.
     Probed {
-        /// When it began: what was asked of a process that is gone by now says nothing.
+        /// The start time, used to discard probes of an earlier process.
         began: Instant,
         /// Its result.
         probe: Probe,
-        /// The result in words.
+        /// A description of the result.
         detail: String,
         /// The process has ended, though that was not reported yet.
         ending: bool,
@@ -80,7 +80,7 @@ pub enum Input {
         /// Its process ID.
         pid: i32,
     },
-    /// Nothing is left of the process.
+    /// The process has fully exited.
     Gone {
         /// Its process ID.
         pid: i32,
@@ -101,11 +101,11 @@ pub enum Input {
         /// It ended by a shutdown.
         has_shut_down: bool,
     },
-    /// The server has said where its files are.
+    /// The server has reported its file paths.
     ServerPaths {
         /// Their paths.
         places: Box<ServerPaths>,
-        /// One folder of each disk, as far as the agent can see it.
+        /// One directory on each disk that the agent can see.
         disks: Vec<PathBuf>,
         /// The server runs as root.
         as_root: bool,
@@ -114,31 +114,31 @@ pub enum Input {
     Disk(Box<DiskAttempt>),
     /// A test write takes long.
     DiskWaits {
-        /// The folder that is written to.
+        /// The tested directory.
         folder: PathBuf,
-        /// The device does nothing at all.
+        /// The device shows no activity.
         stands_still: bool,
     },
-    /// The sessions that were committing when the server was asked. What was asked of another process says nothing.
+    /// The sessions that are committing.
     Committing {
-        /// When it was asked.
+        /// The query's start time, used to discard results from an earlier process.
         began: Instant,
         /// The sessions.
         found: Committing,
     },
     /// The tables that the applier is working on; empty if they are unknown.
     ApplierTables(Vec<String>),
-    /// Who waits for whose locks.
+    /// The current lock waits.
     Locks(Result<Vec<LockWait>, SqlError>),
-    /// A session that a promotion waits for may not be ended, and why.
+    /// The agent could not kill a session that blocks a promotion, for this reason.
     NotEnded(String),
-    /// How many connections the server gives.
+    /// The server's connection limit and usage.
     Connections(Result<Connections, SqlError>),
     /// The number of replication threads that slept because the disk was full, and were killed.
     Woken(Result<usize, SqlError>),
-    /// Nodes that are to join or form a cluster were inspected, and it is known how they come in.
+    /// Nodes have passed the inspection for joining or forming a cluster.
     Enter(Newcomers, Entry),
-    /// W5: databases and tables of the leader that this server lacks; `None`: one of them does not say.
+    /// W5: the leader's databases and tables that this server lacks. `None` if either server did not answer.
     Lacked(Option<Lacked>),
     /// What clients are doing at the primary (T1).
     Preflight(Box<Preflight>),
@@ -151,30 +151,30 @@ pub enum Input {
     },
     /// Where the server keeps its logs (V4).
     Logs(Box<LogPaths>),
-    /// What transactions of this server do was read in its binary log, or why not (F2).
+    /// F2: a binlog scan has classified local transactions.
     Judged {
         /// How much was read.
         reading: Reading,
-        /// What was found.
+        /// The classification, or the error.
         judged: Result<Judged, String>,
     },
-    /// A job about a dead mysqld has ended (W1).
+    /// W1: a step of a rewind has ended.
     Rewind(RewindOutcome),
-    /// W1: what its binary log has that the leader lacks.
+    /// W1: the transactions in the dead server's binary log that the leader lacks.
     Tail(TailFound),
-    /// I4: whether a dead server has forgotten GTIDs that it gave out.
+    /// I4: a step of the check against GTID reuse has ended.
     Numbers(NumbersOutcome),
-    /// The tables that a rewind had to do with were compared with the leader's (W1), or why not yet.
+    /// W1: the result of comparing the tables affected by a rewind with the leader's.
     Compared(Result<Comparison, String>),
     /// What the other members have executed; those that did not answer are left out.
     PurgeAnswers(BTreeMap<String, PurgeAnswer>),
     /// A round of purging binlogs has ended.
     Purged(Box<Result<Purged, SqlError>>),
-    /// The server has persisted what keeps it closed at its next start (L5), or why not.
+    /// L5: the result of persisting the settings for a read-only start.
     ClosedStart(Result<Vec<ToPersist>, SqlError>),
     /// Which replicas acknowledge commits (L4).
     WhoAcknowledges {
-        /// When it was asked: those of another process say nothing.
+        /// The query's start time, used to discard results from an earlier process.
         began: Instant,
         /// The replicas.
         result: Result<AcknowledgingList, SqlError>,
@@ -209,20 +209,20 @@ pub enum Input {
         /// Its output, or how it failed.
         result: Result<String, HookFailure>,
     },
-    /// The service address, as the agent itself moves it.
+    /// A report from the address worker.
     Address(Box<AddressEvent>),
-    /// What the primary does beside taking writes, and what of it was taken up here.
+    /// The result of polling or taking over the primary's duties.
     Duties(Box<DutiesOutcome>),
     /// A step of flow control has ended.
     Throttled(crate::ThrottleOutcome),
-    /// Servers of members whose agents are away have answered.
+    /// The replication sources of members whose agents are unreachable.
     Sources {
-        /// The server here.
+        /// The local `server_uuid`.
         own: Uuid,
         /// Each member, with the `server_uuid` that its server replicates from.
         servers: Vec<(NodeId, Option<Uuid>)>,
     },
-    /// C6: what came of asking the other members what they have.
+    /// C6: the other members' answers after a loss of quorum.
     Survivors(SurvivorQuestion, BTreeMap<NodeId, SurvivorAnswer>),
     /// SIGTERM or SIGINT.
     Stop,

@@ -1,11 +1,11 @@
-//! One node of a cluster, as a value: it is told what happened, and at what time, and answers with what is to be done.
+//! One cluster node as a deterministic state machine, without IO, a clock or a source of entropy.
 //!
-//! No file, socket, clock or chance is in it. The agent drives it with a real server and real peers, the simulator
-//! drives whole clusters of it in virtual time: both run this code. [`Node::handle`] takes an [`Input`],
-//! [`Node::poll`] gives the [`Action`]s that follow, [`Node::wake_at`] says when it wants to turn next.
+//! The agent drives it with a real server and real peers, and the simulator drives whole clusters in virtual time.
+//! [`Node::handle`] takes an [`Input`], [`Node::poll`] returns the resulting [`Action`]s, and [`Node::wake_at`] returns
+//! the next timer deadline. Handling one input is called a turn.
 //!
-//! Who leads is decided in `xenon-election`, what is done to a server in `xenon-plan`; here is what holds both
-//! together.
+//! This crate connects `xenon-election` (the core), which chooses the leader, with `xenon-plan`, which chooses the
+//! steps to run on the server.
 
 mod action;
 mod address;

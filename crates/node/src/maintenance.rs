@@ -1,9 +1,9 @@
-//! Maintenance: an operator has taken this node out until a time. It votes and acknowledges as ever, and lets others
-//! lead; a server that was shut down stays down; nobody rebuilds the node, and its warnings are kept back.
+//! Time-limited maintenance mode. The node still votes and acknowledges but avoids leadership. A stopped mysqld stays
+//! down, rebuilds are refused and warnings are suppressed.
 //!
-//! Elections know nothing of it. While the node follows a leader it says that it may not lead, so nobody names it as a
-//! successor. Once that leader is gone it is as fit as ever, and comes last of all: what only this node has is not lost,
-//! and no cluster is without a primary because the others are down.
+//! The election core does not know this mode. The node reports itself as unfit while it follows a leader, so it is not
+//! chosen as a successor. Without a leader it is eligible with the lowest priority, so transactions that only it has
+//! survive and the cluster can still elect a primary.
 
 use crate::action::{
     Action, NoteFile, {self},
@@ -18,12 +18,12 @@ use xenon_election::{NodeId, Request as Ask};
 use xenon_plan::rebuild::Phase;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
-/// Between two notifications of the other members: one whose agent was restarted has forgotten.
+/// Notifications are repeated because a restarted peer forgets them.
 const TELL_INTERVAL: Duration = Duration::from_secs(30);
-/// Between two attempts to give leadership away: each closes writes for a moment.
+/// The interval between handover attempts, each of which briefly stops writes.
 const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The note on disk.
+/// The persisted maintenance state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Note {
     until_unix_ms: u64,
@@ -40,12 +40,12 @@ pub(crate) struct MaintenanceWatch {
     others: BTreeMap<NodeId, Maintenance>,
     next_notification: Option<Instant>,
     next_handover: Option<Instant>,
-    /// The core was told last that this node lets others lead.
+    /// The last view for the election core declined leadership.
     gives_way: bool,
 }
 
 impl MaintenanceWatch {
-    /// Takes what an earlier agent has noted.
+    /// Loads the saved state.
     pub(crate) fn new(noted: Option<Vec<u8>>) -> MaintenanceWatch {
         MaintenanceWatch {
             note: noted.and_then(|text| serde_json::from_slice(&text).ok()),
@@ -60,23 +60,23 @@ impl MaintenanceWatch {
         self.note.is_some()
     }
 
-    /// When it ends, if nothing comes in before. Should the clock on the wall be set meanwhile, any later turn notices.
+    /// Returns when maintenance ends. A later turn corrects for changes of the wall clock.
     pub(crate) fn wake_at(&self, now: Instant, unix_ms: u64) -> Option<Instant> {
         until(now, unix_ms, self.note.as_ref()?.until_unix_ms)
     }
 }
 
-/// The moment of a time that is yet to come.
+/// Converts a future Unix time to an `Instant`.
 pub(crate) fn until(now: Instant, unix_ms: u64, at_unix_ms: u64) -> Option<Instant> {
     let left_ms = at_unix_ms.checked_sub(unix_ms).filter(|left| *left > 0)?;
     now.checked_add(Duration::from_millis(left_ms))
 }
 
-/// What the node has to do when maintenance has changed.
+/// The node's follow-up to a change in maintenance.
 pub(crate) enum Change {
-    /// The core is to hear whether this node lets others lead.
+    /// Update the election core's view of this node's eligibility.
     GivesWay,
-    /// Maintenance is over: the core is to hear of it, and a mysqld that was left down is started.
+    /// Maintenance has ended: update the view, and start mysqld if it was left down.
     Over { starts_mysqld: bool },
 }
 
@@ -97,7 +97,7 @@ impl MaintenanceWatch {
         self.own(cx).into_iter().chain(self.others.values().cloned()).collect()
     }
 
-    /// Why this node does not lead by choice. Only for as long as it hears another leader.
+    /// Returns the reason to decline leadership, but only while another node leads.
     pub(crate) fn lets_others_lead(&self, cx: &Context) -> Option<String> {
         cx.core.followed()?;
         let maintenance = self.own(cx)?;
@@ -105,7 +105,7 @@ impl MaintenanceWatch {
         Some(format!("it is {maintenance} (end it: xenoncli maintenance {id} --end)"))
     }
 
-    /// Asked at the start: what is down during maintenance was shut down, by whomever.
+    /// At agent start, a mysqld that is down during maintenance is assumed to be stopped deliberately.
     pub(crate) fn keeps_mysqld_down(&self, cx: &Context) -> bool {
         self.note.as_ref().is_some_and(|note| note.until_unix_ms > cx.unix_ms) && !cx.server.is_running()
     }
@@ -139,14 +139,14 @@ impl MaintenanceWatch {
         out.act(Action::Note(note.answering(caller, message, if_not)));
     }
 
-    /// Gives the note, to be sent to the disk.
+    /// Stores the state and returns the file to write.
     fn set_note(&mut self, note: Note) -> action::Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.note = Some(note);
         action::Note::new(NoteFile::Maintenance, text)
     }
 
-    /// `None`: there was none.
+    /// Ends maintenance. Returns `None` if it was not active.
     #[must_use]
     pub(crate) fn end(&mut self, cx: &Context, out: &mut Out, why: &str) -> Option<Change> {
         let note = self.note.take()?;
@@ -175,13 +175,13 @@ impl MaintenanceWatch {
         if self.next_notification.is_none_or(|at| at <= cx.now) {
             self.notify(cx, out, note.until_unix_ms);
         }
-        // What it warns of as the primary concerns everybody.
+        // A primary's warnings affect the whole cluster and are never suppressed.
         out.set_in_maintenance(!cx.leads());
         let gives_way = cx.core.followed().is_some();
         (std::mem::replace(&mut self.gives_way, gives_way) != gives_way).then_some(Change::GivesWay)
     }
 
-    /// It had to lead, for the others were down or behind: not for longer than that.
+    /// Hands over as soon as another node can lead. A node in maintenance leads only if the others were down or behind.
     #[must_use]
     pub(crate) fn give_leadership_away(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
         let is_due = self.next_handover.is_none_or(|at| at <= cx.now);
@@ -194,7 +194,7 @@ impl MaintenanceWatch {
         }
         self.next_handover = Some(cx.now + GIVE_WAY_INTERVAL);
         out.log(EventKind::Handover, "this node is in maintenance, and others can lead again");
-        // Whether it comes to that is in the core's own events.
+        // The election core logs the result.
         Some((Ask::HandOver { target: None }, Asker::Maintenance))
     }
 
@@ -215,7 +215,7 @@ impl MaintenanceWatch {
         }
     }
 
-    /// Another member says that it is in maintenance, or no more.
+    /// Records that another member has entered or left maintenance.
     pub(crate) fn on_notification(&mut self, cx: &Context, maintenance: Maintenance) -> Reply {
         let members = cx.core.record().config.as_ref().map(|config| &config.members);
         let is_member = members.is_some_and(|members| members.contains_key(&maintenance.node));

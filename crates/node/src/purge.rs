@@ -1,8 +1,7 @@
-//! Binlog purge: at intervals all members are asked what they have executed, and binlogs that nobody can need any more
-//! are purged.
+//! Periodically collects the members' executed GTID sets and purges the binlogs that no member needs.
 //!
-//! Each node asks for itself, and decides for its own server (`xenon_plan::purge`). Asking and purging only report
-//! back; the server is reached by a connection of their own, so neither a failover nor an observation waits for them.
+//! Each node decides for its own server (`xenon_plan::purge`). Purging runs in the background on its own connection, so
+//! it delays neither failovers nor observations.
 
 use crate::action::Action;
 use crate::{Context, Out};
@@ -16,10 +15,10 @@ use xenon_plan::observation::ServerState;
 use xenon_plan::purge::{PurgeAnswer, PurgeRound, PurgeStage, PurgeVerdict, PurgeWatch, Standpoint};
 use xenon_plan::{Purged, SqlError};
 
-/// The first round comes soon after the start, so that a server that purges by itself is kept from it soon.
+/// The first round runs early, to disable the server's own binlog expiry.
 const FIRST_ROUND_DELAY: Duration = Duration::from_secs(5);
 
-/// The longest pause between two rounds while the server's disk is short of room.
+/// The longest interval between rounds while disk space is low.
 const LOW_SPACE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The state of binlog purging.
@@ -37,7 +36,7 @@ pub(crate) struct Purge {
     current: (String, u64),
     /// The last failure that was logged.
     told: String,
-    /// The members for which binlogs are kept, as far as that was logged.
+    /// The members that have been logged as blocking the purge.
     told_holders: BTreeSet<String>,
     told_warnings: BTreeSet<(String, PurgeStage)>,
 }
@@ -81,8 +80,7 @@ impl Purge {
         }
     }
 
-    /// What has been written to the binary logs since the last round, bytes, as far as one file shows it: rounds are
-    /// minutes apart.
+    /// Estimates the bytes written since the last round, which may be minutes ago, from the current binlog file.
     fn written_since(&self, server: &ServerState) -> u64 {
         let (file, bytes) = &self.current;
         let counted = if server.binlog_file == *file { *bytes } else { 0 };
@@ -119,8 +117,7 @@ impl Purge {
         out.act(Action::AskForPurge(Box::new(config)));
     }
 
-    /// The members have answered.
-    /// `own_hold`: why this node wants nobody's binlogs purged.
+    /// Decides what to purge from the members' answers. `own_hold` is this node's reason to keep all binlogs.
     pub(crate) fn on_answers(
         &mut self,
         cx: &Context,
@@ -137,7 +134,7 @@ impl Purge {
             (State::Follower | State::Idle | State::Learner, Some(leader)) => {
                 Standpoint::Follows(leader.to_string())
             }
-            // What an errant node has that the leader lacks is kept (W3); a candidate knows nothing.
+            // An errant node keeps what the leader lacks (W3), and a candidate has no leader to compare with.
             _ => Standpoint::Neither,
         };
         let round = PurgeRound {
@@ -185,7 +182,7 @@ impl Purge {
             Ok(purged) => purged,
             Err(error) => {
                 let text = format!("binlogs could not be purged: {error}");
-                // Once, and not every few minutes: it is tried again all the time.
+                // Every round retries, so log each error only once.
                 if self.told != text {
                     self.told.clone_from(&text);
                     out.log(EventKind::Warning, text);
@@ -211,7 +208,7 @@ impl Purge {
             );
         }
         let holders = self.watch.holders(now_ms, purged.blocked.as_ref());
-        // A member that follows is a round behind, and that is no news.
+        // Being one round behind is normal and is not logged.
         let lasts = u64::try_from(self.interval.as_millis()).unwrap_or(u64::MAX).saturating_mul(3);
         let lasting = holders.iter().filter(|holder| holder.for_ms >= lasts);
         let told = std::mem::take(&mut self.told_holders);
@@ -258,7 +255,7 @@ impl Purge {
     }
 }
 
-/// What a member's status says about it. `config`: that of the node that asks.
+/// Extracts the purge input from a member's status. `config` is the asking node's configuration.
 pub fn purge_answer(status: NodeStatus, config: &GroupConfig) -> PurgeAnswer {
     let (executed, replication) = (&status.mysql.executed, status.mysql.replication.as_ref());
     let applies = replication.is_some_and(|r| r.sql_running && !executed.contains_set(&r.retrieved));

@@ -1,4 +1,4 @@
-//! What a node begins with.
+//! The configuration and persisted state from which a node starts.
 
 use crate::address::AddressFound;
 use crate::rebuild::LeftRebuild;
@@ -11,14 +11,14 @@ use xenon_config::Config;
 use xenon_election::{NodeId, Record, Rules};
 use xenon_plan::observation::ServerState;
 
-/// All that a node begins with.
+/// The arguments for creating a node.
 #[derive(Debug)]
 pub struct Start {
     /// Its name among the members.
     pub id: NodeId,
     /// Its settings.
     pub config: Arc<Config>,
-    /// The path of their file.
+    /// The path of the configuration file.
     pub config_path: String,
     /// The durable record of elections (S1).
     pub record: Record,
@@ -30,21 +30,21 @@ pub struct Start {
     pub mysqld: Option<Mysqld>,
     /// Identifies this boot of the host.
     pub boot: Option<String>,
-    /// The agent's own process.
+    /// The agent's process ID.
     pub pid: u32,
     /// The seed of all random numbers.
     pub seed: u64,
     /// Formats milliseconds since 1970 as a date and time of day.
     pub calendar: fn(u64) -> String,
-    /// There is a program that could be started as mysqld.
+    /// A mysqld executable is available.
     pub has_program: bool,
-    /// The notes of an earlier agent.
+    /// The persisted state.
     pub notes: Notes,
-    /// What was found of the service address.
+    /// The initial state of the service address.
     pub address: AddressFound,
 }
 
-/// What an earlier agent of this node has left.
+/// The state files from the agent's previous run.
 #[derive(Debug, Default)]
 pub struct Notes {
     /// [`NoteFile::RunHistory`](crate::NoteFile::RunHistory).
@@ -71,6 +71,6 @@ pub struct Notes {
     pub backup: Option<PathBuf>,
     /// The last promotion here.
     pub last_promotion: Option<TimingStatus>,
-    /// Sentences worth an event.
+    /// Messages to log as events at startup.
     pub told: Vec<String>,
 }
