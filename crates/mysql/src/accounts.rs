@@ -88,7 +88,7 @@ impl MysqlClient {
     pub async fn accounts(&self, deadline: Duration) -> Result<Vec<AccountRow>, SqlError> {
         let statement =
             |dialect: &Dialect| if dialect.is_mariadb() { ACCOUNTS_MARIADB } else { ACCOUNTS }.to_owned();
-        let sets = self.ask_in_words("listing accounts", statement, deadline).await?;
+        let sets = self.ask_in_dialect("listing accounts", statement, deadline).await?;
         Ok(sets.iter().flatten().take(LISTED).map(account_of).collect())
     }
 

@@ -29,7 +29,7 @@ impl MysqlClient {
         let query = |dialect: &Dialect| {
             if dialect.is_mariadb() { LOCKED_ON_MARIADB } else { LOCKED_ON_MYSQL }.to_owned()
         };
-        let sets = self.ask_in_words("listing the applier's tables", query, deadline).await?;
+        let sets = self.ask_in_dialect("listing the applier's tables", query, deadline).await?;
         Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
     }
 

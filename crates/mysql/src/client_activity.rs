@@ -30,7 +30,7 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<BTreeSet<String>, SqlError> {
         let statement = |dialect: &Dialect| if applies(dialect) { "XA RECOVER" } else { "DO 0" }.to_owned();
-        let sets = self.ask_in_words("listing prepared XA transactions", statement, deadline).await?;
+        let sets = self.ask_in_dialect("listing prepared XA transactions", statement, deadline).await?;
         Ok(sets.iter().flatten().filter_map(xid_of).collect())
     }
 

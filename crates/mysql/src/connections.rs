@@ -16,7 +16,7 @@ impl MysqlClient {
     /// As [`MysqlClient::observe`].
     pub async fn connections(&self, deadline: Duration) -> Result<Connections, SqlError> {
         let sql = "SELECT @@GLOBAL.max_connections; SHOW GLOBAL STATUS LIKE 'Threads_connected'";
-        let sets = self.ask_in_words(WHAT, |_| sql.to_owned(), deadline).await?;
+        let sets = self.ask_in_dialect(WHAT, |_| sql.to_owned(), deadline).await?;
         let number = |set: usize, column| text(sets.get(set)?.first()?, column)?.parse().ok();
         match (number(0, 0), number(1, 1)) {
             (Some(limit), Some(used)) => Ok(Connections { limit, used }),

@@ -7,7 +7,7 @@
 //! | 8.0.23 | `CHANGE REPLICATION SOURCE TO SOURCE_…` |
 //! | 8.0.26 | variables and plugins named source and replica; `--skip-replica-start` |
 //! | 8.2.0 | `SHOW BINARY LOG STATUS` |
-//! | 8.4.0 | the old words are gone |
+//! | 8.4.0 | the old keywords are gone |
 //!
 //! MariaDB has kept the words of MySQL 8.0.19, and has statements of its own besides; those stand in `mariadb/`.
 //!
@@ -55,7 +55,7 @@ impl fmt::Display for ServerVersion {
 pub enum Family {
     /// MySQL 5.7.
     V57,
-    /// MySQL 8.0 to 8.3, where old words are still understood.
+    /// MySQL 8.0 to 8.3, where old keywords are still understood.
     V80,
     /// MySQL 8.4 and later, where only the new ones are.
     V84,
@@ -63,7 +63,7 @@ pub enum Family {
     MariaDb,
 }
 
-/// The words of one range of versions.
+/// The replication keywords and variable names of a range of versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Words {
     /// `REPLICA` of `START REPLICA`.
@@ -134,9 +134,8 @@ const OLDEST: ServerVersion = ServerVersion::new(8, 0, 19);
 /// The oldest supported release of MySQL 5.7, which is the oldest that the tests run on.
 const OLDEST_57: ServerVersion = ServerVersion::new(5, 7, 20);
 
-/// The oldest release of each series of MariaDB from which on a server that crashed cuts off its last transactions only
-/// when it is told to (`--init-rpl-role`); an older one might do so where it must lead with them. Later series have it
-/// from their beginning.
+/// The first release of each MariaDB series whose crash recovery truncates the binlog only on request
+/// (`--init-rpl-role`). Older ones could drop transactions that a primary needs. Later series always behave this way.
 const MARIADB_OLDEST: [ServerVersion; 3] =
     [ServerVersion::new(10, 6, 19), ServerVersion::new(10, 11, 9), ServerVersion::new(11, 4, 3)];
 

@@ -1,4 +1,4 @@
-//! What the driver's errors mean.
+//! Maps mysql_async errors to `SqlError`.
 
 use mysql_async::{DriverError, Error, IoError};
 use xenon_plan::SqlError;

@@ -1,8 +1,7 @@
 //! A replica's lag, finer than the whole seconds that the server reports.
 //!
-//! A replica that has applied all that it received is not behind; nothing is asked then, so a quiet cluster pays
-//! nothing for it. Else it is as old as the oldest transaction that its workers have in hand. Times are those at which
-//! the transactions were committed where they come from: two hosts whose clocks differ see the difference here.
+//! A replica that has applied everything has zero lag, which needs no query. Otherwise the lag is the age of the oldest
+//! transaction being applied. Commit times come from the original source, so clock skew affects the result.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -74,9 +73,9 @@ pub(crate) async fn measure(
 /// The times of one measurement, microseconds since 1970.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Times {
-    /// When the transactions were committed that are in hand.
+    /// Commit times of the transactions being applied.
     in_hand: Vec<u64>,
-    /// When one that is done was applied here, and committed there.
+    /// Local apply time and original commit time of each worker's last transaction.
     done: Vec<(u64, u64)>,
 }
 
@@ -94,8 +93,7 @@ impl Times {
     }
 }
 
-/// The age of the oldest in hand. Between two transactions nothing is in hand: then how old the newest was when it was
-/// applied, a moment ago. `None` when there is neither.
+/// Returns the age of the oldest transaction in progress, or else the delay of the last applied one.
 fn behind(times: &Times, now: u64) -> Option<u64> {
     let oldest = times.in_hand.iter().min().map(|committed| now.saturating_sub(*committed));
     let newest = || times.done.iter().max().map(|(applied, committed)| applied.saturating_sub(*committed));

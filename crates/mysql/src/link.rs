@@ -1,7 +1,6 @@
 //! One connection to the server that is never reused after a deadline or a cancelled call.
 //!
-//! Why so strict: the answer to a statement that was given up comes later, and the next statement would read it as its
-//! own; and the server goes on with the old statement meanwhile.
+//! The server continues an abandoned statement, and the next statement would mistake its late reply for its own.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -37,7 +36,7 @@ pub(crate) const PROGRAM_ATTRIBUTE: &str = "program_name";
 pub(crate) const PROGRAM: &str = "xenon";
 pub(crate) const MYSQL_CLIENT_ATTRIBUTE: &str = "xenon_door";
 
-/// What becomes of the server's thread when a call is given up.
+/// What becomes of the server's thread when a call is abandoned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// It only reads: killed when convenient.
@@ -91,7 +90,7 @@ pub(crate) struct Link {
     pub(crate) client: WeakClient,
     /// Databases that a MariaDB server leaves out of its binary log, once it has said so.
     pub(crate) unlogged: Option<String>,
-    /// The mark of a MariaDB server's data folder, once it is read.
+    /// The mark of a MariaDB server's data directory, once it is read.
     pub(crate) folder: Option<xenon_gtid::Uuid>,
     /// How far replication was behind, microseconds, and when that was measured; see `lag.rs`.
     pub(crate) lag: Option<(Instant, u64)>,
@@ -119,7 +118,7 @@ impl Link {
             Err(_) => return Err(timeout(&format!("connecting to {address}"), started, until)),
         };
         let opened = abandoned.opened(conn.id());
-        // The words are those of the oldest server until this one has said what it is.
+        // Assume the oldest dialect until the version is known.
         let dialect = Dialect::OLDEST;
         let mut link = Self {
             conn: Some(conn),

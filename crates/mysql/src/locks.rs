@@ -71,7 +71,7 @@ impl MysqlClient {
             is_mariadb = dialect.is_mariadb();
             if is_mariadb { mariadb::locks::SESSIONS.to_owned() } else { waits_query(dialect) }
         };
-        let sets = self.ask_in_words(WHAT, statements, deadline).await?;
+        let sets = self.ask_in_dialect(WHAT, statements, deadline).await?;
         if is_mariadb {
             let held = self.held_locks(deadline).await?;
             return Ok(mariadb::locks::waits(&sets, &held, |session| self.abandoned().is_open(session)));
@@ -82,7 +82,7 @@ impl MysqlClient {
     /// Ends these sessions.
     ///
     /// # Errors
-    /// As [`MysqlClient::observe`]. One that may not be ended keeps none of the others.
+    /// As [`MysqlClient::observe`]. A refused KILL does not stop the remaining ones.
     pub async fn end_sessions(&self, sessions: &[u64], deadline: Duration) -> Result<Ended, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;

@@ -1,4 +1,4 @@
-//! What is done in another way on MySQL 5.7. Each part is called from the place where the way of 8.0 is.
+//! MySQL 5.7 variants of server operations, each called from its 8.0 counterpart.
 //!
 //! | since 8.0 | MySQL 5.7 |
 //! |---|---|
@@ -25,14 +25,14 @@ const SERVER_ID_MIN: u32 = 1 << 31;
 /// Whether an operator has chosen how long a receiver waits for its source, whose default is 60 s.
 pub(crate) const CHOSEN_SILENCE: &str = "SELECT @@GLOBAL.slave_net_timeout <> 60, @@skip_name_resolve";
 
-/// How far a replica is behind at least, microseconds, by the server's whole seconds. They count begun ones: a transaction
-/// that was written a moment ago is a second old when the next second has begun, and no handover must wait for that.
+/// Returns a lower bound on the lag. The server counts second boundaries, so a fresh transaction can appear a second
+/// old, which must not delay a switchover.
 pub(crate) fn behind_us(seconds: u64) -> u64 {
     seconds.saturating_sub(1).saturating_mul(1_000_000)
 }
 
 /// An argument meant for 8.0, in the words of 5.7: binary logs do not expire by age.
-pub(crate) fn in_own_words(argument: &str) -> &str {
+pub(crate) fn translate_argument(argument: &str) -> &str {
     if argument == "--loose-binlog-expire-logs-auto-purge=OFF" { "--expire-logs-days=0" } else { argument }
 }
 

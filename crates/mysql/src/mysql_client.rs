@@ -10,7 +10,7 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::ServerState;
 
 use crate::abandoned::{Abandoned, end_predecessors};
-use crate::control::{KnownPasswords, Resting};
+use crate::control::{KnownPasswords, PausedChannels};
 use crate::link::{Link, Login, Over, Purpose, Rows, until};
 use crate::mariadb::Notes;
 use crate::{Control, Dialect, MysqlClientOptions, SqlError, observe};
@@ -22,8 +22,7 @@ const TLS_REQUIRED: u16 = 3159;
 const PROBES: usize = 8;
 /// Probe connections kept open between probes.
 const IDLE_PROBES: usize = 2;
-/// A server that holds a lock for ever blocks every observation that needs it: no more than so many are left behind in
-/// it.
+/// Limits the abandoned observations that can pile up behind a stuck server lock.
 const LEFT_BEHIND: usize = 8;
 /// After an observation without an answer, so many of the next leave out what needs a lock of the binlog.
 const SHORT_OBSERVATIONS: u32 = 30;
@@ -62,7 +61,7 @@ struct Inner {
     /// No session of an earlier agent is left.
     alone: AtomicBool,
     known_passwords: KnownPasswords,
-    resting: Resting,
+    resting: PausedChannels,
     notes: Arc<Notes>,
     observers: Lane,
     /// Occasional queries, such as scans of all tables, which must not delay observations.
@@ -135,7 +134,7 @@ impl MysqlClient {
                 short_observations: AtomicU32::new(0),
                 alone: AtomicBool::new(false),
                 known_passwords: KnownPasswords::default(),
-                resting: Resting::default(),
+                resting: PausedChannels::default(),
                 notes: Arc::default(),
                 observers: Lane::new(OBSERVERS, 1),
                 occasional: Lane::new(OCCASIONAL, 0),
@@ -145,7 +144,7 @@ impl MysqlClient {
         }
     }
 
-    pub(crate) fn resting(&self) -> &Resting {
+    pub(crate) fn resting(&self) -> &PausedChannels {
         &self.inner.resting
     }
 
@@ -228,12 +227,12 @@ impl MysqlClient {
     /// A statement that only reads, on the observer's connection when it is free: opening one costs more than most
     /// questions.
     pub(crate) async fn ask(&self, what: &str, sql: &str, deadline: Duration) -> Result<Rows, SqlError> {
-        let sets = self.ask_in_words(what, |_| sql.to_owned(), deadline).await?;
+        let sets = self.ask_in_dialect(what, |_| sql.to_owned(), deadline).await?;
         Ok(sets.into_iter().next().unwrap_or_default())
     }
 
     /// As [`MysqlClient::ask`], where the statements depend on the server's dialect: the rows of each.
-    pub(crate) async fn ask_in_words(
+    pub(crate) async fn ask_in_dialect(
         &self,
         what: &str,
         statements: impl FnOnce(&Dialect) -> String,
@@ -273,12 +272,12 @@ impl MysqlClient {
         outcome
     }
 
-    /// The one control connection: waits its turn, ends what was given up before (see
+    /// The one control connection: waits its turn, ends what was abandoned before (see
     /// [`MysqlClient::kill_abandoned`]), and checks that the connection lives, unless the server answered on it a
     /// moment ago. All within `deadline`.
     ///
     /// # Errors
-    /// [`SqlError::Timeout`] also when a statement that was given up cannot be ended: nothing may be changed until it
+    /// [`SqlError::Timeout`] also when a statement that was abandoned cannot be ended: nothing may be changed until it
     /// is.
     pub async fn control(&self, deadline: Duration) -> Result<Control, SqlError> {
         self.control_heard_within(ALIVE_WINDOW, deadline).await
@@ -307,7 +306,7 @@ impl MysqlClient {
         Ok(Control::new(self.clone(), link, turn))
     }
 
-    /// Kills the server threads of calls that were given up, over a fresh connection, and waits until each that might
+    /// Kills the server threads of calls that were abandoned, over a fresh connection, and waits until each that might
     /// still change something is gone.
     ///
     /// A killed thread that waits for a semi-sync acknowledgement counts as gone: KILL doesn't release it (D2), and it
@@ -352,7 +351,7 @@ impl MysqlClient {
             && options.socket.is_some()
             && login.over == Over::Plain
         {
-            // Something that cleans folders has removed its file: the server may be well.
+            // A cleanup job may have removed a healthy server's socket file. Try TCP.
             let options = MysqlClientOptions { socket: None, ..options.clone() };
             match Link::open(&options, &login, purpose, &self.inner.abandoned, until).await {
                 Err(SqlError::Unreachable { .. } | SqlError::Lost { .. } | SqlError::Timeout { .. }) => {

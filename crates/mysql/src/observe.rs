@@ -20,7 +20,7 @@ pub(crate) const WHAT: &str = "observing mysqld";
 /// The plugin that has the variable is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
 
-/// The states that are wanted, those of semi-sync in old and new words. Naming them costs a third of `SHOW GLOBAL
+/// The states that are wanted, those of semi-sync in old and new keywords. Naming them costs a third of `SHOW GLOBAL
 /// STATUS LIKE`.
 const STATES: &str = "SELECT VARIABLE_NAME, VARIABLE_VALUE FROM performance_schema.global_status \
      WHERE VARIABLE_NAME IN ('Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_wait_sessions', \
@@ -46,7 +46,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     };
     link.semi_sync_variables = semi_sync_names(sets.get(SEMI_SYNC_VARIABLES));
     let mut state = decode(sets)?;
-    tell_worker_error(link, &mut state, until).await?;
+    read_worker_error(link, &mut state, until).await?;
     lag::measure(link, &mut state, short, until).await?;
     Ok(state)
 }
@@ -162,7 +162,7 @@ pub(crate) fn commit_sync(binlog: &str, redo: &str) -> CommitSync {
 
 /// With several workers the applier's own error only points to the worker's, which says what is wrong. 3030 says only
 /// that another one has failed.
-async fn tell_worker_error(link: &mut Link, state: &mut ServerState, until: Instant) -> Result<(), SqlError> {
+async fn read_worker_error(link: &mut Link, state: &mut ServerState, until: Instant) -> Result<(), SqlError> {
     let Some(replication) = &mut state.replication else { return Ok(()) };
     if replication.applier_running || replication.applier_error.is_empty() {
         return Ok(());
@@ -232,7 +232,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         source_log_file: get(&["Source_Log_File", "Master_Log_File"]),
         read_source_log_pos: number(row, &["Read_Source_Log_Pos", "Read_Master_Log_Pos"])?,
     };
-    mariadb::tell_position(row, &mut replication)?;
+    mariadb::decode_position(row, &mut replication)?;
     Ok(Some(replication))
 }
 
@@ -252,7 +252,7 @@ pub(crate) const FILTERS: Filters = (
 /// What a server writes to its binary log.
 pub(crate) const UNLOGGED: Filters = (&["Binlog_Do_DB"], &["Binlog_Ignore_DB"]);
 
-/// Accounts and settings of each server's own are kept out often, and cost no application its rows.
+/// Describes the active filters. Ignoring system schemas is common and loses no application rows, so it is omitted.
 pub(crate) fn leaves_out(value: impl Fn(&str) -> Option<String>, (only, not): &Filters) -> String {
     let of = |name: &&'static str| value(name).filter(|value| !value.is_empty()).map(|value| (*name, value));
     let not =
@@ -265,7 +265,7 @@ pub(crate) fn leaves_out(value: impl Fn(&str) -> Option<String>, (only, not): &F
         .join(", ")
 }
 
-/// An applier that goes on behind an error has a hole where the row was, and its GTID all the same.
+/// Describes the settings that make the applier skip errors, which loses rows while recording their GTIDs.
 pub(crate) fn passes_over(skip_errors: &str, exec_mode: &str) -> String {
     let skips = !matches!(skip_errors.to_ascii_uppercase().as_str(), "" | "OFF" | "0");
     let skips = skips.then(|| format!("replica_skip_errors={skip_errors}"));
@@ -280,7 +280,7 @@ fn is_of_the_server(name: &str) -> bool {
     ["mysql", "sys", "performance_schema", "information_schema"].contains(&schema.as_str())
 }
 
-/// Names of semi-sync variables and states in the new words, whichever plugin is loaded, with their values.
+/// Names of semi-sync variables and states in the new keywords, whichever plugin is loaded, with their values.
 pub(crate) fn pairs(rows: &Rows) -> HashMap<String, String> {
     let new_words = |name: String| semi_sync_in_new_words(&name.to_ascii_lowercase());
     if let Some(row) = as_columns(rows) {

@@ -25,7 +25,7 @@ impl MysqlClient {
         let row =
             sets.first().and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(WHAT, "no row"))?;
         let data = PathBuf::from(text(row, 0).unwrap_or_default());
-        // Relative ones are meant from the data folder.
+        // Relative ones are meant from the data directory.
         let folder = |path: String| (!path.is_empty()).then(|| data.join(path));
         let binlog = text(row, 1).and_then(folder).and_then(|base| base.parent().map(Path::to_path_buf));
         let redo = text(row, 2).and_then(folder);

@@ -1,7 +1,7 @@
 //! Purging binary logs of a live server, and keeping it from purging by itself.
 //!
 //! What is in the files is asked of the server (`SHOW BINLOG EVENTS`), not read from the disk: so encrypted ones are
-//! understood, and no right to the folder is needed. MariaDB's are read unless they are encrypted, since it answers no such
+//! understood, and no right to the directory is needed. MariaDB's are read unless they are encrypted, since it answers no such
 //! question while a commit waits for its acknowledgement. On connections of its own: neither observations nor changes
 //! wait for it.
 
@@ -97,7 +97,7 @@ fn steps(count: usize) -> impl Iterator<Item = usize> {
     (1..=count).filter(move |to| to % FILES_AT_ONCE == 0 || *to == count)
 }
 
-/// Says whether it was on, and whether the server has a switch for it beside the age.
+/// Returns whether it was on, and whether the server has a switch for it beside the age.
 async fn stop_expiry(link: &mut Link, until: Instant) -> Result<(bool, bool), SqlError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
          ('binlog_expire_logs_auto_purge', 'binlog_expire_logs_seconds', 'expire_logs_days')";

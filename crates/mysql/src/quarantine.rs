@@ -1,6 +1,6 @@
 //! W3: transactions that a rewind or a rebuild drops are kept, as binary log files with a readable summary.
 //!
-//! Each drop has a folder of its own below `<raft.meta-datadir>/quarantine`, named after its time and reason. It has
+//! Each drop has a directory of its own below `<raft.meta-datadir>/quarantine`, named after its time and reason. It has
 //! this name only when everything in it is on disk; until then it ends in `.part`, and is removed when the next one is
 //! made. Nothing else is ever removed here: what is there is for an operator to check and to delete.
 
@@ -19,9 +19,9 @@ use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 use crate::disk::BinlogTail;
 use crate::touched::{Table, touched_by};
 
-/// Below the agent's own folder.
+/// Below the agent's state directory.
 const FOLDER: &str = "quarantine";
-/// A folder that is being filled.
+/// A directory that is being filled.
 const PART: &str = "part";
 /// The summary for programs.
 const SUMMARY_JSON: &str = "summary.json";
@@ -35,25 +35,25 @@ const DESCRIPTION_BYTES_MAX: u32 = 1024;
 const BEGINNING_BYTES: usize = 4 + 19;
 /// Copied at once.
 const PIECE_BYTES: usize = 1024 * 1024;
-/// Folders that are counted at most for the size of all.
+/// Directories that are counted at most for the size of all.
 const FOLDERS_MAX: usize = 10_000;
 
-/// It could not be kept.
+/// The dropped transactions could not be saved.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "transactions that would be dropped cannot be kept: {path}: {source}; free space there, or correct its permissions"
 )]
 pub struct QuarantineError {
-    /// Where.
+    /// The affected file or directory.
     pub path: PathBuf,
-    /// The system's own words.
+    /// The operating system's error.
     pub source: io::Error,
 }
 
 /// What is dropped, and why: becomes the summary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
-    /// A word for the folder's name: `rewind`.
+    /// A word for the directory's name: `rewind`.
     pub reason: String,
     /// Why, in a sentence.
     pub why: String,
@@ -95,7 +95,7 @@ pub struct Summary {
     /// What and why.
     #[serde(flatten)]
     pub dropped: Dropped,
-    /// All of them.
+    /// The GTIDs of all dropped transactions.
     pub gtids: GtidSet,
     /// The kept files have transactions between them that others have, too, and that are not dropped.
     #[serde(default)]
@@ -112,7 +112,7 @@ pub struct Summary {
     /// There may be more of these, or it is not known.
     #[serde(default = "not_known")]
     pub more_tables: bool,
-    /// One by one; the first of them, when they are very many.
+    /// The individual transactions; a very long list is truncated.
     pub transactions: Vec<DroppedTransaction>,
 }
 
@@ -120,7 +120,7 @@ fn not_known() -> bool {
     true
 }
 
-/// The summary of what is kept in this folder. Blocking.
+/// The summary of what is kept in this directory. Blocking.
 ///
 /// # Errors
 /// It is not there, or was changed.
@@ -129,13 +129,13 @@ pub fn read_summary(folder: &Path) -> io::Result<Summary> {
     serde_json::from_reader(io::BufReader::new(file.take(SUMMARY_BYTES_MAX))).map_err(io::Error::other)
 }
 
-/// The folder of all that is kept by the agent that has this folder.
+/// The directory of all that is kept by the agent that has this directory.
 pub fn quarantine_of(meta_dir: &Path) -> PathBuf {
     meta_dir.join(FOLDER)
 }
 
 /// Keeps the tail of a binary log aside: its files as they are from its beginning on, and the summaries. All of it is
-/// on disk when this returns the folder. Blocking.
+/// on disk when this returns the directory. Blocking.
 ///
 /// Of the first file the description of the format is kept, and the tail right behind it, byte by byte as it was:
 /// `mysqlbinlog` reads that. The positions in its events are still those of the file that it was cut off.
@@ -160,7 +160,7 @@ pub fn keep_tail(meta_dir: &Path, tail: &BinlogTail, dropped: Dropped) -> Result
     Ok(folder)
 }
 
-/// Bytes on disk of all that is kept, and in how many folders. Blocking.
+/// Bytes on disk of all that is kept, and in how many directories. Blocking.
 pub fn kept_bytes(meta_dir: &Path) -> (u64, usize) {
     use std::os::unix::fs::MetadataExt;
     let mut sum = (0_u64, 0);

@@ -138,7 +138,7 @@ impl MysqlClient {
         for value in values {
             let name = dialect.variable(&value.name);
             let is_ours = is_name(&name) && why_ours(&name).is_some() && !value.persist;
-            if !is_ours || !is_so_already(&mut link, &name, &value.value, until).await {
+            if !is_ours || !has_value_already(&mut link, &name, &value.value, until).await {
                 wanted.push(value.clone());
             }
         }
@@ -163,7 +163,7 @@ async fn check(link: &mut Link, value: &GlobalValue, until: Instant) -> Result<(
 }
 
 /// `name` is one ([`is_name`]).
-async fn is_so_already(link: &mut Link, name: &str, value: &GlobalTo, until: Instant) -> bool {
+async fn has_value_already(link: &mut Link, name: &str, value: &GlobalTo, until: Instant) -> bool {
     let (GlobalTo::Number(wanted) | GlobalTo::Text(wanted)) = value else { return false };
     // Semi-sync is there under the names of the plugin that was loaded.
     for name in [semi_sync_in_new_words(name), semi_sync_in_old_words(name)] {

@@ -1,4 +1,4 @@
-//! Which tables the transactions of a tail change the rows of.
+//! Lists the tables whose rows a binlog tail changes.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -15,7 +15,7 @@ pub type Table = (String, String);
 
 /// Read for that at most, unpacked bytes included: a second or so.
 const BYTES_MAX: u64 = 512 << 20;
-/// Read at once.
+/// The read buffer size.
 const PIECE_BYTES: usize = 64 << 10;
 
 /// The tables of a tail, and whether these are all of them. What statements such as DDL change is not among them.

@@ -1,4 +1,4 @@
-//! What clients are doing: asked before writes are closed for a handover (T1).
+//! Lists client statements, transactions and locks before a switchover disables writes (T1).
 
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ impl MysqlClient {
             is_mariadb = dialect.is_mariadb();
             if is_mariadb { ASK_MARIADB } else { ASK }.to_owned()
         };
-        let sets = self.ask_in_words(WHAT, statement, deadline).await?;
+        let sets = self.ask_in_dialect(WHAT, statement, deadline).await?;
         let mut work: Vec<Work> = sets.iter().flatten().take(SESSIONS).filter_map(work_of).collect();
         if is_mariadb {
             work.iter_mut().for_each(|work| work.needs_soft_kill = true);

@@ -15,9 +15,9 @@ const SPARE_BYTES: u64 = 64 << 20;
 /// Where a backup goes, and its approximate size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupRoom {
-    /// The folder, links resolved.
+    /// The directory, links resolved.
     pub to: PathBuf,
-    /// The folder above it.
+    /// The directory above it.
     pub parent: PathBuf,
     /// The directory's name while the backup is in progress.
     pub incomplete: String,
@@ -29,7 +29,7 @@ pub struct BackupRoom {
     pub free_bytes: u64,
 }
 
-/// Checks the folder that an operator named. Changes nothing. Blocking.
+/// Checks the directory that an operator named. Changes nothing. Blocking.
 pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupRoom, CopyError> {
     let no = |why: String| Err(CopyError::impossible(WHAT, why));
     let shown = to.display();

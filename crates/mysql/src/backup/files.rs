@@ -1,4 +1,4 @@
-//! The files of a copied data folder, and their checksums.
+//! The files of a copied data directory, and their checksums.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};

@@ -95,7 +95,7 @@ pub struct BackupOrigin {
 /// One file of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupFile {
-    /// Relative to `data/`, with `/` between folders.
+    /// Relative to `data/`, with `/` between directories.
     pub path: String,
     /// Its length, bytes.
     pub bytes: u64,

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `manifest.json` | [`Manifest`]: where it came from, its GTID position, every file with length and SHA-256 |
 //! | `manifest.json.sha256` | the manifest's own SHA-256, in the form that `sha256sum -c` reads |
-//! | `data/` | the data folder: recovered and shut down in order, so it starts without recovery |
+//! | `data/` | the data directory: recovered and shut down cleanly, so it starts without recovery |
 //!
 //! A backup is written to `NAME.incomplete` and renamed after fsync, so a backup under its final name is always
 //! complete. An older backup of that name is removed only afterwards.
@@ -28,7 +28,7 @@ pub use take::{
     take_backup,
 };
 
-/// The data folder in a backup.
+/// The data directory in a backup.
 const DATA: &str = "data";
 /// The manifest.
 const MANIFEST: &str = "manifest.json";

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worse_one_does_not() {
+    fn worse_backup_is_not_a_replacement() {
         let to = Path::new("/backup/nightly");
         assert!(may_replace(&origin(None), &origin(None), to).is_ok());
         assert!(may_replace(&origin(None), &origin(Some("it lacks some")), to).is_err());

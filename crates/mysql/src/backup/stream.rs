@@ -42,7 +42,7 @@ pub(super) async fn kit(places: &KitPlaces, server: &str) -> Result<Kit, String>
     Err(why)
 }
 
-/// Copies the server into `to`, in the work folder, and prepares the copy. Gives its position. Dropping the future ends
+/// Copies the server into `to`, in the work directory, and prepares the copy. Gives its position. Dropping the future ends
 /// the programs.
 pub(super) async fn copy_itself(
     order: &BackupRequest,
@@ -107,7 +107,7 @@ pub(super) async fn copy_logically(
     Ok(CopyPosition::of_logical_copy(to))
 }
 
-/// Ends and removes what a backup by stream has left in the agent's own folder.
+/// Ends and removes what a backup by stream has left in the agent's state directory.
 pub(super) async fn forget_stream(meta: &Path) -> Result<(), CopyError> {
     let parent = meta.to_owned();
     let Some(own) = blocking(move || Ok(WorkFolder::find(&parent, FOLDER))).await? else { return Ok(()) };

@@ -39,7 +39,7 @@ pub struct BackupRequest {
     pub mysqld: MysqldOptions,
     /// The server that is backed up. It serves on meanwhile.
     pub mysql_client: MysqlClient,
-    /// The backup's folder: absolute, with its parent there; not there yet, empty, or an older backup of this cluster.
+    /// The backup's directory: absolute, with its parent there; not there yet, empty, or an older backup of this cluster.
     pub to: PathBuf,
     /// MiB a second; 0 for as fast as it goes.
     pub throttle_mib_per_s: u32,
@@ -89,7 +89,7 @@ impl BackupPhase {
     }
 }
 
-/// Checks all that can be checked before a backup: the folder, the space, the tool where one is wanted, and tables that
+/// Checks all that can be checked before a backup: the directory, the space, the tool where one is wanted, and tables that
 /// would be left out. Changes nothing.
 ///
 /// # Errors

@@ -61,7 +61,7 @@ impl KnownPasswords {
         if self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(sum.as_slice()) {
             return true;
         }
-        let fits = password::is_of(&kept.plugin, &kept.hash, password).unwrap_or(true);
+        let fits = password::password_matches(&kept.plugin, &kept.hash, password).unwrap_or(true);
         if fits {
             let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             if known.len() >= KNOWN {

@@ -15,9 +15,9 @@ const OURS: [&str; 2] = ["", "xenon_rescue"];
 
 /// The paused channels. They resume if this server becomes writable again before it becomes a replica.
 #[derive(Default)]
-pub(crate) struct Resting(Mutex<Vec<String>>);
+pub(crate) struct PausedChannels(Mutex<Vec<String>>);
 
-impl Resting {
+impl PausedChannels {
     pub(crate) fn take(&self) -> Vec<String> {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -29,7 +29,7 @@ pub(crate) use variables::OURS;
 pub(crate) use xa_recovery::XaRecovery;
 
 pub(crate) use account::{Found, Kept, KnownPasswords, require_certificate};
-pub(crate) use channels::Resting;
+pub(crate) use channels::PausedChannels;
 pub use handover::StillWriting;
 pub use marker::MarkerWritten;
 pub use read_only::ReadOnlyOutcome;

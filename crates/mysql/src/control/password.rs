@@ -14,7 +14,7 @@ const ROUNDS: u32 = 5_000;
 const ROUNDS_MAX: u32 = 4_095_000;
 
 /// Checks `password` against `kept` (`authentication_string`). Returns `None` for an unknown plugin or hash format.
-pub(super) fn is_of(plugin: &str, kept: &str, password: &str) -> Option<bool> {
+pub(super) fn password_matches(plugin: &str, kept: &str, password: &str) -> Option<bool> {
     if password.is_empty() || kept.is_empty() {
         return Some(password.is_empty() && kept.is_empty());
     }
@@ -104,15 +104,15 @@ mod tests {
         for (plugin, kept) in
             [("caching_sha2_password", kept), ("sha256_password", older), ("mysql_native_password", oldest)]
         {
-            assert_eq!(is_of(plugin, kept, "abc"), Some(true), "{plugin}");
-            assert_eq!(is_of(plugin, kept, "abd"), Some(false), "{plugin}");
-            assert_eq!(is_of(plugin, kept, ""), Some(false), "{plugin}");
+            assert_eq!(password_matches(plugin, kept, "abc"), Some(true), "{plugin}");
+            assert_eq!(password_matches(plugin, kept, "abd"), Some(false), "{plugin}");
+            assert_eq!(password_matches(plugin, kept, ""), Some(false), "{plugin}");
         }
-        assert_eq!(is_of("caching_sha2_password", "", "abc"), Some(false));
+        assert_eq!(password_matches("caching_sha2_password", "", "abc"), Some(false));
         for (plugin, kept) in
             [("authentication_ldap_simple", "x"), ("caching_sha2_password", "$A$FFFFFFFFF$x")]
         {
-            assert_eq!(is_of(plugin, kept, "abc"), None, "{plugin}");
+            assert_eq!(password_matches(plugin, kept, "abc"), None, "{plugin}");
         }
     }
 }

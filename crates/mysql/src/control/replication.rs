@@ -34,7 +34,7 @@ const APPLIER: &str =
     "SELECT SERVICE_STATE FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME = ''";
 
 /// Counts the transactions in progress in the coordinator and its workers.
-const IN_HAND: &str = "SELECT \
+const IN_PROGRESS_COUNT: &str = "SELECT \
      (SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_coordinator \
      WHERE CHANNEL_NAME = '' AND PROCESSING_TRANSACTION <> '') + \
      (SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_worker \
@@ -44,10 +44,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The agent's `replica_net_timeout` (server default: 60). Heartbeats arrive every second, but the timeout must also
 /// cover connecting to a busy source.
-const SILENCE_S: u32 = 10;
+const NET_TIMEOUT_S: u32 = 10;
 /// The timeout without `skip_name_resolve`. The source's handshake waits for a reverse lookup, which takes ten seconds
 /// for each of up to three unresponsive name servers.
-const SILENCE_WITH_LOOKUPS_S: u32 = 35;
+const NET_TIMEOUT_WITH_DNS_S: u32 = 35;
 
 /// See [`Control::start_with_few`].
 const FEW_WORKERS: u32 = 4;
@@ -154,7 +154,7 @@ impl Control {
         if self.dialect()?.is_mariadb() {
             return self.mariadb_start_receiver(deadline).await;
         }
-        self.bound_silence(until(deadline)).await?;
+        self.limit_net_timeout(until(deadline)).await?;
         self.replica_statement("starting the receiver", "START", " IO_THREAD FOR CHANNEL ''", deadline).await
     }
 
@@ -184,7 +184,7 @@ impl Control {
         }
         let until = until(deadline);
         loop {
-            let sets = self.link()?.ask(what, IN_HAND, until).await?;
+            let sets = self.link()?.ask(what, IN_PROGRESS_COUNT, until).await?;
             if sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() == Some("0")
             {
                 break;
@@ -223,7 +223,7 @@ impl Control {
     /// Lowers `replica_net_timeout` unless the operator has set it. It is the receiver's only read and connect timeout.
     ///
     /// When a firewall silently drops the connection, commits on the primary wait until this timeout expires.
-    async fn bound_silence(&mut self, until: Instant) -> Result<(), SqlError> {
+    async fn limit_net_timeout(&mut self, until: Instant) -> Result<(), SqlError> {
         let what = "bounding how long the receiver waits for its source";
         let link = self.link()?;
         if std::mem::replace(&mut link.silence_is_bounded, true) {
@@ -241,14 +241,15 @@ impl Control {
             Err(error) => return Err(error),
         };
         let Some(row) = row.filter(|row| text(row, 0).as_deref() == Some("0")) else { return Ok(()) };
-        let seconds = if text(&row, 1).as_deref() == Some("1") { SILENCE_S } else { SILENCE_WITH_LOOKUPS_S };
+        let seconds =
+            if text(&row, 1).as_deref() == Some("1") { NET_TIMEOUT_S } else { NET_TIMEOUT_WITH_DNS_S };
         let name = link.dialect().variable("replica_net_timeout");
         link.run(what, format!("SET GLOBAL {name} = {seconds}"), until).await
     }
 
     /// Starts receiver and applier.
     pub async fn start_replication(&mut self, deadline: Duration) -> Result<(), SqlError> {
-        self.bound_silence(until(deadline)).await?;
+        self.limit_net_timeout(until(deadline)).await?;
         self.replica_statement("starting replication", "START", " FOR CHANNEL ''", deadline).await
     }
 
@@ -263,7 +264,7 @@ impl Control {
             return self.mariadb_stop_replication(deadline).await.map(|()| Stopped::Whole);
         }
         let until = until(deadline);
-        let had_a_part = self.give_up_a_part(until).await?;
+        let had_a_part = self.abort_partial_transaction(until).await?;
         if had_a_part && !self.has_applier_ended(until).await? {
             return Ok(Stopped::RollsBack);
         }
@@ -274,7 +275,7 @@ impl Control {
     }
 
     /// Kills the applier if it waits for the rest of a partial transaction. Returns whether it was killed.
-    async fn give_up_a_part(&mut self, until: Instant) -> Result<bool, SqlError> {
+    async fn abort_partial_transaction(&mut self, until: Instant) -> Result<bool, SqlError> {
         loop {
             let link = self.link()?;
             let row = match link.ask(PARTS, PART, until).await {
@@ -417,7 +418,7 @@ impl Control {
             ));
             // Once a second, for ever: a source that restarts or is not up yet is found again without the agent. The
             // default gives up after ten attempts since 8.4. Heartbeats keep a link with an idle source from being
-            // taken for a dead one, see `bound_silence`.
+            // taken for a dead one, see `limit_net_timeout`.
             options.push_str(&format!(
                 ", {prefix}CONNECT_RETRY = 1, {prefix}RETRY_COUNT = 4294967295, {prefix}HEARTBEAT_PERIOD = 1"
             ));

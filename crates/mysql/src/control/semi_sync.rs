@@ -197,7 +197,7 @@ impl Control {
             .map(drop)
     }
 
-    /// Loads the plugins of both sides where they are missing. Says whether anything was loaded.
+    /// Loads the plugins of both sides where they are missing. Returns whether anything was loaded.
     ///
     /// Only for a server that the agent did not start: its own loads them itself (L5), unless an operator has
     /// installed them under their other names (`INSTALL PLUGIN rpl_semi_sync_master`): at a start each name keeps the

@@ -1,7 +1,7 @@
-//! CLONE: all data of a server, copied by the server itself into a new folder, consistent at one moment.
+//! CLONE: all data of a server, copied by the server itself into a new directory, consistent at one moment.
 //!
 //! Seen on 9.7.4: the statement with a DATA DIRECTORY needs no write in the server that runs it (`super_read_only`
-//! does not forbid it) and does not restart it; a folder of a CLONE that failed or was killed stays, and says so
+//! does not forbid it) and does not restart it; a directory of a CLONE that failed or was killed stays, and says so
 //! (`#clone/#status_in_progress`); the password shows as `<secret>` in the process list, in performance_schema, and in
 //! the general and slow logs. Only InnoDB tables are copied: see [`crate::MysqlClient::left_out_by_clone`].
 
@@ -36,7 +36,7 @@ const HOST_BYTES_MAX: usize = 255;
 pub struct CloneRequest {
     /// The source server.
     pub from: CloneFrom,
-    /// The folder that mysqld makes: absolute, not there yet, outside of mysqld's own data folder; mysqld's user must
+    /// The directory that mysqld makes: absolute, not there yet, outside of mysqld's own data directory; mysqld's user must
     /// be allowed to make it.
     pub to: PathBuf,
     /// Bandwidth limits and timeouts.
@@ -111,7 +111,7 @@ enum Ending {
 }
 
 impl MysqlClient {
-    /// Copies all data into a new folder. This server runs the statement: it is the recipient, or copies itself.
+    /// Copies all data into a new directory. This server runs the statement: it is the recipient, or copies itself.
     ///
     /// `progress` is updated twice a second. When `cancel` completes, the statement is killed and the result is
     /// [`CopyError::Cancelled`]. If the future is dropped, the next [`MysqlClient::control`] kills the statement. After
@@ -171,7 +171,7 @@ impl MysqlClient {
                 if let Some(end) = end {
                     ending = Some(end);
                     give_up_at = Some(Instant::now() + END_TIMEOUT);
-                    // Should it fail, the statement goes on and is given up below.
+                    // Should it fail, the statement goes on and is abandoned below.
                     if let Err(error) = self.end_query(id).await {
                         tracing::warn!(%error, "cannot end CLONE");
                     }
@@ -302,10 +302,10 @@ fn too_slow(what: String, state: &'static str, after: Duration) -> CopyError {
 
 /// No such variable: the plugin is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
-/// The folder is there already.
+/// The directory is there already.
 const FOLDER_EXISTS: u16 = 1007;
 const WRONG_VALUE: u16 = 1525;
-/// The folder is inside the data folder.
+/// The directory is inside the data directory.
 const WITHIN_DATA: u16 = 3632;
 const DDL_IN_PROGRESS: u16 = 3633;
 const TOO_MANY: u16 = 3634;

@@ -1,4 +1,4 @@
-//! What a server must have, and must not have, so that all of it is copied.
+//! Checks whether a physical copy of a donor would contain all of its data.
 
 use std::time::Duration;
 
@@ -89,7 +89,7 @@ impl MysqlClient {
         Ok(LeftOut { count, names: rows.iter().filter_map(|row| text(row, 0)).collect() })
     }
 
-    /// Files of tables outside of the data folder (`DATA DIRECTORY`, general tablespaces elsewhere), at most 20. A
+    /// Files of tables outside of the data directory (`DATA DIRECTORY`, general tablespaces elsewhere), at most 20. A
     /// copy would have them at the same paths, where another node's own may lie.
     ///
     /// # Errors
@@ -112,7 +112,7 @@ impl MysqlClient {
 }
 
 impl Control {
-    /// Loads the clone plugin where it is missing. Says whether it was loaded.
+    /// Loads the clone plugin where it is missing. Returns whether it was loaded.
     ///
     /// Only for a server that the agent did not start: its own loads it itself. It writes to `mysql.plugin`, which
     /// `super_read_only` forbids, so that is lifted for the moment (`read_only` stays on, and nothing goes to the
@@ -164,7 +164,7 @@ pub async fn clone_missing(options: &crate::MysqldOptions) -> Option<String> {
 
 fn library_missing(options: &crate::MysqldOptions) -> Option<String> {
     let defaults = crate::process::Defaults::of(options).ok()?;
-    // Only a folder that is named is surely the right one; where none is, only the server knows.
+    // Only a directory that is named is surely the right one; where none is, only the server knows.
     let folder = std::path::PathBuf::from(defaults.value("plugin_dir")?);
     let missing = folder.is_dir() && !folder.join(LIBRARY).exists();
     missing.then(|| format!("its server's plugin_dir {} has no {LIBRARY}", folder.display()))

@@ -1,4 +1,4 @@
-//! What can go wrong while data is copied, sorted by what the caller can do about it.
+//! Copy errors, grouped by how the caller can react.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,18 +9,18 @@ use crate::{SqlError, StreamError};
 /// A failed copy. Says what was being done, what happened, and what to try; never holds a password.
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
-    /// It was told to stop, and has.
+    /// The caller cancelled the copy.
     #[error("{what}: cancelled")]
     Cancelled {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
     },
     /// The donor serves another copy, or runs a statement that no copy may run beside.
     #[error("{what}: the donor is busy ({cause}); wait for it, or copy from another node")]
     DonorBusy {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
-        /// The server's own words.
+        /// The server's error message.
         cause: String,
     },
     /// The donor cannot be reached, refuses the account, or went away: another one may do.
@@ -29,15 +29,15 @@ pub enum CopyError {
          account may log in there with BACKUP_ADMIN, or copy from another node"
     )]
     Donor {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
-        /// The server's own words.
+        /// The server's error message.
         cause: String,
     },
-    /// These two servers never will copy this way: another version, plugin, character set or setting.
+    /// The servers are incompatible for this method: their versions, plugins, character sets or settings differ.
     #[error("{what}: not possible: {why}")]
     Impossible {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
         /// Why not, and what to do instead.
         why: String,
@@ -45,24 +45,24 @@ pub enum CopyError {
     /// The disk is too small.
     #[error("{what}: not enough space ({cause}); free some, or copy to a larger disk")]
     NoSpace {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
         /// How much is there and how much is wanted, as far as it is known.
         cause: String,
     },
-    /// Nothing moved for that long, or the whole took longer than it may.
+    /// The copy stalled or exceeded its timeout.
     #[error(
         "{what}: {state} after {after_ms} ms; is the disk or the network slow, or does a statement block it?"
     )]
     TooSlow {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
         /// What did not happen in time.
         state: &'static str,
         /// How long it was waited for, milliseconds.
         after_ms: u64,
     },
-    /// The copy is there and is not what it must be.
+    /// The copy is incomplete or damaged.
     #[error("{folder}: {why}")]
     Incomplete {
         /// The copy.
@@ -82,20 +82,20 @@ pub enum CopyError {
         /// The server's error.
         cause: String,
     },
-    /// A file or folder.
+    /// A file or directory.
     #[error("{doing} {path}: {source}")]
     Io {
         /// `cannot create`, `cannot rename` …
         doing: &'static str,
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
     /// A scratch mysqld did not start, or ended by itself.
     #[error("{what}: the scratch mysqld ended by itself: {said}")]
     Scratch {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
         /// The end of its error log.
         said: String,
@@ -121,7 +121,7 @@ impl From<StreamError> for CopyError {
 }
 
 impl CopyError {
-    /// Another donor may do better.
+    /// Returns whether a retry with another donor may succeed.
     pub fn is_the_donors(&self) -> bool {
         matches!(self, Self::Donor { .. } | Self::DonorBusy { .. })
     }

@@ -1,4 +1,4 @@
-//! What a copied folder is: how large, whether all parts are there, whose, and what the server on it says.
+//! Inspects a copied data directory (size, completeness, GTIDs), and sets its ownership and syncs it.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -14,19 +14,19 @@ use super::{CopyError, Scratch};
 use crate::link::text;
 use crate::{Dialect, MysqlClient, SqlError};
 
-/// Files in a data folder at most.
+/// Files in a data directory at most.
 const FILES_MAX: u64 = 5_000_000;
-/// How deep a data folder goes.
+/// How deep a data directory goes.
 const DEPTH_MAX: u32 = 16;
 
-/// How large a folder is.
+/// How large a directory is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FolderFacts {
     /// Lengths of all files, bytes.
     pub bytes: u64,
     /// What they take of the disk, bytes: less with holes and shared blocks.
     pub bytes_on_disk: u64,
-    /// Files, without folders.
+    /// Files, without directories.
     pub files: u64,
 }
 
@@ -97,7 +97,7 @@ async fn server_facts(mysql_client: &MysqlClient, deadline: Duration) -> Result<
     })
 }
 
-/// How large a folder is. Links are not followed. Blocking.
+/// How large a directory is. Links are not followed. Blocking.
 ///
 /// # Errors
 /// When something in it cannot be read.
@@ -114,7 +114,7 @@ pub fn folder_facts(folder: &Path) -> Result<FolderFacts, CopyError> {
     Ok(facts)
 }
 
-/// Whether a copied data folder has all the parts without which no server starts on it, and was not left half-way.
+/// Whether a copied data directory has all the parts without which no server starts on it, and was not left half-way.
 /// Cheap; the proof is [`Scratch::start_on`]. Blocking.
 ///
 /// # Errors
@@ -141,7 +141,7 @@ pub fn check_complete(data: &Path) -> Result<(), CopyError> {
     if let Some(name) = wanted.iter().find(|name| !is_filled(data.join(name))) {
         return missing(name);
     }
-    // Neither undo tablespaces nor a folder of redo logs belong to every one.
+    // On these servers, undo tablespaces and a redo log directory are optional.
     if is_mariadb || is_57 {
         return Ok(());
     }
@@ -160,18 +160,17 @@ pub fn check_complete(data: &Path) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// The folder has MariaDB's data: no MySQL server has either file. Blocking.
+/// The directory has MariaDB's data: no MySQL server has either file. Blocking.
 pub(crate) fn is_of_mariadb(data: &Path) -> bool {
     data.join("aria_log_control").exists() || data.join("mysql/global_priv.frm").exists()
 }
 
-/// The folder has the data of MySQL 5.7, whose dictionary is in files: those of performance schema, too. Blocking.
+/// The directory has the data of MySQL 5.7, whose dictionary is in files: those of performance schema, too. Blocking.
 pub(crate) fn is_of_57(data: &Path) -> bool {
     !is_of_mariadb(data) && data.join("mysql/user.frm").exists()
 }
 
-/// Takes away what makes two servers the same one, or what belongs to one run of one: a copy gets a `server_uuid` of
-/// its own at its first start (I4). Blocking.
+/// Removes `auto.cnf` and persisted variables, so that the copy generates its own `server_uuid` (I4). Blocking.
 ///
 /// # Errors
 /// When a file cannot be removed.
@@ -188,7 +187,7 @@ pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
     sync_folder(data)
 }
 
-/// Gives a folder and all in it to the owner and group of `model`, and the folder itself the model's mode. Links are
+/// Gives a directory and all in it to the owner and group of `model`, and the directory itself the model's mode. Links are
 /// neither followed nor changed. An agent that may not change owners keeps the files.
 /// Blocking.
 ///
@@ -224,7 +223,7 @@ pub(crate) fn set_owner(path: &Path, uid: u32, gid: u32) -> std::io::Result<()> 
     Ok(())
 }
 
-/// Syncs every file and folder, so that a copy survives a loss of power. Blocking.
+/// Syncs every file and directory, so that a copy survives a power loss. Blocking.
 ///
 /// # Errors
 /// When one cannot be synced: then the disk is not to be trusted with it.
@@ -240,8 +239,8 @@ pub fn sync_all(folder: &Path) -> Result<(), CopyError> {
     sync_folder(folder)
 }
 
-/// Syncs what a server has made in a data folder at its first start there: its name and its keys, which it does not
-/// sync itself. An empty key keeps it from starting. Blocking.
+/// Syncs the `auto.cnf` and key files that mysqld creates at its first start without syncing them. An empty key file
+/// would prevent the next start. Blocking.
 ///
 /// # Errors
 /// When one cannot be synced.
@@ -260,7 +259,7 @@ pub fn sync_made_at_start(data: &Path) -> Result<(), CopyError> {
     sync_folder(data)
 }
 
-/// Everything below a folder, each folder after what is in it.
+/// Everything below a directory, each directory after what is in it.
 pub(crate) fn walk(
     folder: &Path,
     each: &mut dyn FnMut(&Path, &std::fs::Metadata) -> Result<(), CopyError>,
@@ -283,7 +282,7 @@ fn below(
         let path = entry.map_err(|error| CopyError::io("cannot read", folder, error))?.path();
         let meta = match std::fs::symlink_metadata(&path) {
             Ok(meta) => meta,
-            // A server that works in the folder removes its files meanwhile.
+            // A server that works in the directory removes its files meanwhile.
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             Err(error) => return Err(CopyError::io("cannot access", &path, error)),
         };

@@ -1,4 +1,4 @@
-//! What belongs to a node and not to its data: a copy of another's data takes it over from the old data folder.
+//! Carries a node's own settings and certificates over from its old data directory to a copy.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use crate::process::close_at_start;
 /// the server start read-only, whoever starts it (L5).
 pub(super) const PERSISTED: &str = "mysqld-auto.cnf";
 
-/// It belongs to the node. `name`: of a file in the data folder.
+/// Returns whether this file of the data directory is specific to the node.
 fn is_the_nodes_own(name: &Path) -> bool {
     let (text, extension) = (name.to_string_lossy(), name.extension().unwrap_or_default());
     text == PERSISTED || extension == "pem" || is_component_file(&text)
@@ -60,7 +60,7 @@ fn close_copy(copy: &Path) -> Result<(), CopyError> {
         return Ok(());
     }
     let Err(error) = close_at_start(copy) else { return Ok(()) };
-    // No server starts with a damaged one, and the rebuild may be the repair of the node.
+    // mysqld cannot start with a damaged file, and this rebuild may be meant to repair that.
     tracing::warn!(%error, "what SET PERSIST had kept is left out of the copy");
     let path = copy.join(PERSISTED);
     std::fs::remove_file(&path).map_err(|error| CopyError::io("cannot remove", &path, error))?;

@@ -1,5 +1,4 @@
-//! Where something else starts mysqld whenever it has ended (a unit of its own, a kubelet), it starts one in the
-//! middle of a swap, too.
+//! Keeps mysqld down during a data directory swap, although a supervisor (systemd, a kubelet) keeps restarting it.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,9 +13,8 @@ const OBSERVE_INTERVAL: Duration = Duration::from_millis(1);
 /// What was killed may take long to go: 80 ms for each GB of memory.
 const GONE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Does `work` while each mysqld that works in the data folder, or in one that may take its place, is killed, before it
-/// has opened anything. At the end none is left in those others: a server that was started in time to enter what the
-/// data folder was then. Blocking.
+/// Runs `work` while killing every mysqld that enters `data` or `others`, before it opens any files. Then waits until
+/// none remains in `others`, where a rename may have taken it. Blocking.
 ///
 /// # Errors
 /// As `work`, or when a server does not go.
@@ -48,7 +46,7 @@ pub fn while_kept_down<T>(
                 std::thread::sleep(OBSERVE_INTERVAL);
             }
             match work() {
-                // It refuses to begin beside one that has just come up.
+                // The swap refuses to run next to a mysqld that has just started; retry.
                 Err(CopyError::Incomplete { .. }) if is_there() && Instant::now() < until => {}
                 outcome => break outcome,
             }

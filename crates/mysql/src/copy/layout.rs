@@ -1,4 +1,4 @@
-//! Where a node's data is, and what of it lies outside of the data folder: known before anything is moved.
+//! Locates a node's data directory and the log and engine files outside it.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::process::Defaults;
 
 const WHAT: &str = "locating the server's files";
 
-/// Part of the name of a data folder that was moved aside.
+/// Part of the name of a data directory that was moved aside.
 pub(super) const OLD: &str = "xenon-old";
 
 /// Longest list of mounts that is read, bytes.
@@ -22,16 +22,16 @@ const MOUNTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Where a node's data is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
-    /// The data folder itself, links resolved. It may be missing: then a copy just takes its place.
+    /// The data directory itself, links resolved. It may be missing: then a copy just takes its place.
     pub data: PathBuf,
-    /// The data folder cannot be renamed, for it is a mount point, or the folder above it is not this user's to change
+    /// The data directory cannot be renamed, for it is a mount point, or the directory above it is not this user's to change
     /// (as `/var/lib` above `/var/lib/mysql`), or a new one could not get its owner: its content is moved instead.
     #[serde(alias = "is_mount")]
     pub inside: bool,
-    /// Binary and relay logs in other folders. They go with the old data: a server that found them beside a copy would
+    /// Binary and relay logs in other directories. They go with the old data: a server that found them beside a copy would
     /// take their transactions for its own.
     pub logs: Vec<LogsOutside>,
-    /// Folders of logs inside the data folder, relative to it. They go with it, and a server does not make them: a
+    /// Directories of logs inside the data directory, relative to it. They go with it, and a server does not make them: a
     /// copy must have them, empty, before it starts.
     #[serde(default)]
     pub subfolders: Vec<PathBuf>,
@@ -40,10 +40,10 @@ pub struct Layout {
     pub(crate) engine: Vec<EngineFiles>,
 }
 
-/// The files of one log outside of the data folder.
+/// The files of one log outside of the data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogsOutside {
-    /// Their folder.
+    /// Their directory.
     pub folder: PathBuf,
     /// `binlog` of `binlog.000001` and `binlog.index`.
     pub base: String,
@@ -53,7 +53,7 @@ impl Layout {
     /// Reads it from the option file and the arguments that the node's mysqld is started with. Blocking.
     ///
     /// # Errors
-    /// [`CopyError::Impossible`] when the option file names no data folder, or has a layout that cannot be replaced.
+    /// [`CopyError::Impossible`] when the option file names no data directory, or has a layout that cannot be replaced.
     pub fn of(options: &MysqldOptions) -> Result<Self, CopyError> {
         let file = options.defaults_file.display();
         let defaults = Defaults::of(options)
@@ -134,23 +134,22 @@ impl Layout {
         paths.filter_map(|path| path.metadata().ok()).map(|meta| meta.len()).sum()
     }
 
-    /// Where a copy must be made to take the place of the data folder by renaming: on the same file system.
+    /// Where a copy must be made to take the place of the data directory by renaming: on the same file system.
     ///
-    /// Inside the data folder where that cannot be renamed; then the node's own mysqld cannot receive the copy (CLONE
-    /// refuses a folder inside its own), and a [`super::Scratch`] does.
+    /// Inside the data directory where that cannot be renamed; then the node's own mysqld cannot receive the copy (CLONE
+    /// refuses a directory inside its own), and a [`super::Scratch`] does.
     pub fn beside(&self) -> &Path {
         if self.inside { &self.data } else { self.data.parent().unwrap_or(&self.data) }
     }
 
-    /// The name of something of this node's own in [`Layout::beside`]. Other nodes may have their data folders there,
-    /// so it begins with that of this one's; inside the data folder, which is nobody else's, it is hidden from the
-    /// server.
+    /// Names an entry in [`Layout::beside`]. The name starts with the data directory's, because other nodes may share
+    /// the parent. Inside the data directory it starts with a dot, which hides it from the server.
     pub fn own_name(&self, word: &str) -> String {
         let name = self.data.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
         if self.inside { format!(".{word}") } else { format!("{name}.{word}") }
     }
 
-    /// How many old data folders of this node are kept. Blocking.
+    /// How many old data directories of this node are kept. Blocking.
     pub fn kept(&self) -> usize {
         let begins = self.own_name(&format!("{OLD}-"));
         let entries = std::fs::read_dir(self.beside()).into_iter().flatten().flatten();
@@ -174,7 +173,7 @@ fn resolved(path: &Path) -> Result<PathBuf, CopyError> {
     if let Ok(path) = std::fs::canonicalize(path) {
         return Ok(path);
     }
-    // The folder may be lost; the one above it must be there.
+    // The directory may be lost; the one above it must be there.
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(CopyError::impossible(WHAT, format!("{} is not a folder", path.display())));
     };
@@ -228,7 +227,7 @@ pub(super) fn log_folder(data: &Path, base: &str) -> Result<Option<LogsOutside>,
 }
 
 impl LogsOutside {
-    /// The folder that its files are moved into, hidden from programs that search for logs.
+    /// The directory that its files are moved into, hidden from programs that search for logs.
     pub(super) fn aside(&self, word: &str, stamp: &str) -> PathBuf {
         self.folder.join(format!(".{word}-{stamp}-{}", self.base))
     }
@@ -243,7 +242,7 @@ impl LogsOutside {
         let is_ours = |name: &str| {
             let rest = name.strip_prefix(&self.base).and_then(|rest| rest.strip_prefix('.'));
             rest.is_some_and(|rest| {
-                // The last two are MariaDB's: where no log is left, it goes on with what the one says.
+                // MariaDB adds .idx and .state files. Without logs, it would take its GTID state from the latter.
                 let number = rest.strip_suffix(".idx").unwrap_or(rest);
                 matches!(rest, "index" | "~rec~" | "index_crash_safe" | "state")
                     || (number.len() >= 6 && number.bytes().all(|b| b.is_ascii_digit()))
@@ -259,13 +258,13 @@ impl LogsOutside {
     }
 }
 
-/// Checks that entries of the folder may be created, renamed and removed. Blocking.
+/// Checks that entries of the directory may be created, renamed and removed. Blocking.
 fn write_access(folder: &Path) -> std::io::Result<()> {
     let wanted = Access::WRITE_OK | Access::EXEC_OK;
     Ok(rustix::fs::accessat(rustix::fs::CWD, folder, wanted, AtFlags::EACCESS)?)
 }
 
-/// The folder is a mount point, of a part of the same file system, too. Blocking.
+/// The directory is a mount point, of a part of the same file system, too. Blocking.
 fn is_mount(folder: &Path) -> bool {
     let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let Some(folder) = folder.to_str() else { return false };
@@ -325,7 +324,7 @@ mod tests {
         let (data, logs) = (root.join("data"), root.join("logs"));
         std::fs::create_dir(&logs).expect("create");
         let datadir = format!("datadir = {}", data.display());
-        // The data folder is lost.
+        // The data directory is lost.
         let layout = of(&datadir, &root).expect("layout");
         assert_eq!(
             layout,
@@ -337,7 +336,7 @@ mod tests {
         std::fs::create_dir(&data).expect("create");
         let inside = format!("{datadir}\nlog-bin=binlog\nrelay-log=./relay\ninnodb_log_group_home_dir=./");
         assert_eq!(of(&inside, &root).expect("layout").logs, []);
-        // Below the data folder: they are moved with it.
+        // Below the data directory: they are moved with it.
         std::fs::create_dir(data.join("binlogs")).expect("create");
         let below = of(&format!("{datadir}\nlog-bin=binlogs/mysql-bin"), &root).expect("layout");
         assert_eq!((below.logs, below.subfolders), (vec![], vec![PathBuf::from("binlogs")]));

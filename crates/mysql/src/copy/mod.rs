@@ -1,15 +1,15 @@
-//! Copying a server's data: CLONE, the scratch server that receives or proves a copy, facts of a copied folder, and
-//! the swap of one data folder for another.
+//! Copying a server's data: CLONE, the scratch server that receives or proves a copy, facts of a copied directory, and
+//! the swap of one data directory for another.
 //!
 //! | to | go through |
 //! |---|---|
-//! | copy all data of a server into a new folder | [`MysqlClient::clone_data`](crate::MysqlClient::clone_data) |
+//! | copy all data of a server into a new directory | [`MysqlClient::clone_data`](crate::MysqlClient::clone_data) |
 //! | receive a copy where the node's own mysqld cannot run | [`Scratch::start_empty`] |
 //! | prove that a copy starts, and read its GTID set | [`Scratch::start_on`], then [`Scratch::facts`] |
-//! | make a folder that is surely ours to remove | [`WorkFolder`] |
-//! | put a copy in the place of the data folder, and undo it | [`Layout`], then [`Swap`] |
+//! | make a directory that is surely ours to remove | [`WorkFolder`] |
+//! | put a copy in the place of the data directory, and undo it | [`Layout`], then [`Swap`] |
 //!
-//! Nothing here removes a data folder: [`Swap`] renames the old one, and [`WorkFolder::remove`] removes nothing that
+//! Nothing here removes a data directory: [`Swap`] renames the old one, and [`WorkFolder::remove`] removes nothing that
 //! it has not made (W4).
 
 mod blank;

@@ -1,6 +1,6 @@
-//! A mysqld of the agent's own, on a private socket: it receives a copy, or proves one by starting on it.
+//! Runs a temporary mysqld on a private socket, to receive a copy or to verify one by starting on it.
 //!
-//! It skips the node's option file: one that names a folder for redo logs or binary logs would make it write into those of the
+//! It skips the node's option file: one that names a directory for redo logs or binary logs would make it write into those of the
 //! real server. The few options that decide whether it can read the data at all are passed on one by one.
 
 use std::ffi::OsString;
@@ -50,7 +50,7 @@ const GONE_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct ScratchOptions {
     /// The node's own: the program, and the option file that a few things are taken from.
     pub mysqld: MysqldOptions,
-    /// Where its socket, messages and temporary files go, and its data folder if it has one of its own.
+    /// Where its socket, messages and temporary files go, and its data directory if it has one of its own.
     pub work: WorkFolder,
     /// `innodb_buffer_pool_size`, MiB. Recovery of a large redo log is faster with more.
     pub buffer_pool_mib: u32,
@@ -65,8 +65,8 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Makes an empty data folder in the work folder and starts on it: a recipient for CLONE. It has one account,
-    /// root, without a password, which nobody but the owner of the work folder can reach.
+    /// Makes an empty data directory in the work directory and starts on it: a recipient for CLONE. It has one account,
+    /// root, without a password, which nobody but the owner of the work directory can reach.
     ///
     /// # Errors
     /// See [`CopyError`].
@@ -77,7 +77,7 @@ impl Scratch {
         let (work, clear) = (options.work.clone(), data.clone());
         blocking(move || {
             work.clear("scratch-data")?;
-            // mysqld makes its data folder only where its own user may, and the folder above is that user's.
+            // mysqld makes its data directory only where its own user may, and the directory above is that user's.
             sync_folder(clear.parent().unwrap_or(&clear))
         })
         .await?;
@@ -110,7 +110,7 @@ impl Scratch {
         Ok(())
     }
 
-    /// Starts on a copied data folder: InnoDB applies the copy's redo log, so a start that succeeds proves the copy,
+    /// Starts on a copied data directory: InnoDB applies the copy's redo log, so a start that succeeds proves the copy,
     /// and the server knows its GTID set. Whoever reaches the socket may do everything, whatever accounts the copy
     /// has; the server is read-only, follows nobody, and writes no binary log.
     ///
@@ -196,12 +196,12 @@ impl Scratch {
         &self.mysqld
     }
 
-    /// Its data folder.
+    /// Its data directory.
     pub fn data(&self) -> &Path {
         &self.data
     }
 
-    /// Shuts it down in order: its data folder is complete without recovery afterwards.
+    /// Shuts it down cleanly: its data directory is complete without recovery afterwards.
     ///
     /// # Errors
     /// [`CopyError::TooSlow`] when it had to be killed, [`CopyError::Scratch`] when it ended with an error.
@@ -229,7 +229,7 @@ impl Scratch {
         kill(&self.mysqld).await
     }
 
-    /// Kills every mysqld that works below `folder`: what a crashed agent has left there. Says whether there was one.
+    /// Kills every mysqld that works below `folder`: what a crashed agent has left there. Returns whether there was one.
     ///
     /// # Errors
     /// When one is not gone within half a minute.
@@ -262,7 +262,7 @@ fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
     Ok(path)
 }
 
-/// All arguments but those of the occasion.
+/// Returns the arguments that all scratch servers share.
 async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
     let dialect: Dialect = version_of(&options.mysqld.mysqld).await?;
     let (mysqld, work) = (options.mysqld.clone(), options.work.path().to_owned());

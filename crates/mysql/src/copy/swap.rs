@@ -1,15 +1,13 @@
-//! One data folder for another: the old one aside by renaming, the new one in its place, and back again (W4).
+//! Replaces the data directory with a copy by renaming, and can roll the replacement back (W4).
 //!
-//! Each step is one renaming, synced, and each call checks what is there first: an agent that crashed half-way goes
-//! on, or back, from what it finds. The caller writes the [`Swap`] down before the first step. No mysqld may run in
-//! either.
+//! Each step is one synced rename, and each call first inspects the disk, so a restarted agent can resume or roll back.
+//! The caller persists the [`Swap`] before the first step. No mysqld may run in either directory.
 //!
-//! Something else may start mysqld at any moment, and a server that finds no data folder, or no `mysqld-auto.cnf` in it,
-//! when it reads its options starts open on whatever has come there until it opens its data (L5). So the two folders
-//! change places in one step where the file system can do that.
+//! A supervisor may start mysqld at any time. If the server finds no `mysqld-auto.cnf` when it reads its options, it
+//! starts writable on whichever data appears next (L5). The directories are therefore exchanged atomically if possible.
 //!
-//! Where the data folder cannot be renamed (see [`Layout::inside`]), its content is moved, entry by entry, into a
-//! hidden folder inside it. A server does not look into that: one started beside a hidden folder that held copies of
+//! Where the data directory cannot be renamed (see [`Layout::inside`]), its content is moved, entry by entry, into a
+//! hidden directory inside it. A server does not look into that: one started beside a hidden directory that held copies of
 //! all its tablespaces (seen on 9.7.4).
 
 mod aside;
@@ -32,30 +30,29 @@ use super::work_folder::sync_folder;
 use super::{CopyError, Layout, LogsOutside};
 use crate::process::works_in_folder;
 
-/// Prefix of the agent's own folders inside a data folder.
+/// Prefix of the agent's state directorys inside a data directory.
 const OURS: &str = ".xenon-";
-/// Not part of the data of a file system's top folder.
+/// Not part of the data of a file system's top directory.
 const LOST_AND_FOUND: &str = "lost+found";
-/// In a folder of what was put aside file by file: all of it is there, and what is in its old place now belongs to the
-/// new.
+/// Marks that all old files have been moved aside, so any file in their former location belongs to the new data.
 const ALL_ASIDE: &str = ".all-aside";
-/// What a file system or kernel answers that cannot exchange two folders.
+/// What a file system or kernel answers that cannot exchange two directories.
 const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
 /// The longest stamp.
 const STAMP_BYTES_MAX: usize = 64;
 
-/// A swap: what takes the place of what.
+/// The persistent plan for replacing a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Swap {
     layout: Layout,
-    /// The copy that takes the place of the data folder.
+    /// The copy that takes the place of the data directory.
     new: PathBuf,
     /// Where the old data goes.
     old: PathBuf,
-    /// There was a data folder.
+    /// There was a data directory.
     had_data: bool,
     stamp: String,
-    /// The copy's inode: which of two folders it is while they change places. Swaps that older agents planned lack it.
+    /// The copy's inode: which of two directories it is while they change places. Swaps that older agents planned lack it.
     #[serde(default)]
     copy: Option<u64>,
 }
@@ -63,18 +60,18 @@ pub struct Swap {
 /// How far a swap is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SwapState {
-    /// The data folder is the old one.
+    /// The data directory is the old one.
     Before,
     /// In between: no server may start.
     Between,
-    /// The data folder is the new one.
+    /// The data directory is the new one.
     After,
 }
 
 impl Swap {
-    /// Plans to put `new` in the place of the data folder. `stamp`, a time or a name, is part of the name under which
+    /// Plans to put `new` in the place of the data directory. `stamp`, a time or a name, is part of the name under which
     /// the old data is kept; it must be another one each time. The old data is not touched: `new` gets the empty
-    /// folders that the options name, and its engine files are staged. Blocking.
+    /// directories that the options name, and its engine files are staged. Blocking.
     ///
     /// # Errors
     /// When `new` is not there or is on another file system, or the name for the old data is taken.
@@ -123,7 +120,7 @@ impl Swap {
         &self.old
     }
 
-    /// The data folder.
+    /// The data directory.
     pub fn data(&self) -> &Path {
         &self.layout.data
     }
@@ -169,7 +166,7 @@ impl Swap {
     /// # Errors
     /// When a step fails; call it again, or [`Swap::undo`].
     pub fn forward(&self) -> Result<(), CopyError> {
-        self.nobody_works_here()?;
+        self.ensure_no_mysqld()?;
         // After the swap those in place are the new data's.
         if self.state() != SwapState::After {
             self.layout.logs.iter().try_for_each(|log| self.log_goes_aside(log))?;
@@ -183,9 +180,8 @@ impl Swap {
         self.layout.engine_outside().try_for_each(|files| self.install(files))
     }
 
-    /// A server that something else has started since (a unit that was left enabled, say) would go on in a folder that
-    /// is not its own any more.
-    fn nobody_works_here(&self) -> Result<(), CopyError> {
+    /// Fails if a supervisor has started mysqld, which would keep running in the renamed directory.
+    fn ensure_no_mysqld(&self) -> Result<(), CopyError> {
         let data = &self.layout.data;
         let Some(pid) = works_in_folder(data) else { return Ok(()) };
         let why = format!(
@@ -194,8 +190,7 @@ impl Swap {
         Err(CopyError::incomplete(data, why))
     }
 
-    /// Where the folder is that has changed places with the data folder, and has yet to get its name: the old data,
-    /// where the copy was, or the copy, where the old data was.
+    /// Returns the directory that was exchanged but not yet renamed: the old data at the copy's path, or the reverse.
     fn exchanged(&self) -> Option<&Path> {
         let (data, new, old) = (&self.layout.data, &self.new, &self.old);
         let is_copy = |path: &Path| self.copy.is_some() && inode(path) == self.copy;
@@ -248,7 +243,7 @@ impl Swap {
             for name in data_entries(data)? {
                 take_out(data, &name, old)?;
             }
-            // From here on what is in the data folder is the new data's.
+            // From here on what is in the data directory is the new data's.
             mark(&all_aside)?;
         }
         put_all_in(new, data, old)?;
@@ -264,9 +259,9 @@ impl Swap {
             let why = format!("the old data is not there any more, so {} stays", self.layout.data.display());
             return Err(CopyError::incomplete(&self.old, why));
         }
-        self.nobody_works_here()?;
+        self.ensure_no_mysqld()?;
         self.layout.engine_outside().try_for_each(|files| self.uninstall(files))?;
-        // Before the data, so that old data that is in its place again has its binlog, whenever this ends.
+        // Restore the logs first, so that an interruption never leaves the old data in place without its binlog.
         self.layout.logs.iter().try_for_each(|log| self.log_comes_back(log))?;
         if self.layout.inside {
             self.undo_inside()?;
@@ -287,7 +282,7 @@ impl Swap {
         if is_after && self.copy.is_some() && exchange(old, data)? {
             return rename(old, new);
         }
-        // The data folder is the new one only when nothing is where the new one was made.
+        // The data directory is the new one only when nothing is where the new one was made.
         if !new.exists() && data.exists() {
             rename(data, new)?;
         }
@@ -353,8 +348,7 @@ impl Swap {
         remove_empty(&aside)
     }
 
-    /// Of each log its own: binary and relay logs often share a folder, and the mark says of one of them that all is
-    /// aside.
+    /// Binary and relay logs often share a directory, but each needs its own destination and [`ALL_ASIDE`] marker.
     fn log_aside(&self, log: &LogsOutside) -> PathBuf {
         log.aside(OLD, &self.stamp)
     }
@@ -371,8 +365,7 @@ impl Swap {
     }
 }
 
-/// Comes before every change of the disk, and before it is synced. A test ends it at any of them, as a loss of power
-/// does.
+/// A fault injection point before each change and each sync. Tests use it to simulate a power loss.
 #[cfg(not(test))]
 fn step() -> io::Result<()> {
     Ok(())
@@ -380,7 +373,7 @@ fn step() -> io::Result<()> {
 #[cfg(test)]
 use tests::step;
 
-/// A folder that a server wants to find, with the owner and mode of the copy. Blocking.
+/// A directory that a server wants to find, with the owner and mode of the copy. Blocking.
 fn make_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
     let made = std::fs::create_dir_all(folder).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
         std::fs::set_permissions(folder, like.permissions())?;
@@ -415,7 +408,7 @@ fn remove_empty(folder: &Path) -> Result<(), CopyError> {
     sync_folder(folder.parent().unwrap_or(folder))
 }
 
-/// Names in a data folder without what is ours and what is the file system's.
+/// Names in a data directory without what is ours and what is the file system's.
 fn data_entries(data: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
     let mut names = all_entries(data)?;
     names.retain(|name| {
@@ -446,8 +439,7 @@ fn make(folder: &Path, model: &Path) -> Result<(), CopyError> {
     sync_folder(folder.parent().unwrap_or(folder))
 }
 
-/// Moves an entry out of the data folder. What says that a server starts read-only is there until another takes its
-/// place.
+/// Moves an entry out of the data directory. `mysqld-auto.cnf` is hard-linked instead, so starts stay read-only.
 fn take_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyError> {
     let (from, to) = (data.join(name), to.join(name));
     if name != PERSISTED {
@@ -461,12 +453,12 @@ fn take_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyError> {
     }
 }
 
-/// Moves all entries into the data folder, from which `out` has the former ones.
+/// Moves all entries into the data directory, from which `out` has the former ones.
 fn put_all_in(from: &Path, data: &Path, out: &Path) -> Result<(), CopyError> {
     for name in all_entries(from)? {
         rename(&from.join(&name), &data.join(&name))?;
     }
-    // Two names of one file: renaming the one to the other does nothing, and one that nothing has replaced goes.
+    // Renaming one hard link onto another leaves both. Also remove the old link if no new file has replaced it.
     let (persisted, left) = (data.join(PERSISTED), from.join(PERSISTED));
     if left.exists() {
         remove(&left)?;
@@ -476,7 +468,7 @@ fn put_all_in(from: &Path, data: &Path, out: &Path) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// Two folders change places, so that each name has one of them at any moment. Says whether the file system can do that.
+/// Exchanges two directories atomically. Returns false if the file system does not support this.
 fn exchange(one: &Path, other: &Path) -> Result<bool, CopyError> {
     let exchanged =
         step().and_then(|()| Ok(rustix::fs::renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?));
@@ -492,7 +484,7 @@ fn exchange(one: &Path, other: &Path) -> Result<bool, CopyError> {
     Ok(true)
 }
 
-/// Renames and syncs both folders, so that after a loss of power either the one or the other is there.
+/// Renames and syncs both directories, so that after a power loss either the one or the other is there.
 fn rename(from: &Path, to: &Path) -> Result<(), CopyError> {
     let renamed = step().and_then(|()| std::fs::rename(from, to)).and_then(|()| step());
     renamed.map_err(|error| CopyError::io("cannot rename", from, error))?;

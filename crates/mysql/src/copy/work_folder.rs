@@ -1,4 +1,4 @@
-//! A folder that this agent has made for a copy, and may therefore remove.
+//! A directory that this agent has made for a copy, and may therefore remove.
 
 use std::fs::{DirBuilder, File};
 use std::io;
@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use super::CopyError;
 
-/// The file by which a folder is known as ours.
+/// The file by which a directory is known as ours.
 pub(crate) const MARK: &str = "made-by-xenon";
 const MARK_TEXT: &str = "Xenon made this folder for a copy and removes it when it is done or has failed.\n";
 
-/// A folder of our own: mode 0700, with a mark in it. Nothing without that mark is ever removed.
+/// A directory of our own: mode 0700, with a mark in it. Nothing without that mark is ever removed.
 ///
 /// Dropping it leaves it where it is: another agent may go on with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct WorkFolder {
 
 impl WorkFolder {
     /// Makes `parent/name`, or takes it as it is when it bears our mark. Owned by the owner of `parent`'s neighbour
-    /// `owner_of` (the data folder), since mysqld's user must be able to write there. Blocking.
+    /// `owner_of` (the data directory), since mysqld's user must be able to write there. Blocking.
     ///
     /// # Errors
     /// When it cannot be made, or something else is there by that name.
@@ -62,7 +62,7 @@ impl WorkFolder {
         Err(CopyError::io("cannot use", &path, source))
     }
 
-    /// Marks a folder that is known to be ours, so that it may be removed. Blocking.
+    /// Marks a directory that is known to be ours, so that it may be removed. Blocking.
     ///
     /// # Errors
     /// When nothing can be written in it.
@@ -81,7 +81,7 @@ impl WorkFolder {
         &self.path
     }
 
-    /// Removes one folder or file in it. Nothing happens when it is not there. Blocking.
+    /// Removes one directory or file in it. Nothing happens when it is not there. Blocking.
     ///
     /// # Errors
     /// When it cannot be removed, or is not inside.
@@ -98,7 +98,7 @@ impl WorkFolder {
         remove(&self.path.join(name))
     }
 
-    /// Makes it a folder like any other, with nothing in it but these: what was made in it is to stay. Blocking.
+    /// Makes it a directory like any other, with nothing in it but these: what was made in it is to stay. Blocking.
     ///
     /// # Errors
     /// When something in it cannot be removed; it is still ours then.
@@ -141,7 +141,7 @@ impl WorkFolder {
     }
 }
 
-/// On disk before anything else is made there: without it nobody removes what a loss of power leaves.
+/// On disk before anything else is made there: without it nobody removes what a power loss leaves.
 fn mark(folder: &Path) -> Result<(), CopyError> {
     let path = folder.join(MARK);
     std::fs::write(&path, MARK_TEXT)
@@ -165,7 +165,7 @@ pub(super) fn remove(path: &Path) -> Result<(), CopyError> {
     removed.map_err(|error| CopyError::io("cannot remove", path, error))
 }
 
-/// So that a name made, changed or removed in the folder survives a loss of power. Blocking.
+/// So that a name made, changed or removed in the directory survives a power loss. Blocking.
 pub(crate) fn sync_folder(folder: &Path) -> Result<(), CopyError> {
     File::open(folder)
         .and_then(|folder| folder.sync_all())

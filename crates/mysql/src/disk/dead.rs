@@ -1,4 +1,4 @@
-//! Whether nothing works in a data folder any more.
+//! Verifies that no mysqld uses a data directory.
 
 use std::fs::File;
 use std::path::Path;
@@ -8,7 +8,7 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 use super::DiskError;
 use crate::process::works_in_folder;
 
-/// An error if a mysqld still holds the folder: a process that works in it, or a lock on InnoDB's system tablespace
+/// An error if a mysqld still holds the directory: a process that works in it, or a lock on InnoDB's system tablespace
 /// (which also shows one in another container that shares the disk, where `/proc` does not show it). Blocking.
 pub(super) fn must_be_dead(data_dir: &Path) -> Result<(), DiskError> {
     let running = |pid| Err(DiskError::Running { data_dir: data_dir.to_owned(), pid });
@@ -18,7 +18,7 @@ pub(super) fn must_be_dead(data_dir: &Path) -> Result<(), DiskError> {
     let path = data_dir.join("ibdata1");
     let file = match File::open(&path) {
         Ok(file) => file,
-        // Configured to be elsewhere: the process alone must tell.
+        // The system tablespace is elsewhere, so only the process check applies.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(source) => return Err(DiskError::Io { path, source }),
     };

@@ -1,4 +1,4 @@
-//! W3: transactions that only the data has which a rebuild has replaced.
+//! Quarantines the transactions that exist only in the data that a rebuild replaced (W3).
 
 use std::path::{Path, PathBuf};
 
@@ -21,24 +21,24 @@ use crate::{CopyError, MysqldOptions, Swap};
 pub struct OldData {
     /// The node's own options: its old server had the same.
     pub mysqld: MysqldOptions,
-    /// What has taken its place, and where it is now; nothing works in it.
+    /// The completed swap, which locates the old data. No mysqld runs there.
     pub swap: Swap,
-    /// The agent's own folder.
+    /// The agent's state directory.
     pub meta_dir: PathBuf,
-    /// What it had and the leader did not.
+    /// GTIDs of the old data that the leader lacked.
     pub errant: GtidSet,
     /// What this node has executed now, with its new data.
     pub known: GtidSet,
     /// This node.
     pub node: String,
-    /// What dropped it, as a word for the folder's name: `rebuild`.
+    /// What dropped it, as a word for the directory's name: `rebuild`.
     pub reason: String,
     /// Why it was dropped, in a sentence.
     pub why: String,
 }
 
 /// Keeps in the quarantine what the old data has and this node now has not: its binary log from the first such
-/// transaction on, and a summary. Gives its folder; `None` when there is no such transaction. The log may be all that
+/// transaction on, and a summary. Gives its directory; `None` when there is no such transaction. The log may be all that
 /// is left of the old data.
 ///
 /// # Errors
@@ -50,7 +50,7 @@ pub async fn keep_dropped(
     bytes_max: u64,
     limits: DiskLimits,
 ) -> Result<Option<PathBuf>, String> {
-    // Its log is read even if nothing is left of these: somebody may have written more after they were noted.
+    // Read the log even if this set is empty: more errant transactions may have followed.
     let wanted = old.errant.subtract(&old.known);
     let of = old.clone();
     let files = on_a_thread(move || binlog_files(&of)).await?;
@@ -68,7 +68,7 @@ pub async fn keep_dropped(
     let Some(tail) = tail else {
         return if wanted.is_empty() { Ok(None) } else { Err("its binary log has none of it".to_owned()) };
     };
-    // With one of MariaDB's transactions a server has all that were written before it there.
+    // A MariaDB GTID implies all earlier GTIDs of the same server.
     let mut found = tail.gtids.clone();
     tail.transactions.iter().filter_map(|(_, it)| it.gtid).for_each(|gtid| add_received(&mut found, gtid));
     let missing = wanted.subtract(&found);
@@ -174,7 +174,7 @@ mod tests {
 
     const LIMITS: DiskLimits = DiskLimits { bytes_max: 1 << 20, deadline: Duration::from_secs(10) };
 
-    /// A node whose data folder is lost, with these lines in its options, after the swap.
+    /// A node whose data directory is lost, with these lines in its options, after the swap.
     fn old_data(root: &Path, lines: &str) -> OldData {
         let (data, copy) = (root.join("data"), root.join("copy"));
         std::fs::create_dir_all(&copy).expect("create");

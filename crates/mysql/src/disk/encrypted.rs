@@ -14,7 +14,7 @@ use xenon_binlog::{
 };
 use xenon_gtid::GtidSet;
 
-use super::files::look_at_the_clock;
+use super::files::check_deadline;
 use super::{Budget, DiskError};
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
@@ -175,7 +175,7 @@ fn page(
     count: usize,
     budget: &mut Budget,
 ) -> Result<Vec<ListedEvent>, DiskError> {
-    look_at_the_clock(budget)?;
+    check_deadline(budget)?;
     let Some(server) = &mut budget.server else { return Err(unreadable(path, ScanError::Encrypted)) };
     let log = if log == LogKind::Binlog { "BINLOG" } else { "RELAYLOG" };
     let name = quoted(&path.file_name().unwrap_or_default().to_string_lossy());

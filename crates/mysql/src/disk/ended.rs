@@ -1,5 +1,4 @@
-//! How a server's last run ended, from its binary log: a shutdown leaves its mark there, however the server is started
-//! afterwards.
+//! Determines from the binary log whether a server shut down cleanly. Later starts do not erase this evidence.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -9,9 +8,8 @@ use xenon_binlog::{ClosedBy, LAST_BYTES, closed_by};
 use super::files::listed;
 use super::{DiskError, LogPaths};
 
-/// Whether the run of the server that wrote `binlog` ended by a shutdown: everything that it had committed is in its
-/// files then. `binlog`: the name of a file that it wrote; when it is empty, as a server of MariaDB is not asked for it,
-/// the last run before the present one is meant. Blocking.
+/// Returns whether the run that wrote the file `binlog` ended in a clean shutdown, which makes all its commits durable.
+/// An empty name, as on MariaDB, selects the run before the current one. Blocking.
 ///
 /// # Errors
 /// The files cannot be read, or that one is gone.

@@ -1,4 +1,4 @@
-//! Why the files do not show what the server has.
+//! Errors that prevent reading a server's GTID position from its files.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,20 +14,20 @@ pub enum DiskError {
         /// Why not, and what to do about it.
         why: String,
     },
-    /// A mysqld works in the folder: then it is to be asked, and its files change while they are read.
+    /// A mysqld works in the directory: then it is to be asked, and its files change while they are read.
     #[error("mysqld runs in {data_dir} (process {pid}): query it, or wait for its end")]
     Running {
-        /// Its data folder.
+        /// Its data directory.
         data_dir: PathBuf,
         /// Its process id.
         pid: i32,
     },
-    /// The folder belongs to another server than the one that was last seen.
+    /// The directory belongs to another server than the one that was last seen.
     #[error(
         "{data_dir} belongs to the server {found}, and {wanted} was last seen there; start mysqld once to be seen again"
     )]
     OtherServer {
-        /// The data folder.
+        /// The data directory.
         data_dir: PathBuf,
         /// `server_uuid` in its `auto.cnf`; on MariaDB the `server_id` in its binary log.
         found: String,
@@ -55,7 +55,7 @@ pub enum DiskError {
     Io {
         /// The file.
         path: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
     /// A file is damaged, encrypted, or no log.
@@ -74,7 +74,7 @@ pub enum DiskError {
         /// The failure of the statement.
         source: Box<crate::SqlError>,
     },
-    /// A file was closed in order by its server, and is shorter now.
+    /// A file was closed cleanly by its server, and is shorter now.
     #[error(
         "{path} was closed in order and ends in the middle of an event or transaction at offset {at}: something was \
          lost from it; rebuild this node"

@@ -14,13 +14,13 @@ use super::{Budget, DiskError, encrypted};
 /// The longest index that is read, bytes: room for a hundred thousand files.
 const INDEX_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// Read at once.
+/// The read buffer size.
 const PIECE_BYTES: usize = 1024 * 1024;
 
 /// Read at once where only the beginning of a file is wanted.
 const BEGINNING_BYTES: usize = 16 * 1024;
 
-/// The files that an index names, in order; never none. Relative names are below the data folder. Blocking.
+/// The files that an index names, in order; never none. Relative names are below the data directory. Blocking.
 pub(super) fn listed(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
     let bad = |what| DiskError::BadIndex { path: index.to_owned(), what };
     let io = |source| DiskError::Io { path: index.to_owned(), source };
@@ -195,7 +195,7 @@ pub(super) fn beginning(path: &Path) -> std::io::Result<Vec<u8>> {
 
 fn open(path: &Path, budget: &Budget) -> Result<(File, u64), DiskError> {
     let io = |source| DiskError::Io { path: path.to_owned(), source };
-    look_at_the_clock(budget)?;
+    check_deadline(budget)?;
     // Before it is opened: opening a named pipe would wait for its other end.
     if !std::fs::metadata(path).map_err(io)?.is_file() {
         return Err(io(ErrorKind::InvalidInput.into()));
@@ -212,7 +212,7 @@ fn next<'a>(
     path: &Path,
     budget: &Budget,
 ) -> Result<Option<&'a [u8]>, DiskError> {
-    look_at_the_clock(budget)?;
+    check_deadline(budget)?;
     let count = loop {
         match file.read(piece) {
             Ok(count) => break count,
@@ -223,7 +223,7 @@ fn next<'a>(
     Ok(piece.get(..count).filter(|bytes| !bytes.is_empty()))
 }
 
-pub(super) fn look_at_the_clock(budget: &Budget) -> Result<(), DiskError> {
+pub(super) fn check_deadline(budget: &Budget) -> Result<(), DiskError> {
     match Instant::now() < budget.until {
         true => Ok(()),
         false => {

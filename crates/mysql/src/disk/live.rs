@@ -1,4 +1,4 @@
-//! The binary logs of a server that runs, by its files: MariaDB answers no question about them while a commit waits.
+//! Reads a running server's binary logs from disk, because MariaDB blocks queries about them while a commit waits.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,6 +1,7 @@
-//! What a dead mysqld has, read from its files (V4), and which end of its binary log others lack (W1, W2).
+//! Reads a stopped server's GTID position from its files (V4), and finds the binlog tail that other nodes lack (W1,
+//! W2).
 //!
-//! A live server is asked; these files are read only when nothing works in the data folder any more, and nothing is
+//! A live server is asked; these files are read only when nothing works in the data directory any more, and nothing is
 //! changed in them. The sets are the ones that the server itself would show after a restart with
 //! `--relay-log-recovery=OFF --skip-replica-start`, unacknowledged transactions included (V5): recovery commits what
 //! is complete in the binary log. `tests/server_disk.rs` compares the two.
@@ -12,13 +13,13 @@
 //!
 //! So only the last file of each is read, or the last two when the server died while it created one.
 
+mod classify;
 mod dead;
 mod dropped;
 mod encrypted;
 mod ended;
 mod error;
 mod files;
-mod judge;
 mod live;
 mod places;
 mod position;
@@ -32,11 +33,11 @@ pub(crate) mod xa_tail;
 
 use std::time::{Duration, Instant};
 
+pub use classify::judge_transactions;
 pub use dropped::{OldData, keep_dropped};
 pub(crate) use encrypted::listed_event;
 pub use ended::{ended_in_order, has_shut_down};
 pub use error::DiskError;
-pub use judge::judge_transactions;
 pub(crate) use live::{LogFile, before_file, log_files};
 pub(crate) use position::server_uuid_in;
 pub use position::{DiskPosition, FileSeen, position_on_disk};

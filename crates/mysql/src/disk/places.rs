@@ -1,4 +1,4 @@
-//! Where a server keeps its logs, and what of its set is not in them.
+//! Queries a server's log paths and the GTIDs that its logs do not contain.
 
 use std::path::PathBuf;
 use std::time::Duration;

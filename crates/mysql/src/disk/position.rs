@@ -1,4 +1,4 @@
-//! received(n) of a dead mysqld.
+//! Computes the executed and retrieved GTID sets of a stopped mysqld from its logs.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use super::dead::must_be_dead;
 use super::files::{beginning, listed, read, read_relay_logs};
 use super::{Budget, DiskError, DiskLimits, LogPaths, within};
 
-/// What a dead mysqld has.
+/// The GTID position of a stopped mysqld.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskPosition {
     /// What `gtid_executed` will be after a restart, unacknowledged transactions included (V5). On MariaDB:
@@ -46,7 +46,7 @@ impl DiskPosition {
 }
 
 /// Reads what the dead mysqld of these files has (V4). The caller must have seen it dead; that nothing works in its
-/// folder is checked here too, before and after. On another thread: the files may be large and the disk slow.
+/// directory is checked here too, before and after. On another thread: the files may be large and the disk slow.
 ///
 /// # Errors
 /// Whenever the files do not show it with certainty; then this node does not vote. See [`DiskError`].
@@ -96,8 +96,8 @@ pub(super) fn trusted_binlog(places: &LogPaths) -> Result<&Path, DiskError> {
     }
 }
 
-/// What a log holds, from its last file: that one names what was in all before it. A server that died while it created
-/// the last file has not written that yet; then the file before it tells.
+/// Reads a log's GTIDs from its last file, including Previous_gtids. Uses the preceding file if the server crashed
+/// before writing that event.
 fn held(
     log: LogKind,
     index: &Path,
@@ -156,7 +156,7 @@ impl FileSeen {
     }
 }
 
-/// The folder's own server must be the one that was seen: another one's `gtid_purged` would be added to its set.
+/// The directory's own server must be the one that was seen: another one's `gtid_purged` would be added to its set.
 pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
     let Some(wanted) = places.server_uuid else { return Ok(()) };
     if let Some((_, server_id)) = mariadb::server_of(&wanted) {
@@ -173,7 +173,7 @@ pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
     }
 }
 
-/// The data folder of MariaDB names no server. Its last binary log file says whose it is.
+/// The data directory of MariaDB names no server. Its last binary log file says whose it is.
 fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError> {
     let Some(index) = &places.binlog_index else { return Ok(()) };
     // The last one may have just been created.
@@ -194,7 +194,7 @@ fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError
     Ok(())
 }
 
-/// The `server_uuid` of the folder's server; `None` when it names none.
+/// The `server_uuid` of the directory's server; `None` when it names none.
 pub(crate) fn server_uuid_in(data_dir: &Path) -> Result<Option<Uuid>, DiskError> {
     Ok(named_in(data_dir)?.parse().ok())
 }

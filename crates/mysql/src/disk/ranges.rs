@@ -32,7 +32,7 @@ impl FileRange {
 /// it may apply at the same time start again in each.
 ///
 /// # Errors
-/// A file cannot be read, or does not begin as one; or a mysqld works in the folder.
+/// A file cannot be read, or does not begin as one; or a mysqld works in the directory.
 pub async fn relay_ranges(
     places: &LogPaths,
     tail: &BinlogTail,

@@ -1,5 +1,5 @@
-//! What a replica of MariaDB has received and not applied, after its restart: only its relay logs say so, and the first
-//! `START SLAVE` deletes them.
+//! Finds unapplied transactions in a restarted MariaDB replica's relay logs. The server does not report them, and the
+//! first `START SLAVE` deletes them.
 
 use std::path::{Path, PathBuf};
 
@@ -84,7 +84,7 @@ pub fn relay_rest(
     }))
 }
 
-/// Without its folder, which is that of the server's other relay logs.
+/// Without its directory, which is that of the server's other relay logs.
 fn name(place: Place<'_>) -> String {
     place.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }

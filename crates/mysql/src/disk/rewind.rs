@@ -1,4 +1,4 @@
-//! W1: cutting the end off the binary log of a dead mysqld.
+//! Truncates the binary log of a stopped mysqld (W1).
 //!
 //! What is to be done is written down first ([`Rewind::save`]); from then on it is carried out to its end, however
 //! often the agent is killed meanwhile ([`Rewind::load`]): every step is harmless by itself, and safe to repeat. In
@@ -11,12 +11,11 @@
 //! 4. The cut.
 //! 5. The later files go.
 //!
-//! A server of MariaDB has its own way, which sees what is committed and leaves that: started with
-//! `--init-rpl-role=SLAVE`, it cuts off the changes of rows that it finds prepared. It does not start where another kind of
-//! transaction is behind them. So here only markers and their like are cut off, with what is behind them, and
-//! [`start_options`] says how the server is to be started. Whatever InnoDB had not made durable goes with the tail,
-//! acknowledged or not, and comes back from the others. For that it needs a new `server_id`: a replica passes over what
-//! bears its own one.
+//! MariaDB, started with `--init-rpl-role=SLAVE`, truncates prepared row transactions itself and keeps committed ones,
+//! but fails to start if another kind of transaction follows them. So the agent truncates only from the first marker or
+//! similar transaction, and [`start_options`] enables that recovery. Transactions that InnoDB had not made durable are
+//! dropped, acknowledged or not, and replicated back. This needs a new `server_id`, because a replica skips its own
+//! events.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Read};
@@ -33,13 +32,13 @@ use super::position::{server_uuid_in, trusted_binlog};
 use super::{BinlogTail, DiskError, LogPaths};
 use crate::replace::replace_file;
 
-/// In the agent's own folder.
+/// In the agent's state directory.
 const FILE: &str = "mysqld.rewind";
 /// Version of its form.
 const VERSION: u32 = 1;
-/// In the agent's own folder: the `server_id` of its server of MariaDB or MySQL 5.7, when that is not the one of its options.
+/// In the agent's state directory: the `server_id` of its server of MariaDB or MySQL 5.7, when that is not the one of its options.
 const SERVER_ID: &str = "mysqld.server-id";
-/// So often a server of MariaDB is started to cut off its tail. A tail that it cannot cut off keeps it from starting.
+/// Limits the starts with truncating recovery, because MariaDB fails to start on a tail that it cannot truncate.
 const RECOVERIES_MAX: u32 = 2;
 /// The server's own name and number.
 const AUTO_CNF: &str = "auto.cnf";
@@ -54,7 +53,7 @@ type CutStep = fn(&Rewind) -> Result<(), RewindError>;
 /// How many steps it has.
 pub const REWIND_STEPS: usize = 5;
 
-/// What is to be cut off, and where it is kept.
+/// The persistent plan for truncating a binlog tail.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rewind {
     version: u32,
@@ -63,12 +62,12 @@ pub struct Rewind {
     index: PathBuf,
     file: PathBuf,
     start: u64,
-    /// Its length before the cut, bytes: another one would be somebody else's doing.
+    /// The file's length before truncation, used to detect outside changes.
     file_bytes: u64,
     later_files: Vec<PathBuf>,
-    /// Until now.
+    /// The `server_uuid` before the rewind.
     pub old_server_uuid: Uuid,
-    /// From now on.
+    /// The `server_uuid` after the rewind.
     pub new_server_uuid: Uuid,
     /// What is cut off.
     pub gtids: GtidSet,
@@ -99,7 +98,7 @@ pub enum RewindError {
         /// What is other than it was.
         what: &'static str,
     },
-    /// Its new name is not one of MariaDB, or the other way round.
+    /// Only one of the old and new identities is a MariaDB identity.
     #[error("a server named {old} cannot go on as {new}")]
     Name {
         /// Its `server_uuid`.
@@ -110,11 +109,11 @@ pub enum RewindError {
     /// A file cannot be written.
     #[error("cannot {doing} {path}: {source}")]
     Io {
-        /// What.
+        /// The operation that failed.
         doing: &'static str,
         /// The file.
         path: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
 }
@@ -125,7 +124,7 @@ fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Rewin
 }
 
 impl Rewind {
-    /// What is to be done about this tail. Changes nothing. Blocking.
+    /// Plans the truncation of `tail` without changing anything. Blocking.
     ///
     /// # Errors
     /// The files cannot be read.
@@ -165,7 +164,7 @@ impl Rewind {
         })
     }
 
-    /// The one that was begun and not verified. Blocking.
+    /// Loads the pending rewind, if any. Blocking.
     ///
     /// # Errors
     /// There is one that cannot be read: mysqld must not be started before an operator has checked.
@@ -184,7 +183,7 @@ impl Rewind {
         }
     }
 
-    /// From here on it is carried out. Blocking.
+    /// Persists the plan, which commits the agent to completing it. Blocking.
     ///
     /// # Errors
     /// It cannot be written down; then nothing may be changed.
@@ -198,7 +197,7 @@ impl Rewind {
         replace(&path, &text, None)
     }
 
-    /// It is verified, or cannot be carried out any more. Blocking.
+    /// Deletes the plan, once the rewind is verified or has become impossible. Blocking.
     ///
     /// # Errors
     /// The file cannot be removed.
@@ -262,7 +261,7 @@ impl Rewind {
 
     fn rename_server(&self) -> Result<(), RewindError> {
         match is_mariadb(&self.new_server_uuid) {
-            // By an option, each time it starts.
+            // MariaDB gets its new server_id on the command line at each start.
             true => Ok(()),
             false => name_server(&self.data_dir, self.new_server_uuid),
         }
@@ -382,7 +381,7 @@ fn sync_parent(path: &Path) -> Result<(), RewindError> {
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(io_error("make durable", folder))
 }
 
-/// I4: the dead server of this folder goes on under another `server_uuid`, and gives out no GTID that it gave out
+/// I4: the dead server of this directory goes on under another `server_uuid`, and gives out no GTID that it gave out
 /// before. Blocking.
 ///
 /// # Errors

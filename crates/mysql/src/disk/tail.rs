@@ -1,4 +1,4 @@
-//! Which end of a dead primary's binary log others lack.
+//! Finds the tail of a stopped primary's binary log that other nodes lack.
 
 use std::path::PathBuf;
 
@@ -32,7 +32,7 @@ pub struct BinlogTail {
     pub empty: GtidSet,
     /// How many they are, those without a GTID included.
     pub count: u64,
-    /// A transaction of the set behind the first that is not in it: then no cut takes off just these.
+    /// A transaction inside the tail that is in the set. If there is one, truncation would remove too much.
     pub inside_after: Option<Gtid>,
     /// The first of them, in order, each with the number of its file: 0 is [`BinlogTail::file`].
     pub transactions: Vec<(usize, Transaction)>,
@@ -50,7 +50,7 @@ pub struct BinlogTail {
     pub in_use: bool,
     /// What `gtid_executed` would be after a start, these transactions included.
     pub executed: GtidSet,
-    /// What it would be without them.
+    /// The value of `gtid_executed` without the tail.
     pub remaining: GtidSet,
 }
 

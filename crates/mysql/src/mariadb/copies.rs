@@ -1,4 +1,4 @@
-//! Copies of MariaDB servers: which log a copy goes on with, and what its options are.
+//! Restores the GTID state of a MariaDB copy, and selects its scratch server's options.
 //!
 //! A copy's data says how far it has applied (`gtid_slave_pos`, which is in a table). Which server wrote what before
 //! stands in the binary log alone, and no copy has that. So it is worked out from what the donor's servers had written
@@ -23,8 +23,8 @@ const PASSED_ON: [&str; 2] = ["innodb_log_file_size", "innodb_undo_tablespaces"]
 /// In the name of every plugin that has the keys of encrypted tables, and of its options.
 const KEYS: &str = "key_management";
 
-/// What all servers had written at the copy's moment. `position` has the last transaction of each domain in it; `seen`
-/// is what was written at other moments, one of them after the copy's.
+/// Reconstructs each server's last GTID at the time of the copy. `position` has the copy's last GTID per domain; `seen`
+/// has binlog states from other times, including one after the copy.
 ///
 /// Numbers of a domain only grow: a server whose last one is not above the copy's last wrote nothing after it. One that
 /// has written more since keeps what it had before, and gets the rest when the node has received it.
@@ -89,8 +89,8 @@ impl MysqlClient {
 }
 
 impl Control {
-    /// Lets a server that has just started on a copy go on with the log of which the copy has these transactions. Says
-    /// whether anything was to be done: MySQL's data says it itself, and so does a server that goes on already.
+    /// Initialises the binlog state of a server that has just started on a copy. Returns false on MySQL, whose data
+    /// includes its GTIDs, or if the state is already set.
     ///
     /// It also sees to it that the server takes back what it wrote itself before, and the copy lacks: a replica without
     /// either of these two settings passes over what has its own `server_id`, silently.

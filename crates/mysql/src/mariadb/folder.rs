@@ -1,5 +1,5 @@
-//! S3: which data folder a server runs on. MariaDB has no `server_uuid`, and its `server_id` stands in the option file:
-//! a folder that was initialised again would pass for the one that has acknowledged commits. So the agent marks it.
+//! S3: which data directory a server runs on. MariaDB has no `server_uuid`, and its `server_id` stands in the option file:
+//! a directory that was initialised again would pass for the one that has acknowledged commits. So the agent marks it.
 
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ const MARK: &str = "xenon-folder-id";
 /// Bytes of it that are read.
 const MARK_MAX: u64 = 64;
 
-/// The folder's mark, which is written if there is none; all zeros where that cannot be done.
+/// The directory's mark, which is written if there is none; all zeros where that cannot be done.
 pub(super) async fn mark(data_dir: &str) -> Result<Uuid, SqlError> {
     let folder = PathBuf::from(data_dir);
     let failed = |why: String| SqlError::unsupported("reading the mark of the data folder", why);

@@ -1,7 +1,7 @@
-//! Taking what a replica has written itself out of its binary log, which can be emptied only as a whole.
+//! Removes a MariaDB replica's errant GTIDs by resetting its binary log, which cannot be trimmed selectively.
 //!
-//! Between the emptying and the setting of its state the server does not know who wrote what. Should it end just then, a
-//! note in its data folder says so.
+//! The GTID state is empty between `RESET MASTER` and the following `SET`. A file in the data directory preserves it
+//! across a crash in that window.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,6 @@ use crate::replace::replace_file;
 const NOTE: &str = "xenon-binlog-state";
 /// Bytes of it that are read. It has a line for each server that ever wrote.
 const NOTE_MAX: u64 = 1 << 20;
-/// A disk that hangs longer than that answers nobody.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Blocks every write to the binary log, including those of privileged accounts and `FLUSH`. Reads continue.
@@ -61,7 +60,7 @@ impl Control {
         // Where it cannot be written, a crash within the next moment costs a rebuild. That is no reason to do nothing.
         write(&position.data_dir, &kept).await;
         let last: Vec<String> =
-            goes_on_behind(&position.from_source, &kept).iter().map(ToString::to_string).collect();
+            resume_position(&position.from_source, &kept).iter().map(ToString::to_string).collect();
         let sql = format!(
             "RESET MASTER; SET GLOBAL gtid_binlog_state = {}; UNLOCK TABLES; SET GLOBAL gtid_slave_pos = {}",
             copies::state(&kept),
@@ -106,7 +105,7 @@ async fn disconnect_log_readers(link: &mut Link, what: &str, until: Instant) -> 
 
 /// Where a source is to go on. A former primary had been pointed at its successor behind its own last transaction: when that
 /// is forgotten, no source has it.
-fn goes_on_behind(from_source: &GtidSet, kept: &GtidSet) -> Vec<Position> {
+fn resume_position(from_source: &GtidSet, kept: &GtidSet) -> Vec<Position> {
     let kept_last = last_of_domains(kept);
     let is_kept =
         |last: &Position| kept.last_number(&uuid_of(last.domain, last.server_id)) >= Some(last.number);
@@ -119,7 +118,7 @@ fn goes_on_behind(from_source: &GtidSet, kept: &GtidSet) -> Vec<Position> {
     .collect()
 }
 
-/// What a server has whose binary log was emptied, and has nothing in it yet; nothing for every other server.
+/// Returns the saved GTID state if the binary log is empty after an interrupted reset, or else the empty set.
 pub(super) async fn noted(data_dir: &str, logged: &GtidSet) -> GtidSet {
     if !logged.is_empty() {
         return GtidSet::new();
@@ -162,7 +161,7 @@ mod tests {
     #[test]
     fn no_source_is_asked_for_what_is_forgotten() {
         let last = |from: &str, kept: &str| {
-            let last = goes_on_behind(&set_of(from).unwrap(), &set_of(kept).unwrap());
+            let last = resume_position(&set_of(from).unwrap(), &set_of(kept).unwrap());
             last.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
         };
         assert_eq!(last("0-1-40", "0-1-40"), "0-1-40");

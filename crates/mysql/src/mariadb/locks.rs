@@ -1,4 +1,4 @@
-//! Who waits for whose locks on MariaDB, which has no table that says so.
+//! Infers lock waits on MariaDB, which has no table of metadata lock waits.
 //!
 //! Waiting sessions are known by their state. Who holds a lock on a table, or on all writes, is told by the server's own
 //! plugin `metadata_lock_info` alone: the agent loads it when it first meets a server. Where its file is missing only
@@ -31,12 +31,12 @@ const HELD: &str = "SELECT THREAD_ID, REPLACE(LOCK_MODE, 'MDL_', ''), TABLE_SCHE
      LIMIT 10000";
 /// The user lock that marks the short-lived sessions of flow control in [`HELD`].
 pub(crate) const FLOW_CONTROL_LOCK: &str = "xenon flow control";
-/// Its folder, where it is not loaded.
+/// Its directory, where it is not loaded.
 const PLUGIN_FOLDER: &str = "SELECT @@plugin_dir FROM DUAL WHERE NOT EXISTS \
      (SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'METADATA_LOCK_INFO')";
 /// Not written to the binary log.
 const LOAD_PLUGIN: &str = "INSTALL SONAME 'metadata_lock_info'";
-/// Whoever keeps all writes waiting keeps that one waiting, too.
+/// A global read lock also blocks the installation.
 const LOAD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Statements that begin with these want a table for themselves.
@@ -104,8 +104,7 @@ fn names(statement: &str, word: &str) -> bool {
     })
 }
 
-/// Loads the plugin, if the server has it and has not loaded it. Without it less is seen, so a failure is none. The link
-/// must not be used afterwards.
+/// Loads the plugin if it is available. A failure only reduces visibility, so it is ignored.
 pub(crate) async fn load_plugin(mut link: Link, until: Instant) {
     let what = "loading metadata_lock_info";
     let Ok(sets) = link.ask(what, PLUGIN_FOLDER, until).await else { return };

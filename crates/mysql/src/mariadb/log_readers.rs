@@ -1,5 +1,4 @@
-//! Who is sent the binary log. MariaDB lists the sessions, and the replicas that have registered, and does not say which
-//! belongs to which.
+//! Matches binlog dump sessions to registered replicas, which MariaDB lists separately.
 
 use mysql_async::Row;
 use xenon_gtid::Uuid;

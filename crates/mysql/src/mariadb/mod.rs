@@ -1,9 +1,9 @@
-//! What is done in another way on MariaDB. Each part is called from the place where MySQL's way is.
+//! MariaDB variants of server operations, each called from its MySQL counterpart.
 //!
 //! | MySQL | MariaDB |
 //! |---|---|
 //! | GTID sets, by `server_uuid` | the last number of each server in a domain ([`xenon_gtid::mariadb`]) |
-//! | `server_uuid` tells data folders apart | a mark of the agent's ([`folder`]) |
+//! | `server_uuid` tells data directories apart | a mark of the agent's ([`folder`]) |
 //! | the marker is a GTID of its own | the term stands in the numbers |
 //! | relay logs survive a change of source | they are applied first |
 //! | `super_read_only` | `read_only` alone |
@@ -12,13 +12,13 @@
 //! | a copy's data says which transactions it has | it says the last one ([`copies`]) |
 
 mod account;
+mod cache;
 pub(crate) mod copies;
 pub(crate) mod definers;
 mod folder;
 mod forget;
 pub(crate) mod locks;
 pub(crate) mod log_readers;
-mod notes;
 mod observe;
 mod offline;
 mod relay_logs;
@@ -26,7 +26,7 @@ mod replication;
 pub(crate) mod start;
 mod writes;
 
-pub(crate) use notes::Notes;
-pub(crate) use observe::{observe, tell_position};
+pub(crate) use cache::Notes;
+pub(crate) use observe::{decode_position, observe};
 pub(crate) use replication::{end_receiver, replay_options};
 pub(crate) use writes::{EXECUTED, NOTHING, executed, write_nothing};

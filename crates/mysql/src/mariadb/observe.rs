@@ -144,7 +144,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
 }
 
 /// Fills in what a row of `SHOW SLAVE STATUS` says in MariaDB's own columns.
-pub(crate) fn tell_position(row: &Row, replication: &mut Replication) -> Result<(), SqlError> {
+pub(crate) fn decode_position(row: &Row, replication: &mut Replication) -> Result<(), SqlError> {
     let Some(using) = named(row, &["Using_Gtid"]) else { return Ok(()) };
     if super::replication::is_leaving(row) {
         replication.receiver = ReceiverState::Stopped;
@@ -191,8 +191,8 @@ impl Applied {
         })
     }
 
-    /// Where replication goes on. What a replica has written itself stands behind that, with numbers that its source
-    /// gives out, too; a former primary goes on behind its own. Who leads a term is the only one to write in it.
+    /// Returns the position to replicate from. It excludes a replica's errant GTIDs, whose numbers the source also
+    /// uses, but includes a former primary's own. Only the leader of a term writes in that term.
     pub(super) fn until(&self, follows: bool) -> GtidSet {
         let own = uuid_of(0, self.server_id);
         let others = self.set.without_uuid(&own);

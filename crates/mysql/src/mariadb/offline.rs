@@ -1,4 +1,4 @@
-//! Sending clients away, as `offline_mode` does on MySQL.
+//! Emulates MySQL's `offline_mode` on MariaDB.
 //!
 //! MariaDB executes `init_connect` for each client without a right like CONNECTION ADMIN, and ends its session if that
 //! fails. What an operator has there stays behind the part that fails. Replicas get in, since a primary that comes back
@@ -11,7 +11,7 @@ use crate::control::Control;
 use crate::link::until;
 use crate::literal::quoted;
 
-/// By this it is known.
+/// The prefix that identifies the agent's `init_connect`.
 const MARK: &str = "/* xenon: offline */";
 const REFUSES: &str = "/* xenon: offline */ BEGIN NOT ATOMIC IF NOT EXISTS (SELECT 1 FROM \
      information_schema.user_privileges WHERE privilege_type = 'REPLICATION SLAVE') THEN SIGNAL SQLSTATE '08004' \

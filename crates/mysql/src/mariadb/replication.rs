@@ -1,4 +1,4 @@
-//! Following a source on MariaDB, whose relay logs do not survive much.
+//! Controls MariaDB replication without losing relay logs.
 //!
 //! With both threads stopped, any `START SLAVE` deletes them, and so does `CHANGE MASTER`. What is in them may have been
 //! acknowledged, so it is applied first (S3): from the first transaction that is not applied, which is found in the

@@ -7,7 +7,7 @@ const NO_EXPIRY: (&str, &str) =
     ("--loose-binlog-expire-logs-auto-purge=OFF", "--binlog-expire-logs-seconds=0");
 
 /// An argument meant for MySQL, in MariaDB's words.
-pub(crate) fn in_own_words(argument: &str) -> &str {
+pub(crate) fn translate_argument(argument: &str) -> &str {
     if argument == NO_EXPIRY.0 { NO_EXPIRY.1 } else { argument }
 }
 

@@ -1,4 +1,4 @@
-//! The term's marker, and what the closed server has, on MariaDB.
+//! Writes term markers and no-op transactions on MariaDB, and reads the executed GTIDs.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ impl Control {
                 if state.read_only && state.unacknowledged_marker.is_none() {
                     return Ok(MarkerWritten::AlreadyThere);
                 }
-                // It is there, and may wait still: the acknowledgement of a later one is its own, too.
+                // The marker exists but may be unacknowledged. An acknowledgement of a later one covers it.
                 String::new()
             }
             _ => format!("SET SESSION gtid_seq_no = {}; ", first_number(term)),
@@ -77,7 +77,7 @@ pub(crate) async fn write_nothing(
 /// What is executed, as a statement that is asked behind the closing of the server.
 pub(crate) const EXECUTED: &str = Position::SQL;
 
-/// Its answer.
+/// Decodes the result of [`EXECUTED`].
 pub(crate) fn executed(what: &str, link: &Link, rows: Option<&Rows>) -> Result<GtidSet, SqlError> {
     Ok(link.notes.with_terms(Position::of(what, rows)?.set))
 }

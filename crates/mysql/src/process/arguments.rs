@@ -14,7 +14,7 @@ const GTIDS_BY_DEFAULT: ServerVersion = ServerVersion::new(9, 5, 0);
 /// See [`applier_workers`]. The server's own default is 4.
 const APPLIER_WORKERS: u32 = 32;
 /// Each of these threads has 9 MiB of its own (9.7.4): not on a host that has less than this many bytes.
-const ROOMY: u64 = 7 << 30;
+const PARALLEL_APPLY_MIN_MEMORY: u64 = 7 << 30;
 
 /// This host, or what the agent runs in, has the memory for more applier threads than the server's own default.
 pub fn has_room_for_appliers() -> bool {
@@ -24,7 +24,7 @@ pub fn has_room_for_appliers() -> bool {
     let host: u64 = kib.and_then(|kib| kib.parse().ok()).unwrap_or(0);
     // "max" where there is no limit, and no file outside of a container.
     let limit: u64 = read("/sys/fs/cgroup/memory.max").trim().parse().unwrap_or(u64::MAX);
-    host.saturating_mul(1024).min(limit) >= ROOMY
+    host.saturating_mul(1024).min(limit) >= PARALLEL_APPLY_MIN_MEMORY
 }
 
 /// More applier threads than the server's own default, unless somebody has chosen a number.
@@ -96,7 +96,7 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
 /// A node that is rebuilt from a donor which lags has lost what it wrote itself and the donor had yet to apply;
 /// without this it would never get that back, since a replica skips what bears its own server_id. With GTIDs
 /// nothing goes round in circles: each transaction is applied once. Without them the server refuses the option.
-pub(super) fn takes_back_its_own(
+pub(super) fn same_server_id_argument(
     dialect: &Dialect,
     defaults: &Defaults,
     persisted: Option<&str>,

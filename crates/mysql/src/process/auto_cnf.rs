@@ -26,7 +26,7 @@ const EMPTY: &str = r#"{"Version": 1, "mysql_server": {}}"#;
 /// The server reads a time as such only above 32 bits.
 const LONG_AGO_US: u64 = 1_500_000_000_000_000;
 
-/// Corrects what would open the server that starts in this data folder next, or throw away what it has received.
+/// Corrects what would open the server that starts in this data directory next, or throw away what it has received.
 /// Everything else stays as it is. Gives what was there, as `name=value`. Blocking.
 ///
 /// # Errors
@@ -39,7 +39,7 @@ pub(super) fn correct(data_dir: &Path) -> Result<Vec<String>, StartError> {
     }
 }
 
-/// As [`correct`], for a folder on which another program may start a server before the agent does: it is to start
+/// As [`correct`], for a directory on which another program may start a server before the agent does: it is to start
 /// read-only whatever the option file says. Blocking.
 ///
 /// # Errors
@@ -117,7 +117,7 @@ fn correct_value(name: &str, value: &mut Value, wanted: &str, corrected: &mut Ve
     }
 }
 
-/// Says whether anything was added; `None` when the form is not known.
+/// Returns whether anything was added; `None` when the form is not known.
 fn add_read_only(persisted: &mut Map<String, Value>) -> Option<bool> {
     let version = persisted.get("Version")?.to_string();
     let (_, group) = DYNAMIC.iter().find(|(known, _)| *known == version)?;

@@ -1,4 +1,4 @@
-//! Rights of the agent that mysqld has no use for.
+//! Keeps mysqld from inheriting the agent's Linux capabilities.
 
 use std::io;
 

@@ -106,7 +106,7 @@ impl Defaults {
         self.in_data_dir(self.path("pid_file")?)
     }
 
-    /// Relative names are below the data folder.
+    /// Relative names are below the data directory.
     fn in_data_dir(&self, path: &Path) -> Option<PathBuf> {
         if path.is_absolute() { Some(path.to_owned()) } else { Some(self.data_dir()?.join(path)) }
     }

@@ -1,6 +1,5 @@
-//! Which disk a server's data is on, noted while it serves. Where that disk is not mounted later, its folder is empty, or has
-//! what was there before there was a disk. That is no lost data: a copy made there would fill the disk below, and be hidden
-//! when the right one is back.
+//! Records the data directory's mount point, so that an unmounted disk is not mistaken for lost data. A rebuild would
+//! fill the underlying file system, and the next mount would hide the copy.
 
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
@@ -15,7 +14,7 @@ use crate::disk::server_uuid_in;
 
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// What is known of a data folder.
+/// What is known of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Note {
     /// As the option file has it.
@@ -31,7 +30,7 @@ fn data_dir(options: &MysqldOptions) -> Option<PathBuf> {
     defaults.data_dir().or_else(|| options.data_dir.clone())
 }
 
-/// The server serves on what is there now: that is right. Blocking.
+/// Records the current mount point and `server_uuid`. Call this while the server is serving. Blocking.
 ///
 /// # Errors
 /// It cannot be noted.
@@ -57,7 +56,7 @@ pub fn note_disk(options: &MysqldOptions) -> io::Result<()> {
     std::fs::rename(&beside, &path)
 }
 
-/// Where the disk of the data folder was mounted, when none is there now. Blocking.
+/// Where the disk of the data directory was mounted, when none is there now. Blocking.
 pub fn disk_missing(options: &MysqldOptions) -> Option<PathBuf> {
     let note = read(&options.disk_path())?;
     let top = note.mounted_at.filter(|top| !is_top(top))?;
@@ -69,10 +68,10 @@ pub(super) fn noted_folder(options: &MysqldOptions) -> Option<PathBuf> {
     read(&options.disk_path()).map(|note| note.data)
 }
 
-/// Other data takes the folder's place, wherever that is. Blocking.
+/// Removes the record when the data is replaced. Blocking.
 ///
 /// # Errors
-/// It stays.
+/// The file cannot be removed.
 pub fn forget_disk(options: &MysqldOptions) -> io::Result<()> {
     match std::fs::remove_file(options.disk_path()) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
@@ -80,7 +79,7 @@ pub fn forget_disk(options: &MysqldOptions) -> io::Result<()> {
     }
 }
 
-/// As [`disk_missing`], and what is in the folder is another server's data: most likely that of the time before the disk. What
+/// As [`disk_missing`], and what is in the directory is another server's data: most likely that of the time before the disk. What
 /// somebody has moved there has the name of the one that served last.
 pub(super) fn is_hidden_by_disk(options: &MysqldOptions, folder: &Path) -> Option<PathBuf> {
     let note = read(&options.disk_path()).filter(|note| note.data == folder)?;
@@ -94,8 +93,7 @@ fn read(path: &Path) -> Option<Note> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-/// Another disk begins here. Not asked of the list of mounts: a folder that a service manager mounts over itself is in there,
-/// too.
+/// Detects a mount point by its device number. The mount table would also list a service manager's bind mounts.
 fn is_top(folder: &Path) -> bool {
     let device = |folder: &Path| std::fs::metadata(folder).map(|meta| meta.dev()).ok();
     match (device(folder), folder.parent().map(device)) {

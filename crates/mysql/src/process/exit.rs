@@ -1,4 +1,4 @@
-//! What is known of a mysqld that has ended: for the operator to read.
+//! Collects the exit status and last error log lines of a mysqld.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -71,7 +71,7 @@ impl Mysqld {
     }
 }
 
-/// Whether the server that ran last had begun to shut down in order, by its own log: whoever ended it then, the
+/// Whether the server that ran last had begun to shut down cleanly, by its own log: whoever ended it then, the
 /// commits that waited may have been acknowledged to their clients by the shutdown (D2). `false` also when there is no
 /// such log, and `true` when its option file is unreadable or sends all messages to the system's log. Blocking.
 pub fn shutdown_had_begun(options: &MysqldOptions) -> bool {

@@ -12,7 +12,7 @@ use crate::MysqlClient;
 
 impl Mysqld {
     /// The mysqld that runs already: the one of the agent's own record, else the one that answers at `mysql_client`,
-    /// else the one of the pid file that the option file names, else the one that works in the data folder. `None`
+    /// else the one of the pid file that the option file names, else the one that works in the data directory. `None`
     /// when none of them leads to a running mysqld.
     ///
     /// `deadline` bounds the question to the server.
@@ -86,12 +86,12 @@ fn hold_by_pid_file(path: &PathBuf) -> Option<Mysqld> {
     (mysqld.is_alive() && is_mysqld(pid)).then_some(mysqld)
 }
 
-/// The mysqld that works in this data folder: it changes into it at its start. Finds one that answers nobody, too.
+/// The mysqld that works in this data directory: it changes into it at its start. Finds one that answers nobody, too.
 pub(crate) fn hold_by_folder(data_dir: &Path) -> Option<Mysqld> {
     all_in_folder(data_dir).find_map(|pid| Mysqld::hold(pid).ok().filter(Mysqld::is_alive))
 }
 
-/// The process id of a mysqld that works in this data folder, living or dying. Blocking.
+/// The process id of a mysqld that works in this data directory, living or dying. Blocking.
 pub(crate) fn works_in_folder(data_dir: &Path) -> Option<i32> {
     all_in_folder(data_dir).next().map(|pid| pid.as_raw_nonzero().get())
 }

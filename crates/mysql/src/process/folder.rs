@@ -1,14 +1,14 @@
-//! Whether a running mysqld still works in the folder that its data folder's name leads to.
+//! Detects that a running mysqld's data directory was moved or deleted.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use xenon_plan::Folder;
 
-/// How the kernel names a folder that has no name any more.
+/// How the kernel names a directory that has no name any more.
 const DELETED: &str = " (deleted)";
 
-/// Compares the folder in which the process works (mysqld changes into its data folder at its start) with the one that
+/// Compares the directory in which the process works (mysqld changes into its data directory at its start) with the one that
 /// `data` names for it now. Blocking.
 pub fn folder_of(pid: i32, data: &Path) -> Folder {
     // Both through the process, so that a container's own view of the files is compared with itself.
@@ -21,7 +21,7 @@ pub fn folder_of(pid: i32, data: &Path) -> Folder {
     let inside = Path::new(&root).join(data.strip_prefix("/").unwrap_or(data));
     match std::fs::metadata(&inside) {
         Ok(named) if (named.dev(), named.ino()) == (works_in.dev(), works_in.ino()) => {
-            // After `rm -rf data/*` the folder is the same, and the server works on files without a name.
+            // After `rm -rf data/*` the directory is the same, and the server works on files without a name.
             let is_emptied = !super::start::holds_data(&inside) && inside.exists();
             return if is_emptied { Folder::Deleted } else { Folder::Right };
         }

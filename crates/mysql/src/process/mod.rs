@@ -45,12 +45,12 @@ pub struct MysqldOptions {
     pub defaults_file: PathBuf,
     /// Further arguments, before those that are forced (L5).
     pub extra_args: Vec<String>,
-    /// What the server has said its data folder is; counts where the option file names none (as Ubuntu's, which leaves
+    /// What the server has said its data directory is; counts where the option file names none (as Ubuntu's, which leaves
     /// it to the program).
     pub data_dir: Option<PathBuf>,
-    /// Account to run as when the agent is root; the owner of the data folder when absent.
+    /// Account to run as when the agent is root; the owner of the data directory when absent.
     pub user: Option<String>,
-    /// The agent's own folder: holds `mysqld.pid` (which process), `mysqld.disk` (on which disk its data is) and
+    /// The agent's state directory: holds `mysqld.pid` (which process), `mysqld.disk` (on which disk its data is) and
     /// `mysqld.out` (what it prints).
     pub meta_dir: PathBuf,
 }

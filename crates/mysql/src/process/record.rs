@@ -1,4 +1,4 @@
-//! `mysqld.pid` in the agent's folder: identifies the agent's mysqld, even if a later process has the same number.
+//! `mysqld.pid` in the agent's directory: identifies the agent's mysqld, even if a later process has the same number.
 
 use std::io::{self, Write};
 use std::path::Path;

@@ -49,7 +49,7 @@ impl SafeSection {
         }
     }
 
-    /// The script also looks for `tcmalloc` and the like in folders of its own; a path is unmistakable.
+    /// The script also looks for `tcmalloc` and the like in directories of its own; a path is unmistakable.
     fn library(&self) -> Option<&str> {
         self.0.value("malloc_lib").filter(|path| Path::new(path).is_absolute())
     }

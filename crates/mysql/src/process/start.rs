@@ -12,7 +12,7 @@ use rustix::process::Pid;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
-use super::arguments::{applier_workers, dependency_tracking, forced_arguments, takes_back_its_own};
+use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
 use super::capabilities::without_capabilities;
 use super::defaults_file::Defaults;
 use super::disk_note::{is_hidden_by_disk, noted_folder};
@@ -57,7 +57,7 @@ pub enum StartError {
     Program {
         /// The program.
         program: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
     /// Its version is not supported or not understood.
@@ -73,7 +73,7 @@ pub enum StartError {
     DefaultsFile {
         /// The option file.
         path: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The agent is root and nothing says as whom mysqld is to run.
@@ -85,24 +85,24 @@ pub enum StartError {
         /// The option file.
         path: PathBuf,
     },
-    /// There is nothing in the data folder, or not even a folder.
+    /// There is nothing in the data directory, or not even a directory.
     #[error("the data folder {data_dir} holds no data; bring it back, mount its disk, or rebuild this node")]
     NoData {
-        /// The data folder.
+        /// The data directory.
         data_dir: PathBuf,
     },
-    /// The disk of the data folder is not mounted, and below it lies the data of another server.
+    /// The disk of the data directory is not mounted, and below it lies the data of another server.
     #[error(
         "the data folder {data_dir} holds another server's data, since the disk that was mounted at {mounted_at} is \
          missing; mount it"
     )]
     NotMounted {
-        /// The data folder.
+        /// The data directory.
         data_dir: PathBuf,
         /// Where its disk is to be.
         mounted_at: PathBuf,
     },
-    /// What it would start with is not known, or opens it.
+    /// Persisted variables cannot be read or corrected, so the server might start writable.
     #[error(
         "mysqld is not started, since it might start writable: {path}: {why}; correct the file, or move it away and \
          repeat the SET PERSIST statements"
@@ -133,7 +133,7 @@ pub enum StartError {
     Output {
         /// The file.
         path: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
 }
@@ -182,7 +182,7 @@ impl Mysqld {
             // After a restart of the host its disk may be missing, and another server's data lie below.
             return Err(StartError::NotMounted { data_dir, mounted_at });
         }
-        see_to_closed_start(options, &dialect, &prepared.defaults, named.clone()).await?;
+        ensure_read_only_start(options, &dialect, &prepared.defaults, named.clone()).await?;
         let mut arguments = vec![joined("--defaults-file=", &options.defaults_file)];
         // The server knows these in front of all others only.
         let (first, others): (Vec<_>, Vec<_>) =
@@ -194,19 +194,19 @@ impl Mysqld {
         arguments.extend(applier_workers(&dialect, &prepared.defaults).map(OsString::from));
         arguments.extend(dependency_tracking(&dialect, &prepared.defaults).map(OsString::from));
         arguments.extend(prepared.safe.argument(&prepared.defaults).map(OsString::from));
-        let in_own_words = |given: &String| {
+        let translate_argument = |given: &String| {
             OsString::from(match dialect.family {
-                Family::MariaDb => mariadb::in_own_words(given),
-                Family::V57 => mysql57::in_own_words(given),
+                Family::MariaDb => mariadb::translate_argument(given),
+                Family::V57 => mysql57::translate_argument(given),
                 Family::V80 | Family::V84 => given,
             })
         };
-        arguments.extend(others.into_iter().map(in_own_words));
+        arguments.extend(others.into_iter().map(translate_argument));
         arguments.extend(forced_arguments(&dialect, &prepared.defaults).into_iter().map(OsString::from));
         let data_dir = named.or_else(|| options.data_dir.clone()).or_else(|| noted_folder(options));
         let persisted = data_dir.and_then(|folder| auto_cnf::value(&folder, "gtid_mode"));
         arguments.extend(
-            takes_back_its_own(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
+            same_server_id_argument(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
         );
         if dialect.is_mariadb() || dialect.is_57() {
             let meta = options.meta_dir.clone();
@@ -228,8 +228,8 @@ impl Mysqld {
     }
 }
 
-/// L5: nothing that prevails over the arguments opens it before an agent does.
-async fn see_to_closed_start(
+/// Ensures that neither `init_file` nor persisted variables make the server start writable (L5).
+async fn ensure_read_only_start(
     options: &MysqldOptions,
     dialect: &Dialect,
     defaults: &Defaults,
@@ -268,9 +268,9 @@ fn opens(text: &str) -> bool {
     joined.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '=')).any(is_off)
 }
 
-/// The program's default data folder.
+/// The program's default data directory.
 async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
-    let said = said_by(program, &["--no-defaults", "--verbose", "--help"]).await?;
+    let said = program_output(program, &["--no-defaults", "--verbose", "--help"]).await?;
     let line = said.lines().find_map(|line| line.strip_prefix("datadir "));
     let none = || StartError::Program {
         program: program.to_owned(),
@@ -280,7 +280,7 @@ async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
 }
 
 /// A server that is started without its system tables ends at once, with an error that speaks of other things. MySQL
-/// has them in `mysql.ibd`, MariaDB in the folder `mysql`. Where that cannot be seen, the server itself must
+/// has them in `mysql.ibd`, MariaDB in the directory `mysql`. Where that cannot be seen, the server itself must
 /// tell.
 pub(super) fn holds_data(data_dir: &Path) -> bool {
     let is_there = |name: &str| data_dir.join(name).try_exists().unwrap_or(true);
@@ -328,7 +328,7 @@ pub async fn mysqld_version(program: &Path) -> Result<ServerVersion, StartError>
 }
 
 pub(crate) async fn version_of(program: &Path) -> Result<Dialect, StartError> {
-    let text = said_by(program, &["--no-defaults", "--version"]).await?;
+    let text = program_output(program, &["--no-defaults", "--version"]).await?;
     // "…/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", "mariadbd  Ver 10.11.14-MariaDB-log for Linux …"
     let version = text.split_once("Ver ").map(|(_, rest)| rest).unwrap_or_default();
     let version = version.split_ascii_whitespace().next().unwrap_or_default();
@@ -336,7 +336,7 @@ pub(crate) async fn version_of(program: &Path) -> Result<Dialect, StartError> {
 }
 
 /// What the program prints; it must print something.
-async fn said_by(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
+async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
     let program_error = |source| StartError::Program { program: program.to_owned(), source };
     let asked = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
     let output = match tokio::time::timeout(ANSWER_TIMEOUT, asked).await {

@@ -1,4 +1,4 @@
-//! A running mysqld: seen dying at once, signalled without mistaking another process for it, seen gone.
+//! A handle to a mysqld process: detects its exit promptly, and signals it safely despite PID reuse.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -204,7 +204,7 @@ impl Mysqld {
         self.signal(Signal::KILL)
     }
 
-    /// SIGTERM: mysqld shuts down in order. `mysql_client` leads to the same server, which may need a connection to
+    /// SIGTERM: mysqld shuts down cleanly. `mysql_client` leads to the same server, which may need a connection to
     /// wake up.
     pub fn terminate(&self, mysql_client: &MysqlClient) -> io::Result<()> {
         self.signal(Signal::TERM)?;
@@ -220,7 +220,7 @@ impl Mysqld {
     }
 
     /// Waits until nothing is left of the process: ended, and reaped by its parent. A new mysqld refuses to start on
-    /// the same data folder while its predecessor is a zombie (MY-010259).
+    /// the same data directory while its predecessor is a zombie (MY-010259).
     ///
     /// # Errors
     /// `TimedOut` when it still runs, or is a zombie whose parent doesn't reap it, after `deadline`.

@@ -1,4 +1,4 @@
-//! One program under way: a process group of its own, the end of its standard error, and a certain end.
+//! Runs a backup tool in its own process group, captures its standard error, and guarantees its termination.
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
@@ -18,14 +18,14 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Kit, StreamError};
 use crate::Secret;
 
-/// By this variable of its environment a program, and whatever it starts, is found again. It holds a folder.
+/// By this variable of its environment a program, and whatever it starts, is found again. It holds a directory.
 const MARK: &str = "XENON_STREAM";
 /// How much of a program's output is kept, bytes.
 const KEPT: usize = 16 << 10;
 /// How much of it is in a message, characters.
-const TOLD: usize = 600;
+const MESSAGE_CHARS_MAX: usize = 600;
 /// How long to wait for its last output, which may come a moment after its end.
-const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(2);
+const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a killed program may take to be gone.
 const GONE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two checks whether it is.
@@ -61,7 +61,7 @@ pub(super) struct Start<'a> {
     pub(super) arguments: Vec<OsString>,
     pub(super) stdin: Stdio,
     pub(super) stdout: Stdio,
-    /// The folder that it works for; by it [`end_marked`] finds it.
+    /// The directory that it works for; by it [`end_marked`] finds it.
     pub(super) mark: &'a Path,
     /// Never shown, should it be in the output.
     pub(super) hidden: Option<Secret>,
@@ -105,11 +105,12 @@ impl Running {
         let text = self.text();
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         let last = lines.get(lines.len().saturating_sub(3)..).unwrap_or_default().join(" | ");
-        let skip = last.chars().count().saturating_sub(TOLD);
+        let skip = last.chars().count().saturating_sub(MESSAGE_CHARS_MAX);
         let last: String = last.chars().skip(skip).filter(|c| !c.is_control()).collect();
         let first = self.said.lock().unwrap_or_else(PoisonError::into_inner).first_error.clone();
         let first = self.redact(&first.unwrap_or_default());
-        let first: String = first.trim().chars().filter(|c| !c.is_control()).take(TOLD).collect();
+        let first: String =
+            first.trim().chars().filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX).collect();
         if !last.contains(&first) {
             return format!("{last}; its first error: {first}");
         }
@@ -141,7 +142,7 @@ impl Running {
             .is_some_and(|line| line.trim_end().ends_with(COMPLETED))
     }
 
-    /// It hangs: ends it.
+    /// Kills the stalled program and returns the error to report.
     pub(super) fn hangs(&mut self, state: &'static str, after: Duration) -> StreamError {
         self.kill();
         StreamError::Hangs {
@@ -152,7 +153,7 @@ impl Running {
         }
     }
 
-    /// Waits for its end, which must be a good one.
+    /// Waits for a successful exit. `must_say` also requires the final "completed OK!".
     pub(super) async fn ended(&mut self, within: Duration, must_say: bool) -> Result<(), StreamError> {
         let status = match timeout(within, self.child.wait()).await {
             Ok(Ok(status)) => status,
@@ -164,7 +165,7 @@ impl Running {
         };
         // Reaped: its number may be another's from here on.
         self.group = None;
-        let _ = timeout(LAST_WORDS_TIMEOUT, &mut self.listening).await;
+        let _ = timeout(FINAL_OUTPUT_TIMEOUT, &mut self.listening).await;
         self.judge(status, must_say)
     }
 
@@ -230,8 +231,8 @@ async fn listen(stderr: Option<ChildStderr>, said: Arc<Mutex<Said>>) {
     }
 }
 
-/// Ends every program that was started for this folder and whatever that has started: what an agent that crashed, or a
-/// stream that was given up, has left. Returns when they are gone, or after ten seconds with how many are not.
+/// Ends every program that was started for this directory and whatever that has started: what an agent that crashed, or a
+/// stream that was abandoned, has left. Returns when they are gone, or after ten seconds with how many are not.
 ///
 /// # Errors
 /// Some do not go away.

@@ -13,7 +13,7 @@ pub enum StreamError {
     Run {
         /// The program.
         program: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
     /// A program ended with an error, or was killed.
@@ -59,7 +59,7 @@ pub enum StreamError {
         doing: &'static str,
         /// The program's name.
         program: String,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
         /// The end of its standard error.
         said: String,

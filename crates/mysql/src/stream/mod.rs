@@ -4,9 +4,9 @@
 //! |---|---|---|
 //! | both hosts | which programs are there, and of which version | [`find_kit`] |
 //! | the donor's | the backup as a stream of bytes | [`Give`] |
-//! | the recipient's | the stream unpacked into a folder | [`Take`] |
+//! | the recipient's | the stream unpacked into a directory | [`Take`] |
 //! | the recipient's | the copy's own log applied to it | [`prepare_copy`] |
-//! | the recipient's | what the copy has, and a data folder that a server starts on | [`read_position`], [`make_whole`] |
+//! | the recipient's | what the copy has, and a data directory that a server starts on | [`read_position`], [`make_whole`] |
 //!
 //! A program counts as done only when it has ended with 0 *and* its last output is `completed OK!`: its authors say
 //! that no other output means success. Each runs in a process group of its own, which is ended when its handle is
@@ -14,24 +14,24 @@
 
 mod child;
 mod error;
-mod give;
-mod kit;
+mod finalize;
 mod option_file;
 mod owner;
 mod position;
 mod prepare;
-mod take;
-mod whole;
+mod receiver;
+mod sender;
+mod tools;
 
 pub use child::end_marked;
 pub use error::StreamError;
-pub use give::{Give, ServeRequest, forget_given};
-pub use kit::{Kit, KitPlaces, Tool, find_kit};
+pub use finalize::{make_whole, tidy_copy};
 pub use owner::give_to_server;
 pub use position::{CopyPosition, read_position};
 pub use prepare::{memory_bytes, prepare_copy};
-pub use take::Take;
-pub use whole::{make_whole, tidy_copy};
+pub use receiver::Take;
+pub use sender::{Give, ServeRequest, forget_given};
+pub use tools::{Kit, KitPlaces, Tool, find_kit};
 
 use std::time::Duration;
 

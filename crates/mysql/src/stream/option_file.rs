@@ -1,4 +1,4 @@
-//! The password on its way to a program: in a file that nobody else can read, for as long as the program runs.
+//! Passes the password to a backup tool in a private, temporary option file.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -19,7 +19,7 @@ pub(super) struct OptionFile {
 
 impl OptionFile {
     /// An option file that reads the server's own first and then has the password. Mode 0600 from its first moment, in a
-    /// folder of mode 0700. Blocking.
+    /// directory of mode 0700. Blocking.
     pub(super) fn write(folder: &Path, server: &Path, password: &Secret) -> Result<Self, StreamError> {
         let path = folder.join("login.cnf");
         let text = text(server, password)?;
@@ -81,7 +81,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn only_its_owner_reads_it_and_it_goes() {
+    fn password_file_is_private_and_temporary() {
         let folder = tempfile::tempdir().expect("folder");
         let server = Path::new("/etc/my.cnf");
         let path = {

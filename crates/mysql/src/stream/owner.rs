@@ -12,7 +12,7 @@ use crate::{CopyError, MysqldOptions};
 /// Longest list of users that is read, bytes.
 const USERS_MAX: u64 = 16 << 20;
 
-/// Gives an unpacked copy to the user that the server runs as: that of `model`, the old data folder, or where that is
+/// Gives an unpacked copy to the user that the server runs as: that of `model`, the old data directory, or where that is
 /// lost the one that the option file or the agent's settings name. Nothing is done when it is that user's already.
 /// Blocking.
 ///

@@ -16,7 +16,7 @@ const MEMORY_MIN: u64 = 16 << 20;
 /// And the most that makes sense.
 const MEMORY_MAX: u64 = 1 << 40;
 
-/// Prepares the copy in `folder` with so much memory, bytes. `mark` is the folder by which [`super::end_marked`] finds
+/// Prepares the copy in `folder` with so much memory, bytes. `mark` is the directory by which [`super::end_marked`] finds
 /// the program. Dropping the future ends it.
 ///
 /// # Errors

@@ -1,4 +1,4 @@
-//! What a swap has put aside: where it is, and its end.
+//! Locates and removes the old data that a swap has moved aside.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use crate::copy::{CopyError, Layout};
 const REMOVED: &str = "xenon-removed";
 
 impl Swap {
-    /// What there is of the old data after the swap: its folder, and those of its logs that lay outside. Blocking.
+    /// What there is of the old data after the swap: its directory, and those of its logs that lay outside. Blocking.
     pub fn aside(&self) -> Vec<PathBuf> {
         let logs = self.layout.logs.iter().map(|log| self.log_aside(log));
         let engine = self.layout.engine_outside().map(|files| self.retired(files));
@@ -37,8 +37,8 @@ impl Swap {
         Ok(files)
     }
 
-    /// Removes the old data, for good: when the node follows again, and not before (W4). It loses its name first, so that what has
-    /// that name is whole, whenever this ends. Blocking.
+    /// Deletes the old data. Call this only once the node replicates again (W4). The data is renamed first, so that a
+    /// partly deleted directory never looks complete. Blocking.
     ///
     /// # Errors
     /// When the swap is not done, or something cannot be removed; call it again.

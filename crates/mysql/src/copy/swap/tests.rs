@@ -35,7 +35,7 @@ fn folder() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("folder")
 }
 
-/// A data folder with binary logs outside, and a copy.
+/// A data directory with binary logs outside, and a copy.
 struct Place {
     folder: tempfile::TempDir,
     inside: bool,
@@ -118,7 +118,7 @@ fn data_is(place: &Place, text: &str) {
 }
 
 #[test]
-fn there_and_back_each_twice() {
+fn swap_and_undo_are_idempotent() {
     for (inside, with_data) in [(false, true), (false, false), (true, true), (true, false)] {
         let place = Place::made(inside, with_data);
         let before = place.files();
@@ -163,7 +163,7 @@ fn there_and_back_each_twice() {
 
 /// The agent is killed at any step, of the way there or back: both ways go on from there.
 #[test]
-fn from_every_step_both_ways() {
+fn interrupted_swap_resumes_or_rolls_back() {
     for inside in [false, true] {
         for (first, back) in [(true, true), (true, false), (false, true), (false, false)] {
             let mut steps = 0;
@@ -237,7 +237,7 @@ fn both_ways(place: &Place, swap: &Swap, before: &BTreeMap<String, String>, back
 }
 
 #[test]
-fn what_is_in_the_way_is_told() {
+fn reports_conflicting_directories() {
     let place = Place::made(false, true);
     let layout =
         Layout { data: place.data(), inside: false, logs: vec![], subfolders: vec![], engine: vec![] };
@@ -249,7 +249,7 @@ fn what_is_in_the_way_is_told() {
     std::fs::create_dir(place.root().join("data.xenon-old-1")).expect("create");
     assert!(plan(&place.made_copy(), "1").expect_err("taken").contains("already"));
 
-    // Somebody's mysqld, or an operator, makes a data folder in the middle.
+    // Somebody's mysqld, or an operator, makes a data directory in the middle.
     let swap = plan(&place.made_copy(), "2").expect("plan");
     std::fs::rename(place.data(), swap.old()).expect("half-way");
     assert_eq!(swap.state(), SwapState::Between);
@@ -267,7 +267,7 @@ fn what_is_in_the_way_is_told() {
     assert!(error.contains("cannot be renamed"), "{error}");
 }
 
-/// Binary and relay logs in one folder, as most have them.
+/// Binary and relay logs in one directory, as most have them.
 #[test]
 fn two_logs_in_one_folder() {
     let place = Place::made(false, true);

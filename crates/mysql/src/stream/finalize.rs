@@ -1,5 +1,4 @@
-//! A prepared copy becomes a data folder: without what belongs to the tool or to the donor, and with the donor's
-//! position.
+//! Turns a prepared copy into a data directory: removes tool and donor files, and sets the GTID position.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -140,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_no_data_goes() {
+    fn removes_only_non_data_files() {
         let folder = tempfile::tempdir().expect("folder");
         let gone = [
             "xtrabackup_info",

@@ -1,5 +1,5 @@
-//! Which transactions of a binary log change nothing: FLUSH and the like, which a replica writes itself though it is
-//! read-only. The server may be running: what it is writing is read as far as it is whole.
+//! Classifies binlog transactions as harmless (such as FLUSH, which even a read-only replica logs) or as data changes.
+//! The server may be running; only complete transactions are read.
 
 use std::path::Path;
 
@@ -53,7 +53,7 @@ fn judge(
     let own = places.server_uuid;
     let is_mariadb = own.is_some_and(|own| mariadb::server_of(&own).is_some());
     let mut read = |path: &Path, from: u64, mut is_alone: bool, budget: &mut Budget| {
-        // There a transaction stands for the numbers since the last one of its server, too, which must be known.
+        // On MariaDB, a GTID also covers the gap since its server's previous GTID.
         let mut before = match is_mariadb {
             true => previous(path, budget)?.unwrap_or_default(),
             false => GtidSet::new(),
@@ -117,11 +117,10 @@ fn read_on(
     }
 }
 
-/// `gtids`: what it stands for. `is_alone`: until then the server had received nothing.
+/// Classifies one transaction, which covers `gtids`. `is_alone` means that the server had not yet replicated anything.
 fn see(judged: &mut Judged, transaction: &Transaction, gtids: &GtidSet, own: Option<Uuid>, is_alone: bool) {
     let is_own = transaction.gtid.map(|gtid| gtid.uuid) == own;
-    // An empty one with another server's GTID may stand here for what has rows there: filters write such, and people
-    // who skip a transaction.
+    // Filters and skipped transactions leave empty foreign GTIDs, which may have changed rows at their origin.
     let stands_for_rows = transaction.kind == TransactionKind::Empty && !is_own;
     match transaction.changes_nothing && !stands_for_rows {
         true => judged.harmless.union_with(gtids),

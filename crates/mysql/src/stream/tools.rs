@@ -1,4 +1,4 @@
-//! Which of the programs are on this host, and of which version.
+//! Finds the installed backup tools and their versions.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -77,7 +77,7 @@ pub struct KitPlaces {
 }
 
 impl KitPlaces {
-    /// Folders that come before those of `PATH`.
+    /// Directories that come before those of `PATH`.
     fn folders(&self, tool: Tool) -> Vec<PathBuf> {
         let named = (self.bindir != Path::new(NOT_SET)).then(|| self.bindir.clone());
         let beside = self.mysqld.parent().filter(|folder| tool == Tool::Mariabackup && folder.is_absolute());
@@ -111,7 +111,7 @@ pub async fn find_kit(tool: Tool, places: &KitPlaces) -> Result<Kit, String> {
     let program = tool.programs().iter().find_map(|name| find(&folders, name));
     let program = program.ok_or_else(|| lacks(tool.programs().first().copied().unwrap_or_default()))?;
     let unpacker = find(&folders, tool.unpacker()).ok_or_else(|| lacks(tool.unpacker()))?;
-    let said = first_words(&program, &["--no-defaults", "--version"]).await?;
+    let said = capture_output(&program, &["--no-defaults", "--version"]).await?;
     let version = version_in(tool, &said).ok_or_else(|| {
         let said: String = said.chars().filter(|c| !c.is_control()).take(200).collect();
         format!("{} says no version of {}: {said}", program.display(), tool.word())
@@ -133,7 +133,7 @@ fn find(first: &[PathBuf], name: &str) -> Option<PathBuf> {
 }
 
 /// Both outputs of a program that ends at once: xtrabackup says its version on standard error.
-async fn first_words(program: &Path, arguments: &[&str]) -> Result<String, String> {
+async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, String> {
     let io = |error: std::io::Error| format!("{} does not run: {error}", program.display());
     let asked = async {
         let mut command = Command::new(program);

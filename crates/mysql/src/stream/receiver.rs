@@ -1,4 +1,4 @@
-//! The recipient's side: a stream, unpacked into a folder.
+//! The recipient's side: a stream, unpacked into a directory.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -21,11 +21,11 @@ pub struct Take {
 }
 
 impl Take {
-    /// Starts the unpacking program; `to` is made, and must not be there. `mark` is the folder by which
+    /// Starts the unpacking program; `to` is made, and must not be there. `mark` is the directory by which
     /// [`super::end_marked`] finds it.
     ///
     /// # Errors
-    /// The folder cannot be made or the program not run.
+    /// The directory cannot be made or the program not run.
     pub fn start(kit: &Kit, to: &Path, mark: &Path, limits: StreamLimits) -> Result<Self, StreamError> {
         std::fs::create_dir(to).map_err(|error| StreamError::io("cannot create", to, error))?;
         let start = Start {

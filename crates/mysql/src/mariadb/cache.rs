@@ -1,4 +1,4 @@
-//! What is known of a MariaDB server beside what it says.
+//! Caches state that a MariaDB server does not report itself.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -39,8 +39,8 @@ impl Notes {
         self.acknowledged.store(term, Ordering::Relaxed);
     }
 
-    /// The server names the last transaction that it has received, and not what it has of other servers before that. As
-    /// numbers only grow within a domain, it still has what it had at a smaller one.
+    /// Accumulates the retrieved set, because MariaDB reports only the last GTID per domain. Earlier values stay valid
+    /// while the sequence numbers grow.
     pub(super) fn retrieved(&self, now: GtidSet) -> GtidSet {
         let mut before = self.retrieved.lock().unwrap_or_else(PoisonError::into_inner);
         let last = last_of_domains(&now);

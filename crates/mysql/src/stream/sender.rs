@@ -1,4 +1,4 @@
-//! The donor's side: the program's standard output, piece by piece.
+//! The donor's side of a streamed copy: runs the backup tool and reads its output in chunks.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -29,9 +29,9 @@ pub struct ServeRequest {
     pub mysql_client: MysqlClient,
     /// The server's own option file.
     pub defaults_file: PathBuf,
-    /// The server's data folder.
+    /// The server's data directory.
     pub data_dir: PathBuf,
-    /// A folder of the agent's own, in which the program keeps its temporary files.
+    /// A directory of the agent's own, in which the program keeps its temporary files.
     pub parent: PathBuf,
     /// Threads that copy (`backup.backup-parallel`); 0 is taken for 1.
     pub parallel: u32,
@@ -123,7 +123,7 @@ impl Give {
         }
     }
 
-    /// How far it is ahead of the speed that it may have.
+    /// Returns the delay needed to stay within the bandwidth limit.
     fn ahead(&self) -> Duration {
         if self.mib_s == 0 {
             return Duration::ZERO;
@@ -133,7 +133,7 @@ impl Give {
         due.saturating_sub(self.began.elapsed())
     }
 
-    /// All that was read is a whole backup.
+    /// Confirms that the tool completed the backup, and returns the number of bytes streamed.
     ///
     /// # Errors
     /// The program has ended with an error, does not say that it is done, or does not end.
@@ -146,7 +146,7 @@ impl Give {
     }
 }
 
-/// Below the agent's own folder.
+/// Below the agent's state directory.
 const FOLDER: &str = "stream-give";
 /// The program's `--target-dir` in it.
 const TARGET: &str = "target";
@@ -155,7 +155,7 @@ const TARGET: &str = "target";
 /// the password.
 ///
 /// # Errors
-/// The program does not end, or the folder cannot be removed.
+/// The program does not end, or the directory cannot be removed.
 pub async fn forget_given(parent: &Path) -> Result<(), StreamError> {
     let found = parent.to_owned();
     let Some(work) = blocking(move || Ok(WorkFolder::find(&found, FOLDER))).await? else { return Ok(()) };
