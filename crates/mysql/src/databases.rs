@@ -16,7 +16,7 @@ const SYSTEM: &str = "'mysql', 'sys', 'information_schema', 'performance_schema'
 pub struct Databases {
     /// Their names in order, at most so many as were asked for.
     pub names: Vec<String>,
-    /// There are more.
+    /// The list is truncated.
     pub more: bool,
 }
 

@@ -185,7 +185,7 @@ pub struct Dialect {
 }
 
 impl Dialect {
-    /// That of the oldest server that is run.
+    /// The dialect of the oldest supported 8.0 release.
     pub(crate) const OLDEST: Self = Self { version: OLDEST, family: Family::V80, words: &OLD };
 
     /// The dialect of a server that says `@@version` = `text`.

@@ -22,7 +22,7 @@ const OTHERS: &str = "SELECT CHANNEL_NAME, HOST, PORT FROM performance_schema.re
      WHERE t.PROCESSLIST_COMMAND LIKE 'Binlog Dump%' LIMIT 1000";
 
 impl MysqlClient {
-    /// What the server does beside serving clients.
+    /// Lists the server's scheduled events, external channels and binlog readers.
     ///
     /// # Errors
     /// [`SqlError::Server`] where the account may not see it.

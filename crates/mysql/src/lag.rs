@@ -41,7 +41,7 @@ pub(crate) async fn measure(
         replication.lag_us = Some(0);
         return Ok(());
     }
-    // It has no times of transactions.
+    // MySQL 5.7 has no commit timestamps.
     if link.dialect().is_57() {
         replication.lag_us = replication.seconds_behind.map(mysql57::behind_us);
         return Ok(());

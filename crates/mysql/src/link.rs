@@ -36,16 +36,16 @@ pub(crate) const PROGRAM_ATTRIBUTE: &str = "program_name";
 pub(crate) const PROGRAM: &str = "xenon";
 pub(crate) const MYSQL_CLIENT_ATTRIBUTE: &str = "xenon_door";
 
-/// What becomes of the server's thread when a call is abandoned.
+/// Determines how urgently the server thread of an abandoned call is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// It only reads: killed when convenient.
+    /// The thread only reads, and is killed when convenient.
     Reading,
-    /// It changes things: must be gone before anything else is changed.
+    /// The thread changes the server, and must be gone before the next change.
     Changing,
 }
 
-/// Who logs in, and over what.
+/// The credentials and transport of a connection.
 #[derive(Clone)]
 pub(crate) struct Login {
     pub(crate) user: String,
@@ -80,11 +80,11 @@ pub(crate) struct Link {
     answered: Instant,
     /// The semi-sync variables of this server, once both sides are known to be loaded; see `observe.rs`.
     pub(crate) semi_sync_variables: Vec<String>,
-    /// It has been checked how long this server's receiver waits; see `control/replication.rs`.
+    /// Whether `replica_net_timeout` was already checked on this link.
     pub(crate) silence_is_bounded: bool,
     /// The prepared XA branches of this server match its binary log; see `control/xa_recovery.rs`.
     pub(crate) is_xa_recovered: bool,
-    /// What is known of a MariaDB server, shared with the client's other links.
+    /// Cached MariaDB state, shared with the client's other links.
     pub(crate) notes: Arc<Notes>,
     /// The client that opened this link, for work that needs another connection.
     pub(crate) client: WeakClient,
@@ -164,7 +164,7 @@ impl Link {
         self.answered.elapsed()
     }
 
-    /// It may be used again.
+    /// Returns whether the connection may be reused.
     pub(crate) fn is_usable(&self) -> bool {
         self.conn.is_some()
     }

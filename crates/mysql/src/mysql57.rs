@@ -45,7 +45,7 @@ pub(crate) fn dependency_tracking(version: ServerVersion, defaults: &Defaults) -
         .then_some("--binlog-transaction-dependency-tracking=WRITESET")
 }
 
-/// What L5 wants besides, behind everything else on the command line.
+/// Additional arguments for a safe start (L5). They come last on the command line.
 pub(crate) const FORCED: [&str; 6] = [
     // In files, both can be older than the data after a crash; and only with tables there is a second channel (W2).
     "--master-info-repository=TABLE",

@@ -328,7 +328,7 @@ impl MysqlClient {
         self.inner.notes.set_markers(cluster);
     }
 
-    /// What a server of MariaDB has on its disk, with the markers of its terms; what one of MySQL has as it is.
+    /// Adds the term markers implied by MariaDB sequence numbers. A MySQL set is returned unchanged.
     #[must_use]
     pub fn with_terms(&self, set: GtidSet) -> GtidSet {
         self.inner.notes.with_terms(set)

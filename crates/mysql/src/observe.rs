@@ -238,7 +238,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
 
 /// Filters: those that leave out all but what they name, or put it elsewhere; and those that leave out what they name.
 type Filters = (&'static [&'static str], &'static [&'static str]);
-/// What a replica applies.
+/// The replication filters.
 pub(crate) const FILTERS: Filters = (
     &[
         "Replicate_Do_DB",
@@ -249,7 +249,7 @@ pub(crate) const FILTERS: Filters = (
     ],
     &["Replicate_Ignore_DB", "Replicate_Ignore_Table", "Replicate_Wild_Ignore_Table"],
 );
-/// What a server writes to its binary log.
+/// The binary log filters.
 pub(crate) const UNLOGGED: Filters = (&["Binlog_Do_DB"], &["Binlog_Ignore_DB"]);
 
 /// Describes the active filters. Ignoring system schemas is common and loses no application rows, so it is omitted.

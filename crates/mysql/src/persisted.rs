@@ -26,7 +26,7 @@ impl MysqlClient {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
         if !link.dialect().keeps_variables() {
-            // It keeps no variables: its option file must say so, which doctor checks.
+            // Without SET PERSIST, the option file must have these settings. Doctor checks that.
             return Ok(Vec::new());
         }
         let names: Vec<String> = startup_names().map(quoted).collect();
@@ -52,10 +52,10 @@ impl MysqlClient {
     }
 }
 
-/// What a start by another program would lack on MariaDB, which keeps no variables: lines for its option file. Empty
-/// where it starts read-only, follows nobody and keeps its relay logs. Blocking.
+/// Returns the lines that a MariaDB option file lacks for a safe start by another program: read-only, replication
+/// stopped, and relay logs kept. MariaDB has no `SET PERSIST`. Blocking.
 pub fn open_start(options: &MysqldOptions) -> Vec<&'static str> {
-    // One that cannot be read says nothing: mysqld would not start either.
+    // mysqld would not start with an unreadable option file either.
     let Ok(defaults) = Defaults::of(options) else { return Vec::new() };
     let is_on =
         |name: &str| defaults.has(name) && defaults.value(name).is_none_or(|value| is_switched(value, "ON"));

@@ -77,7 +77,7 @@ impl MysqlClient {
                 sleep(PAUSE_INTERVAL).await;
             }
             if found > 0 {
-                // One that a replica reads at this moment stays, and those behind it.
+                // The server keeps a file that a replica is reading, and all later files.
                 let left = list(&mut link, until).await?;
                 let gone = files.iter().take_while(|file| left.first().is_none_or(|f| f.name != file.name));
                 (purged.files, purged.bytes) =
@@ -219,7 +219,7 @@ async fn search(
     Ok((search.found(), blocked))
 }
 
-/// What the server had in its binlog before this file.
+/// Returns the GTIDs logged before this file.
 async fn previous(link: &mut Link, file: &File, until: Instant) -> Result<GtidSet, SqlError> {
     let bad =
         |why: &str| SqlError::decode(WHAT, format!("{} does not say what was before it: {why}", file.name));

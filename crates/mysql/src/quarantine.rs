@@ -29,7 +29,7 @@ const SUMMARY_JSON: &str = "summary.json";
 const SUMMARY_BYTES_MAX: u64 = 16 << 20;
 /// The summary for operators.
 const SUMMARY_TEXT: &str = "summary.txt";
-/// What is copied of a file that begins before the tail: its description, without which nothing of it can be read.
+/// The size limit of the format description event, which is copied so that the tail stays readable.
 const DESCRIPTION_BYTES_MAX: u32 = 1024;
 /// Magic, and the header of the first event.
 const BEGINNING_BYTES: usize = 4 + 19;
@@ -50,7 +50,7 @@ pub struct QuarantineError {
     pub source: io::Error,
 }
 
-/// What is dropped, and why: becomes the summary.
+/// The origin of dropped transactions and the reason, for the summary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
     /// A word for the directory's name: `rewind`.
@@ -71,7 +71,7 @@ pub struct DroppedTransaction {
     /// Its GTID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gtid: Option<Gtid>,
-    /// What it is.
+    /// The transaction's kind, as text for operators.
     pub kind: String,
     /// Its events are compressed.
     pub compressed: bool,
@@ -92,7 +92,7 @@ pub struct Summary {
     pub version: u32,
     /// When it was kept, UTC.
     pub kept_at: String,
-    /// What and why.
+    /// The origin of the transactions and the reason for dropping them.
     #[serde(flatten)]
     pub dropped: Dropped,
     /// The GTIDs of all dropped transactions.
@@ -109,7 +109,7 @@ pub struct Summary {
     /// Schema and name of each table whose rows they change.
     #[serde(default)]
     pub tables: Vec<Table>,
-    /// There may be more of these, or it is not known.
+    /// `tables` may be incomplete.
     #[serde(default = "not_known")]
     pub more_tables: bool,
     /// The individual transactions; a very long list is truncated.
@@ -277,7 +277,7 @@ fn text(summary: &Summary) -> String {
     text
 }
 
-/// Without it the tool of MariaDB 10.8 and later ends at the second file: what stood before these is missing.
+/// Without this option, mariadb-binlog 10.8 and later stops at the second file because earlier GTIDs are missing.
 const LOOSE: &str = "--loose-skip-gtid-strict-mode";
 
 /// How to read them, and how to write them again.
@@ -345,7 +345,7 @@ fn tables_in_words(summary: &Summary) -> String {
     }
 }
 
-/// What was copied of a file.
+/// The extent of a file's copied part.
 struct Copied {
     /// From the offset on.
     bytes: u64,
@@ -401,7 +401,7 @@ fn sync_folder(path: &Path) -> Result<(), QuarantineError> {
     synced.map_err(|source| QuarantineError { path: path.to_owned(), source })
 }
 
-/// Of an agent that crashed while it kept something: nothing had been dropped then.
+/// Removes partial directories left by a crash. Their transactions had not been dropped yet.
 fn remove_parts(root: &Path) {
     let Ok(entries) = std::fs::read_dir(root) else { return };
     for entry in entries.flatten().take(FOLDERS_MAX) {

@@ -16,7 +16,7 @@ use crate::{Dialect, MysqlClient, SqlError};
 pub struct GlobalValue {
     /// Its name.
     pub name: String,
-    /// What it is to be.
+    /// The new value.
     pub value: GlobalTo,
     /// `SET PERSIST`.
     pub persist: bool,
@@ -24,7 +24,7 @@ pub struct GlobalValue {
     pub at_start: bool,
 }
 
-/// What the server would do with a value.
+/// The result of validating an assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GlobalFound {
     /// The variable, as this server names it.
@@ -94,7 +94,7 @@ const WRONG_VALUE: u16 = 1231;
 const READ_ONLY: u16 = 1238;
 
 impl MysqlClient {
-    /// What the server would do with each of these values, if they were persisted. Nothing is set.
+    /// Validates the assignments as `SET PERSIST` would, without applying them.
     ///
     /// # Errors
     /// As [`MysqlClient::set_globals`], for the first that it would refuse.

@@ -79,8 +79,8 @@ impl Snapshot {
         &self.position
     }
 
-    /// It sees that and no more. Otherwise transactions were being committed, which are visible a moment before they
-    /// are in `gtid_executed`: a difference between two tables may be theirs.
+    /// Returns whether the snapshot matches its position exactly. A concurrent commit becomes visible just before it
+    /// enters `gtid_executed`, and could explain a checksum difference.
     #[must_use]
     pub fn is_exact(&self) -> bool {
         self.exact

@@ -46,7 +46,7 @@ const ASK_MARIADB: &str = "SELECT p.ID, p.USER, IF(p.COMMAND = 'Sleep', '', COAL
        AND p.COMMAND NOT IN ('Daemon', 'Binlog Dump') LIMIT 1000";
 
 impl MysqlClient {
-    /// What every client's session is doing now, up to a thousand of them.
+    /// Returns the current activity of up to 1,000 client sessions.
     ///
     /// # Errors
     /// [`SqlError::Server`] on a server without performance schema: then nothing is known.

@@ -273,7 +273,7 @@ fn is_yes(row: &Row, column: &str) -> bool {
 
 fn lasts(row: &Row) -> bool {
     let is_zero = |column: &str| named(row, &[column]).as_deref() == Some("0");
-    // Without a lifetime of its own it has that of the server (default_password_lifetime).
+    // A NULL lifetime inherits default_password_lifetime, so the password may expire.
     !is_yes(row, "password_expired")
         && is_zero("password_lifetime")
         && !is_yes(row, "account_locked")

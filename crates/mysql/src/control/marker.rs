@@ -15,9 +15,9 @@ const WHAT: &str = "writing the term's marker";
 /// The outcome of writing a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MarkerWritten {
-    /// It is committed; with semi-sync on, that many voters have acknowledged it.
+    /// The marker is committed and, with semi-sync on, acknowledged by the required voters.
     Written,
-    /// It was executed before.
+    /// The marker was already executed.
     AlreadyThere,
 }
 

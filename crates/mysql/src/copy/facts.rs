@@ -24,13 +24,13 @@ const DEPTH_MAX: u32 = 16;
 pub struct FolderFacts {
     /// Lengths of all files, bytes.
     pub bytes: u64,
-    /// What they take of the disk, bytes: less with holes and shared blocks.
+    /// Allocated disk space, which is less for sparse files and shared blocks.
     pub bytes_on_disk: u64,
     /// Files, without directories.
     pub files: u64,
 }
 
-/// What a server on a copy reports.
+/// A server's version, GTID position and table count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerFacts {
     /// `@@version`.

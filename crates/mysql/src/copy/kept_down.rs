@@ -10,7 +10,7 @@ use crate::process::{hold_by_folder, works_in_folder};
 /// Pause between two checks: a server reads its options and loads its plugins first, and opens data tens of
 /// milliseconds after it was started.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(1);
-/// What was killed may take long to go: 80 ms for each GB of memory.
+/// A killed process needs about 80 ms per GB of memory to exit.
 const GONE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `work` while killing every mysqld that enters `data` or `others`, before it opens any files. Then waits until

@@ -13,7 +13,7 @@ const STAGES: [&str; 3] = ["FILE COPY", "PAGE COPY", "REDO COPY"];
 /// How far a copy is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CopyProgress {
-    /// What is being done, in the server's words (`FILE COPY`); empty before the first.
+    /// The server's name for the current stage, such as `FILE COPY`; empty before the first.
     pub stage: String,
     /// Bytes copied.
     pub copied_bytes: u64,

@@ -17,7 +17,7 @@ use crate::mariadb::copies::scratch_arguments;
 use crate::process::{Defaults, SafeSection, hold_all_below, joined, spawn, user, version_of};
 use crate::{Dialect, MysqlClient, MysqlClientOptions, Mysqld, MysqldOptions, Secret};
 
-/// What must be as in the node's own option file, or the data cannot be read, or CLONE refuses.
+/// Options that must match the node's own for the data to be readable and for CLONE to work.
 const PASSED_ON: [&str; 12] = [
     "basedir",
     "plugin_dir",

@@ -32,11 +32,11 @@ use crate::process::works_in_folder;
 
 /// Prefix of the agent's state directorys inside a data directory.
 const OURS: &str = ".xenon-";
-/// Not part of the data of a file system's top directory.
+/// This directory belongs to the file system and is never moved.
 const LOST_AND_FOUND: &str = "lost+found";
 /// Marks that all old files have been moved aside, so any file in their former location belongs to the new data.
 const ALL_ASIDE: &str = ".all-aside";
-/// What a file system or kernel answers that cannot exchange two directories.
+/// The errors that mean that RENAME_EXCHANGE is unsupported.
 const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
 /// The longest stamp.
 const STAMP_BYTES_MAX: usize = 64;
@@ -334,9 +334,9 @@ impl Swap {
             return Ok(());
         }
         let all_aside = aside.join(ALL_ASIDE);
-        // Without the mark, what is in place is what had not gone aside yet.
+        // Without the marker, the files in place are old logs that were not moved yet.
         if all_aside.exists() {
-            // What the new data has written is of no use without it.
+            // Logs written on the new data are useless after the rollback.
             for file in log.files()? {
                 remove(&file)?;
             }

@@ -165,7 +165,7 @@ pub(super) fn remove(path: &Path) -> Result<(), CopyError> {
     removed.map_err(|error| CopyError::io("cannot remove", path, error))
 }
 
-/// So that a name made, changed or removed in the directory survives a power loss. Blocking.
+/// Syncs a directory, so that changes to its entries survive a power loss. Blocking.
 pub(crate) fn sync_folder(folder: &Path) -> Result<(), CopyError> {
     File::open(folder)
         .and_then(|folder| folder.sync_all())

@@ -27,7 +27,7 @@ pub async fn judge_transactions(
     let (places, wanted) = (places.clone(), wanted.clone());
     within(limits, move |mut budget| {
         budget.server = server.map(LogServer::new);
-        // What was found until then is returned rather than lost.
+        // Stop before the outer timeout, so that partial results are returned.
         budget.until = budget.until.checked_sub(limits.deadline / 8).unwrap_or(budget.until);
         let mut judged = Judged::default();
         match judge(&places, &wanted, &search, &mut judged, &mut budget) {

@@ -27,11 +27,11 @@ pub struct OldData {
     pub meta_dir: PathBuf,
     /// GTIDs of the old data that the leader lacked.
     pub errant: GtidSet,
-    /// What this node has executed now, with its new data.
+    /// The GTIDs that this node has executed on its new data.
     pub known: GtidSet,
     /// This node.
     pub node: String,
-    /// What dropped it, as a word for the directory's name: `rebuild`.
+    /// The operation, such as `rebuild`, for the quarantine directory's name.
     pub reason: String,
     /// Why it was dropped, in a sentence.
     pub why: String,

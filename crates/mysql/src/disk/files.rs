@@ -43,7 +43,7 @@ pub(super) fn listed(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, Disk
     if !text.ends_with('\n') {
         return Err(bad("its last line is cut off"));
     }
-    // By components, which leaves out the "./" that the server writes in front.
+    // Collecting the components drops the "./" that the server prepends.
     Ok(text.lines().map(|line| data_dir.join(line).components().collect()).collect())
 }
 
@@ -142,7 +142,7 @@ pub(super) fn read_on(
     };
     let mut scan = Scan::new(LogKind::Binlog, file_bytes);
     let mut piece = vec![0; PIECE_BYTES];
-    // Without a beginning it has just been created, or is no log.
+    // A file without a preamble was just created, or is not a log.
     let head = preamble_end(header).filter(|head| *head <= file_bytes).unwrap_or(file_bytes);
     let mut at = 0;
     while at < file_bytes {

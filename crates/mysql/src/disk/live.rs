@@ -34,7 +34,7 @@ pub(crate) async fn log_files(
     within(limits(deadline), read).await
 }
 
-/// What the server had in its binary log before this file; `None` when the file does not say so yet.
+/// Returns the GTIDs logged before this file, or `None` if its header is not written yet.
 pub(crate) async fn before_file(path: &Path, deadline: Duration) -> Result<Option<GtidSet>, DiskError> {
     let path = path.to_owned();
     within(limits(deadline), move |budget| previous(LogKind::Binlog, &path, &budget)).await

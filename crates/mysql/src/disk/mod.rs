@@ -56,11 +56,11 @@ pub struct DiskLimits {
     /// All files together, bytes. A binary log file has about `max_binlog_size` (1 GiB unless configured), and more
     /// when its last transaction is large.
     pub bytes_max: u64,
-    /// All of it.
+    /// The timeout for the whole read.
     pub deadline: Duration,
 }
 
-/// What is left of [`DiskLimits`] in a call under way.
+/// The remaining [`DiskLimits`] of a running call.
 struct Budget {
     limits: DiskLimits,
     until: Instant,

@@ -25,7 +25,7 @@ impl MysqlClient {
 }
 
 fn statements(dialect: &crate::Dialect) -> String {
-    // What MariaDB has applied and does not have in its binary log came with a copy of the data.
+    // On MariaDB, gtid_slave_pos covers transactions that came with a copy and are not in the binlog.
     let (purged, server) = match dialect.is_mariadb() {
         true => ("gtid_slave_pos", "server_id"),
         false => ("gtid_purged", "server_uuid"),

@@ -70,7 +70,7 @@ fn position(places: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, Disk
         Err(DiskError::NoIndex { .. }) if !places.follows || summary.mariadb => None,
         outcome => Some(outcome?),
     };
-    // One that was started meanwhile may have changed what was read.
+    // A mysqld that started meanwhile may have changed the files.
     must_be_dead(&places.data_dir)?;
     let (retrieved, relay_log) = relay.unzip();
     let (executed, retrieved) = (logged.union(&places.purged), retrieved.unwrap_or_default());
@@ -117,8 +117,8 @@ fn held(
     })
 }
 
-/// What the relay logs of a server of MariaDB hold. A new file need not say what was before it, so they are read from the
-/// last that does on, and from an earlier one while nothing whole is in them.
+/// Reads the GTIDs in MariaDB's relay logs. Not every file starts with a GTID list, so the scan extends backwards until
+/// it includes such a list and a complete transaction.
 fn received_by_mariadb(places: &LogPaths, budget: &mut Budget) -> Result<(GtidSet, FileSeen), DiskError> {
     let files = listed(&places.relay_log_index, &places.data_dir)?;
     let (mut back, bytes_left) = (1, budget.bytes_left);
@@ -126,7 +126,7 @@ fn received_by_mariadb(places: &LogPaths, budget: &mut Budget) -> Result<(GtidSe
         let from = files.len().saturating_sub(back);
         let last = files.get(from..).unwrap_or_default();
         let (mut received, mut is_empty) = (GtidSet::new(), true);
-        // What is read once more counts once.
+        // Do not charge the budget twice for files that are read again.
         budget.bytes_left = bytes_left;
         let summaries = read_relay_logs(last, budget, |_, _, transaction| {
             is_empty = false;

@@ -11,7 +11,7 @@ use super::files::{Place, listed, read_relay_logs};
 use super::{Budget, DiskError, DiskLimits};
 use crate::MysqlClient;
 
-/// What is left of the relay logs, and where it is.
+/// The location and GTIDs of the unapplied part of the relay logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RelayRest {
     /// The relay log file in which the first transaction begins that is not applied: for `RELAY_LOG_FILE`.
@@ -45,7 +45,7 @@ pub fn relay_rest(
 ) -> Result<Option<RelayRest>, DiskError> {
     let index = index_of(index);
     let files = match listed(&index, index.parent().unwrap_or(Path::new(""))) {
-        // It follows nobody.
+        // Replication is not configured.
         Err(DiskError::NoIndex { .. }) => return Ok(None),
         files => files?,
     };
@@ -84,7 +84,7 @@ pub fn relay_rest(
     }))
 }
 
-/// Without its directory, which is that of the server's other relay logs.
+/// Returns the bare file name, which the server resolves in its relay log directory.
 fn name(place: Place<'_>) -> String {
     place.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -69,9 +69,9 @@ pub struct Rewind {
     pub old_server_uuid: Uuid,
     /// The `server_uuid` after the rewind.
     pub new_server_uuid: Uuid,
-    /// What is cut off.
+    /// The GTIDs to remove.
     pub gtids: GtidSet,
-    /// What `gtid_executed` must be afterwards.
+    /// The expected `gtid_executed` after the rewind.
     pub expected: GtidSet,
     /// Where the tail is kept.
     pub quarantine: PathBuf,
@@ -95,7 +95,7 @@ pub enum RewindError {
     Changed {
         /// The file.
         path: PathBuf,
-        /// What is other than it was.
+        /// The detected change.
         what: &'static str,
     },
     /// Only one of the old and new identities is a MariaDB identity.
@@ -323,8 +323,8 @@ impl Rewind {
     }
 }
 
-/// What a server of MariaDB or MySQL 5.7 must be started with, beside its own options and behind them: the `server_id` that it was given
-/// last ([`keep_server_id`]), and how to recover while a rewind is under way. Blocking.
+/// Returns the arguments to append for MariaDB or MySQL 5.7: the `server_id` from [`keep_server_id`], and the recovery
+/// mode during a rewind. Blocking.
 ///
 /// # Errors
 /// The agent's notes cannot be read or written: then it must not be started.

@@ -28,7 +28,7 @@ pub struct BinlogTail {
     pub ends: Vec<u64>,
     /// Their GTIDs.
     pub gtids: GtidSet,
-    /// Those of them that are empty.
+    /// The GTIDs of the tail's empty transactions.
     pub empty: GtidSet,
     /// How many they are, those without a GTID included.
     pub count: u64,
@@ -165,7 +165,7 @@ pub(super) fn tail_of(
     }))
 }
 
-/// What of the tail is kept beside its set.
+/// Details collected about the tail's transactions.
 #[derive(Default)]
 struct Seen {
     listed: Vec<(usize, Transaction)>,

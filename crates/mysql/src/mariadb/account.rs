@@ -67,7 +67,7 @@ impl Control {
     }
 }
 
-/// Without a lifetime of its own it has that of the server (default_password_lifetime).
+/// Returns whether the account is unlocked, unlimited and never expires, regardless of default_password_lifetime.
 fn lasts(kept: &Value) -> bool {
     let is_zero = |name: &str| kept.get(name).and_then(Value::as_i64).unwrap_or(0) == 0;
     let is_true = |name: &str| kept.get(name).and_then(Value::as_bool).unwrap_or(false);

@@ -143,7 +143,7 @@ async fn write(data_dir: &str, kept: &GtidSet) {
     }
 }
 
-/// One that stays is not read while the server has a binary log with something in it.
+/// Errors are ignored, because a leftover file is read only while the binary log is empty.
 async fn remove(data_dir: &str) {
     let path = Path::new(data_dir).join(NOTE);
     on_disk(move || std::fs::remove_file(path)).await;

@@ -79,7 +79,7 @@ struct Session {
 
 impl Session {
     fn is_applier(&self) -> bool {
-        // Of several appliers each has a thread of its own: Slave_SQL, Slave_worker.
+        // This matches both Slave_SQL and Slave_worker threads.
         self.user == APPLIERS && self.command != "Slave_IO"
     }
 

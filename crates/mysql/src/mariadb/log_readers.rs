@@ -17,7 +17,7 @@ pub(crate) struct LogReader {
     pub(crate) user: String,
     /// The host that it connects from, without the port.
     pub(crate) host: String,
-    /// Of the replica; `None` when it has not registered.
+    /// The replica's identity; `None` if the reader has not registered.
     pub(crate) server_uuid: Option<Uuid>,
 }
 

@@ -117,7 +117,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
                 Backlog::Empty | Backlog::Unreadable => GtidSet::new(),
             };
         } else if !known {
-            // What it says is of a source that it had before.
+            // The reported position belongs to a previous source.
             replication.retrieved = GtidSet::new();
         }
         let retrieved = link.notes.retrieved(std::mem::take(&mut replication.retrieved));
@@ -161,11 +161,11 @@ pub(super) fn position(text: &str) -> Result<GtidSet, SqlError> {
     set_of(text).ok_or_else(|| SqlError::decode(WHAT, format!("a position is '{}'", shown())))
 }
 
-/// What is applied here, and where the server keeps its files: asked before a change that rests on it.
+/// The server's GTID state and file locations, read just before a change that depends on them.
 pub(super) struct Applied {
     /// All that it has, its own included.
     pub(super) set: GtidSet,
-    /// What its binary log says of that.
+    /// The GTIDs in `gtid_binlog_state`.
     pub(super) logged: GtidSet,
     /// The last that it has applied of a source, in each domain.
     pub(super) from_source: GtidSet,

@@ -28,8 +28,8 @@ const RECEIVERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COM
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(50);
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
 
-/// What a receiver of 11.8 says when it has left its connection for good. It receives and acknowledges nothing more,
-/// but counts as running until its last login at the source is over: 30 ms with TLS, a second with a lost host.
+/// The states of an 11.8 receiver that is exiting. It no longer receives or acknowledges, but shows as running until
+/// its final login at the source ends: 30 ms with TLS, or a second if the host is lost.
 const LEAVING: [&str; 2] = ["Ending IO thread", "Waiting for slave mutex on exit"];
 
 /// Whether a row of `SHOW SLAVE STATUS` is that of such a receiver.
@@ -48,7 +48,7 @@ pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) ->
     match ids.as_slice() {
         [id] => match link.run(what, format!("KILL {id}"), until).await {
             Ok(()) => {}
-            // It has ended, or this account may not: STOP SLAVE does it alone.
+            // The receiver has exited, or KILL is not permitted. Fall back to STOP SLAVE.
             Err(error) if error.code().is_some() => return Ok(false),
             Err(error) => return Err(error),
         },
@@ -75,7 +75,7 @@ fn runs(row: &Row, column: &str) -> bool {
     named(row, &[column]).is_some_and(|state| !state.eq_ignore_ascii_case("No"))
 }
 
-/// What is applied, of a replica whose threads are stopped.
+/// Advances a stopped replica's `gtid_slave_pos` to match its binlog, and returns the position.
 ///
 /// An applier writes a definition (`CREATE`, `ALTER`) to the binary log first, and notes its position afterwards. A
 /// server that ended in between would execute it again, and stop there for ever: so the position is moved behind it.

@@ -11,7 +11,7 @@ pub(crate) fn translate_argument(argument: &str) -> &str {
     if argument == NO_EXPIRY.0 { NO_EXPIRY.1 } else { argument }
 }
 
-/// What L5 wants, after everything else on the command line so that nothing overrides it.
+/// Returns the arguments for a safe, read-only start (L5). They come last, so that nothing overrides them.
 pub(crate) fn forced_arguments(defaults: &Defaults) -> Vec<String> {
     let mut arguments = vec![
         "--read-only=ON",

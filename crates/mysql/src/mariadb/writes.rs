@@ -74,7 +74,7 @@ pub(crate) async fn write_nothing(
     link.run(what, sql, until).await
 }
 
-/// What is executed, as a statement that is asked behind the closing of the server.
+/// The query for the executed GTIDs, run after writes are disabled.
 pub(crate) const EXECUTED: &str = Position::SQL;
 
 /// Decodes the result of [`EXECUTED`].

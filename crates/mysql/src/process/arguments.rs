@@ -1,4 +1,4 @@
-//! What the agent adds to mysqld's command line: what L5 wants, and defaults that let replicas keep up.
+//! Builds the agent's mysqld arguments: a safe, read-only start (L5), and defaults that reduce replication lag.
 
 use super::defaults_file::Defaults;
 use crate::dialect::Family;
@@ -40,8 +40,8 @@ pub(super) fn applier_workers(dialect: &Dialect, defaults: &Defaults) -> Option<
         .then(|| format!("--replica-parallel-workers={APPLIER_WORKERS}"))
 }
 
-/// Without it the applier threads of the replicas have little to do: a server before 8.4 lets them apply in parallel
-/// only what was committed at the same moment, unless an operator has chosen.
+/// Enables WRITESET tracking unless the operator chose a mode. Before 8.4, replicas otherwise apply in parallel only
+/// the transactions that committed concurrently.
 pub(super) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Option<String> {
     if dialect.is_57() {
         return mysql57::dependency_tracking(dialect.version, defaults).map(str::to_owned);
@@ -51,7 +51,7 @@ pub(super) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Opt
         .then(|| format!("--{}=WRITESET", name.replace('_', "-")))
 }
 
-/// What L5 wants, after everything else on the command line so that nothing overrides it.
+/// Returns the arguments for a safe, read-only start (L5). They come last, so that nothing overrides them.
 pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<String> {
     if dialect.is_mariadb() {
         return mariadb::forced_arguments(defaults);

@@ -48,7 +48,7 @@ pub(crate) fn close_at_start(data_dir: &Path) -> Result<(), StartError> {
     correct_file(&data_dir.join(FILE), true).map(drop)
 }
 
-/// What is persisted for a variable, in whichever group. Blocking.
+/// Returns a variable's persisted value from any group. Blocking.
 pub(super) fn value(data_dir: &Path, name: &str) -> Option<String> {
     fn find<'a>(group: &'a Value, name: &str) -> Option<&'a str> {
         let here = group.get(name).and_then(|variable| variable.get("Value").unwrap_or(variable).as_str());

@@ -14,7 +14,7 @@ use crate::disk::server_uuid_in;
 
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// What is known of a data directory.
+/// The recorded location and identity of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Note {
     /// As the option file has it.

@@ -45,8 +45,7 @@ pub struct MysqldOptions {
     pub defaults_file: PathBuf,
     /// Further arguments, before those that are forced (L5).
     pub extra_args: Vec<String>,
-    /// What the server has said its data directory is; counts where the option file names none (as Ubuntu's, which leaves
-    /// it to the program).
+    /// The data directory that the server reported. Used if the option file names none, as on Ubuntu.
     pub data_dir: Option<PathBuf>,
     /// Account to run as when the agent is root; the owner of the data directory when absent.
     pub user: Option<String>,

@@ -14,7 +14,7 @@ pub(super) struct ProcessRecord {
     pub(super) pid: Pid,
     /// Clock ticks since boot.
     pub(super) start_ticks: u64,
-    /// Of which boot: ticks begin again at the next one.
+    /// The boot ID, because ticks restart at each boot.
     pub(super) boot: String,
 }
 

@@ -11,11 +11,10 @@ use super::defaults_file::Defaults;
 
 /// Options of the section that are done here, their names with underscores.
 const DONE: [&str; 4] = ["malloc_lib", "open_files_limit", "nice", "timezone"];
-/// Of no consequence: the agent has ways of its own, and mysqld sees to the size of its core files itself
-/// (`core-file`).
+/// Options that can be ignored: the agent has equivalents, and mysqld sets its own core size limit (`core-file`).
 const NEEDLESS: [&str; 5] = ["user", "basedir", "skip_kill_mysqld", "skip_syslog", "core_file_size"];
 
-/// What the server gets from it. [`Default`]: nothing.
+/// The options of `[mysqld_safe]`; empty by default.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct SafeSection(Defaults);
 

@@ -119,7 +119,7 @@ pub enum StartError {
         /// That file.
         path: PathBuf,
     },
-    /// What it must be started with cannot be read.
+    /// The agent's saved `server_id` or rewind plan cannot be read.
     #[error("mysqld is not started, since its server_id may have changed: {0}")]
     Noted(#[from] RewindError),
     /// One started earlier runs.
@@ -335,7 +335,7 @@ pub(crate) async fn version_of(program: &Path) -> Result<Dialect, StartError> {
     Dialect::of(version).map_err(|source| StartError::Version { program: program.to_owned(), source })
 }
 
-/// What the program prints; it must print something.
+/// Runs the program and returns its standard output. Empty output is an error.
 async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
     let program_error = |source| StartError::Program { program: program.to_owned(), source };
     let asked = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
@@ -377,7 +377,7 @@ fn prepare_blocking(options: &MysqldOptions) -> Result<Prepared, StartError> {
     Ok(Prepared { defaults, user, out, err, log: (log, length), safe: SafeSection::of(options) })
 }
 
-/// Who mysqld is to run as: only root can and must choose.
+/// Chooses mysqld's `--user`, which is possible and required only for root.
 pub(crate) fn user(options: &MysqldOptions, defaults: &Defaults) -> Result<Option<String>, StartError> {
     if !rustix::process::geteuid().is_root() {
         return Ok(None);
@@ -415,7 +415,7 @@ fn reap(mut child: Child) -> watch::Receiver<Option<ExitStatus>> {
     reaped
 }
 
-/// Not fatal when it fails (a full disk): the server itself can be asked which process it is.
+/// Records the process identity. A failure (a full disk) is not fatal, because the server can report its PID file.
 async fn note(options: &MysqldOptions, mysqld: &Mysqld) {
     let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
     let path = options.record_path();

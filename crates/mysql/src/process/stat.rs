@@ -19,7 +19,7 @@ pub(super) struct StatFile {
     file: File,
 }
 
-/// What a check shows.
+/// The relevant fields of a stat file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stat {
     /// `R`, `S`, `D`, `Z` …

@@ -30,7 +30,7 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// Checks, a millisecond apart, when a thread has ended.
 const ENDING_READS: u32 = 20;
 
-/// What showed that the process has ended.
+/// The mechanism that detected a process exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeenBy {
     /// The end of one of its threads, and its flags then: at once.
@@ -53,7 +53,7 @@ async fn ended(thread: Option<&AsyncFd<OwnedFd>>) {
 /// The process has ended or is about to; it serves no client any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExitSeen {
-    /// What showed it.
+    /// The mechanism that detected the exit.
     pub how: SeenBy,
 }
 
@@ -129,7 +129,7 @@ impl Mysqld {
         self.observe_every_ms.store(millis(every), Ordering::Relaxed);
     }
 
-    /// It runs and is not on its way out. One cheap system call.
+    /// Returns whether the process runs and is not exiting, with one cheap system call.
     pub fn is_alive(&self) -> bool {
         matches!(self.stat.read(), Ok(Some(stat)) if !stat.is_exiting())
     }

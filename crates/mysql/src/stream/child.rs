@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Kit, StreamError};
 use crate::Secret;
 
-/// By this variable of its environment a program, and whatever it starts, is found again. It holds a directory.
+/// The environment variable that identifies a tool and its descendants. Its value is the work directory.
 const MARK: &str = "XENON_STREAM";
 /// How much of a program's output is kept, bytes.
 const KEPT: usize = 16 << 10;
@@ -32,7 +32,7 @@ const GONE_TIMEOUT: Duration = Duration::from_secs(10);
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(10);
 /// Longest environment of a process that is read, bytes.
 const ENVIRONMENT_MAX: usize = 1 << 20;
-/// What the tools end with when all went well.
+/// The tools' final message on success.
 const COMPLETED: &str = "completed OK!";
 
 /// The end of a program's output.
@@ -180,7 +180,7 @@ impl Running {
 
     fn kill(&mut self) {
         if let Some(group) = self.group {
-            // Not reaped yet, so the number is still its own. It may have ended by itself.
+            // The PID cannot be reused before it is reaped. The process may already have exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }

@@ -1,4 +1,4 @@
-//! What can go wrong with a stream, with what to try.
+//! Errors of a streamed copy, with advice for the operator.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ pub enum StreamError {
         /// The end of its standard error.
         said: String,
     },
-    /// It ended with 0 and did not say that it is done.
+    /// The program exited with status 0 but did not report completion.
     #[error(
         "{program} ended without an error, but its last output is not \"completed OK!\", so its result is not used: \
          {said}"

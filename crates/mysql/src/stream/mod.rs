@@ -57,7 +57,7 @@ pub struct StreamLimits {
     pub ends_within: Duration,
     /// Ends a preparation that says nothing for so long: it reports its progress as it goes.
     pub prepare_silence: Duration,
-    /// All of the copying, and all of the preparing.
+    /// The overall timeout, applied separately to copying and to preparing.
     pub total: Duration,
 }
 

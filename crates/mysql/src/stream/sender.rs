@@ -22,7 +22,7 @@ const CHUNK_MIB: u32 = 10;
 /// Time for a statement before the tool starts. The recipient waits for the first byte meanwhile.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What is to be copied from here, and how.
+/// The source server and settings of a streamed backup.
 #[derive(Debug, Clone)]
 pub struct ServeRequest {
     /// The way to the server: the program logs in as the agent does.

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// More than any says, bytes.
 const ANSWER_MAX: u64 = 64 << 10;
-/// What `backup.xtrabackup-bindir` holds when nobody has set it.
+/// The default value of `backup.xtrabackup-bindir`.
 const NOT_SET: &str = ".";
 
 /// A family of programs that copy by stream.

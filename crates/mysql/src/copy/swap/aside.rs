@@ -13,7 +13,7 @@ use crate::copy::{CopyError, Layout};
 const REMOVED: &str = "xenon-removed";
 
 impl Swap {
-    /// What there is of the old data after the swap: its directory, and those of its logs that lay outside. Blocking.
+    /// Lists the directories that hold the old data and its external files after the swap. Blocking.
     pub fn aside(&self) -> Vec<PathBuf> {
         let logs = self.layout.logs.iter().map(|log| self.log_aside(log));
         let engine = self.layout.engine_outside().map(|files| self.retired(files));
