@@ -1,5 +1,4 @@
-//! Requests of operators about a server and its host, and of other agents about a donor: the agent answers them, with
-//! what the node knows.
+//! Passes administrative requests and donor queries to the agent, with the node state needed to answer them.
 
 use super::Node;
 use crate::Caller;
@@ -11,7 +10,7 @@ use xenon_api::{DonorFacts, NodeStatus, Refusal, Reply, Request};
 use xenon_election::{NodeId, State};
 use xenon_plan::Seen;
 
-/// What the node knows.
+/// The node state that administrative requests need.
 #[derive(Debug, Clone)]
 pub struct Snapshot {
     /// The node's status.
@@ -22,26 +21,26 @@ pub struct Snapshot {
     pub members: Vec<(NodeId, Option<IpAddr>)>,
     /// Voters that have data.
     pub data_voters: usize,
-    /// What plans are made of.
+    /// The planner's input.
     pub seen: Seen,
-    /// What may cost rows here.
+    /// The settings and conditions that risk data loss on this node.
     pub dangers: Vec<xenon_plan::Danger>,
     /// Its cluster has never had a leader.
     pub never_led: bool,
     /// The error of the last observation, if the server rejected the agent's account.
     pub access_denied: Option<String>,
-    /// The data folder, as the server has said it.
+    /// The data directory that the server reported.
     pub data_dir: Option<PathBuf>,
 }
 
-/// What is known of this node as a donor.
+/// The node state needed to describe this node as a donor.
 #[derive(Debug, Clone)]
 pub struct DonorRequest {
     /// The facts, as far as the node knows them.
     pub facts: DonorFacts,
-    /// The data folder.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// The other agent could copy by stream, too.
+    /// The recipient also supports streamed copies.
     pub streams: bool,
 }
 
@@ -66,7 +65,7 @@ impl Node {
         if !changes_accounts {
             return None;
         }
-        // L2: nothing is written before it is open.
+        // L2: nothing may be written before the promotion is complete.
         let is_closed = !self.core.is_open_leader() || self.core.is_handing_over();
         context!(self).must_lead().or_else(|| {
             let why = "this node leads, and its server is not open for writes";
@@ -78,7 +77,7 @@ impl Node {
         let config = self.core.record().config.as_ref();
         let others = config.into_iter().flat_map(|config| config.members.keys());
         let others = others.filter(|id| *id != self.core.id());
-        // A node that follows for ever may leave out what it likes.
+        // An idle node never leads, so its replication filters are no danger.
         let may_lead = self.server().filter(|_| self.core.state() != xenon_election::State::Idle);
         Snapshot {
             dangers: may_lead
@@ -97,7 +96,7 @@ impl Node {
         }
     }
 
-    /// Another agent wants to copy this node's data. `streams`: it could do so by stream, too.
+    /// Describes this node to an agent that wants to copy its data.
     pub(super) fn on_donor_facts(&mut self, streams: bool, caller: Caller) {
         let Some(server) = self.server.observed() else {
             return self

@@ -1,4 +1,4 @@
-//! Requests of xenoncli, of the HTTP API and of other agents.
+//! Dispatches requests from xenoncli, the HTTP API and other agents.
 
 use super::Node;
 use crate::context::{context, server_context};
@@ -34,7 +34,7 @@ impl Node {
             },
             Request::FormAround { nodes, keep } => match cannot_add(cx, &nodes) {
                 Some(refused @ Reply::Refused(_)) => refused,
-                // Members already: their data is the cluster's, which may not be what is wanted.
+                // Inspect existing members too, because the cluster's data may not be the data to keep.
                 Some(Reply::Ok(_)) | None => {
                     return inspect_newcomers(
                         cx,
@@ -46,7 +46,7 @@ impl Node {
             Request::Disband { cluster } => {
                 return self.ask_core(Ask::Disband { cluster }, Asker::Caller(reply));
             }
-            // Without a leader, too: whoever mistypes a name is not to wait for one.
+            // Reject a mistyped name at once, even without a leader.
             Request::ClusterRemove { nodes } => match cx.must_lead().filter(|_| knows_one_of(cx, &nodes)) {
                 Some(Reply::Refused(refusal)) if refusal.ask.is_none() => Reply::refused(
                     refusal.what,
@@ -112,7 +112,7 @@ impl Node {
             }
             Request::Maintenance { until_unix_ms: None } => self.end_maintenance(),
             Request::InMaintenance(maintenance) => self.maintenance.on_notification(cx, maintenance),
-            // Without a leader nobody could end a pause; the core knows what may be done then.
+            // Without a leader, the election core decides whether the pause may end.
             Request::Resume => match cx.must_lead().filter(|_| self.core.leader().is_some()) {
                 Some(refused) => refused,
                 None => return self.ask_core(Ask::Resume, Asker::Caller(reply)),
@@ -193,13 +193,13 @@ fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
     cx.must_lead()
 }
 
-/// One of these is a member, or there may be one that this node has not heard of yet.
+/// Returns whether any of these nodes may be a member, including one that only the leader knows yet.
 fn knows_one_of(cx: &Context, nodes: &[NodeId]) -> bool {
     let Some(config) = cx.core.record().config.as_ref() else { return true };
     cx.core.leader().is_some() || nodes.iter().any(|id| config.members.contains_key(id))
 }
 
-/// A caller names itself: nothing of it may break a log line.
+/// Sanitizes a caller-supplied name for use in log lines.
 pub fn printable(who: &str) -> String {
     who.chars().filter(|c| !c.is_control()).take(140).collect()
 }

@@ -1,4 +1,4 @@
-//! Carrying out what the core asks for.
+//! Feeds events to the election core and executes its effects.
 
 use super::Node;
 use crate::action::Action;
@@ -18,7 +18,7 @@ use xenon_gtid::GtidSet;
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     effects: VecDeque<Effect>,
-    /// What follows when the record is on disk (S1).
+    /// The effects to execute once the record is on disk (S1).
     saving: Option<Vec<Effect>>,
     /// Events that came while the record was being saved.
     events: VecDeque<Event>,
@@ -28,7 +28,7 @@ pub(crate) struct Pending {
 }
 
 impl Node {
-    /// One event through the core, and all that follows. While the record is being saved, it waits for that.
+    /// Passes an event to the core and executes the effects. The event is queued while the record is being saved.
     pub(super) fn step(&mut self, event: Event) {
         if let Event::CannotServe { reason, .. } = &event {
             self.reports.on_cannot_serve(reason, self.now);
@@ -40,12 +40,12 @@ impl Node {
         self.carry_out(effects);
     }
 
-    /// The record is on its way to the disk: nothing that depends on it may happen.
+    /// Returns whether a save is pending, which blocks everything that depends on the record.
     pub(super) fn is_saving(&self) -> bool {
         self.pending.saving.is_some()
     }
 
-    /// The disk has answered.
+    /// Resumes the effects and events that waited for the save.
     pub(super) fn on_saved(&mut self, result: Result<(), String>) {
         let Some(then) = self.pending.saving.take() else { return };
         match result {
@@ -64,14 +64,14 @@ impl Node {
         self.pass_on_answer();
     }
 
-    /// What was begun before waits until all of this is done.
+    /// Executes these effects ahead of those already queued.
     pub(super) fn carry_out(&mut self, effects: Vec<Effect>) {
         let rest = self.pending.effects.len();
         effects.into_iter().rev().for_each(|effect| self.pending.effects.push_front(effect));
         self.go_on_until(rest);
     }
 
-    /// After what is being done, and before what was begun earlier.
+    /// Queues an event's effects after the current batch and before the last `rest` effects.
     fn then(&mut self, rest: usize, event: Event) {
         let at = self.pending.effects.len().saturating_sub(rest);
         for (more, effect) in self.core.step(event).into_iter().enumerate() {
@@ -118,7 +118,7 @@ impl Node {
                     self.server.take_role(&server_context!(self), &mut self.out, directive);
                     self.address.on_role(&context!(self), &mut self.out);
                     if opens {
-                        // Clients wait for it, and not for what is saved meanwhile.
+                        // Plan now, so that clients need not wait for the saves that follow.
                         self.replan();
                     }
                 }
@@ -211,14 +211,14 @@ impl Node {
         }
     }
 
-    /// Asks the core what a room wants asked, if anything.
+    /// Submits a component's request to the core, if there is one.
     pub(super) fn ask_core_if(&mut self, request: Option<CoreRequest>) {
         if let Some((ask, asker)) = request {
             self.ask_core(ask, asker);
         }
     }
 
-    /// Gives the core the event that a room has for it, if any.
+    /// Passes a component's event to the core, if there is one.
     pub(super) fn step_if(&mut self, event: Option<Event>) {
         if let Some(event) = event {
             self.step(event);

@@ -1,4 +1,4 @@
-//! The node: its parts, one turn of it, and the checks at the end of every turn.
+//! The `Node` type: its components, the dispatch of inputs, and the checks that end every turn.
 
 pub(crate) mod admin;
 pub(crate) mod calls;
@@ -48,17 +48,17 @@ use xenon_plan::observation::ServerState;
 /// Warnings about the agent itself, shown in the node's status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outside {
-    /// Why events are not kept on disk.
+    /// The reason why events are not persisted.
     pub not_kept: Option<String>,
-    /// Why nobody can ask over HTTP.
+    /// The reason why the HTTP API is unavailable.
     pub http: Option<String>,
-    /// Why no other agent reaches this one.
+    /// The reason why peers cannot connect.
     pub not_reached: Option<String>,
     /// This node's endpoint in the record at startup, if the configured one differs.
     pub former_endpoint: Option<xenon_election::NodeId>,
 }
 
-/// One node of a cluster. Only this folder sees all of its rooms: a room sees its context, and no more.
+/// One node of a cluster. Only this module accesses all components; each component sees only its context.
 pub struct Node {
     now: Instant,
     /// The wall clock, milliseconds since 1970.
@@ -70,12 +70,12 @@ pub struct Node {
     out: Out,
     /// The next of the checks that end a turn.
     next_check: usize,
-    /// Timers that have run out wait for the record.
+    /// Expired timers are pending. They wait while the record is being saved.
     timers_due: bool,
     core: Election,
     pending: Pending,
     clock: Clock,
-    // The rooms.
+    // The components.
     server: Server,
     recovery: Recovery,
     rebuild: Rebuild,
@@ -106,7 +106,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     // Before the checks that may begin another handover.
     |node| node.switchover.watch_preparation(&context!(node), &mut node.out, node.duties.known()),
     Node::keep_maintenance,
-    // Before anything is made of a mysqld that has ended: whoever was told of the pause may have ended it.
+    // Runs before a mysqld exit is handled, because a caller may stop mysqld as soon as the pause is confirmed.
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
     |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
@@ -149,13 +149,13 @@ const CHECKS: &[fn(&mut Node)] = &[
 ];
 
 impl Node {
-    /// A node that begins. Its first actions wait for [`Node::poll`].
+    /// Creates a node. Its initial actions are available from [`Node::poll`].
     pub fn start(start: Start, now: Instant, unix_ms: u64) -> Node {
         let Start { id, config, record, server, mysqld, notes, address, .. } = start;
         let witness = config.raft.witness;
         let server = server.filter(|_| !witness);
         let primary_of_term = is_primary_of(server.as_ref(), &record);
-        // Complete from the start: a leader that resumes tells the others at once where its server is (T3).
+        // T3: the first view must be complete, because a resuming leader announces its server's address at once.
         let view = LocalView {
             server: server.as_ref().map(server_view),
             unfit: configured_unfit(&config)
@@ -225,7 +225,7 @@ impl Node {
         node
     }
 
-    /// Tells the node what has happened. While it waits for [`Input::Saved`], nothing else may come.
+    /// Handles one input. While the node waits for [`Input::Saved`], no other input is allowed.
     pub fn handle(&mut self, now: Instant, unix_ms: u64, input: Input) {
         (self.now, self.unix_ms) = (now, unix_ms);
         self.out.begin_turn(now, unix_ms);
@@ -246,12 +246,12 @@ impl Node {
         }
     }
 
-    /// What is to be done next, in order.
+    /// Returns the next action to execute.
     pub fn poll(&mut self) -> Option<Action> {
         self.out.next_action()
     }
 
-    /// When the node must turn though nothing has come in.
+    /// Returns when the driver must deliver [`Input::Wake`].
     pub fn wake_at(&self) -> Option<Instant> {
         [
             self.clock.next(),
@@ -271,12 +271,12 @@ impl Node {
         .min()
     }
 
-    /// Takes the warnings about the agent itself.
+    /// Sets the warnings about the agent itself.
     pub fn note_outside(&mut self, outside: Outside) {
         self.outside = outside;
     }
 
-    /// Phases of a rebuild at which a test makes it wait.
+    /// Pauses rebuilds at these phases, for tests.
     pub fn hold_rebuild_at(&mut self, phases: Vec<String>) {
         self.rebuild.hold_at(phases);
     }
@@ -375,7 +375,7 @@ impl Node {
             Input::ClosedStart(result) => self.server.on_closed_start(out, result),
             Input::WhoAcknowledges { began, result } => {
                 if self.server.on_acknowledging(server_cx, out, began, result) {
-                    // The plan that follows changes how commits wait.
+                    // The next plan changes the required acknowledgement count.
                     self.show_change();
                 }
             }
@@ -402,11 +402,11 @@ impl Node {
     }
 }
 
-/// T3: open for writes, with the marker of the very term in which this node voted for itself.
+/// T3: returns whether the server is writable and has the marker of the term in which this node voted for itself.
 pub fn is_primary_of(server: Option<&ServerState>, record: &Record) -> bool {
     match (server, &record.config) {
         (Some(server), Some(config)) => {
-            // Following nobody: a loser of that election gets the winner's marker, too.
+            // The marker alone is no proof, because the election's loser replicates the winner's marker.
             let follows_nobody = server.replication.is_none();
             record.term > 0 && follows_nobody && is_promoted(server, record.term, &config.cluster)
         }

@@ -1,4 +1,4 @@
-//! What rooms need of the core, of the server and of each other: they say it, and here it is done.
+//! Executes the requests that components make of the election core, the server and each other.
 
 use super::Node;
 use crate::context::{context, server_context};
@@ -64,10 +64,10 @@ impl Node {
         }
     }
 
-    /// Whether the agent, which was asked to stop, may end: leadership is handed over, or cannot be.
+    /// Returns whether a stopping agent may exit, because the handover is complete or impossible.
     pub fn may_stop(&self) -> bool {
-        // A former primary is left following the new one, and not fenced and alone, nor with clients that take it for
-        // the primary: in the first moments after a handover nothing is done on it, which looks as if all were done.
+        // Wait until a former primary replicates from the new one and has disconnected its clients. Being idle is not
+        // enough, because that work is postponed briefly after a handover.
         let is_settled = || !self.address.is_moving() && self.server.is_settled(&server_context!(self));
         let is_done = self.switchover.must_stop(self.now)
             || self.switchover.is_stopping() && self.core.state() != State::Leader && is_settled();
@@ -98,7 +98,7 @@ impl Node {
             Some(ForRecovery::Step(event)) => self.step(event),
             Some(ForRecovery::Cut(event)) => {
                 self.step_if(event);
-                // Else the check runs again when the record is on disk.
+                // If a save is pending, this check runs again after it.
                 if !self.is_saving() {
                     let wanted = self.recovery.cut_tail(&context!(self), &mut self.out);
                     self.do_for_recovery(wanted);
@@ -115,7 +115,7 @@ impl Node {
             return;
         };
         self.step_if(event);
-        // Else the check runs again when the record is on disk.
+        // If a save is pending, this check runs again after it.
         if !self.is_saving() && self.recovery.refetch_relay_logs(&context!(self), &mut self.out, &reason) {
             self.operate(Op::RefetchRelayLogs);
         }
@@ -146,7 +146,7 @@ impl Node {
             ForRebuild::StartMysqld => self.server.start_mysqld(&server_context!(self), &mut self.out),
             ForRebuild::Swap(event) => {
                 self.step_if(event);
-                // Else the check runs again when the record is on disk.
+                // If a save is pending, this check runs again after it.
                 if !self.is_saving() && self.rebuild.may_swap(&context!(self), &mut self.out) {
                     self.server.forget_logs(&mut self.out);
                     self.rebuild.swap(&context!(self), &mut self.out);
@@ -161,7 +161,7 @@ impl Node {
                 self.step_if(event);
                 let is_saving = self.is_saving();
                 if self.rebuild.may_follow(&context!(self), &mut self.out, is_saving) {
-                    // The source that the cloned server had is forgotten, and the next observation must show it.
+                    // The clone's replication source was reset, so a new observation is needed.
                     self.server.on_change(&server_context!(self));
                     self.recovery.on_rebuilt();
                 }

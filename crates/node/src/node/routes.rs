@@ -1,4 +1,4 @@
-//! Where clients are led that come to this node.
+//! Chooses the servers to which this node's client port routes sessions.
 
 use super::Node;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub struct ClientRoutes {
     pub primary: Option<ClientServer>,
     /// A planned switchover is about to close the primary, so new transactions must wait.
     pub draining: bool,
-    /// Replicas that are fresh enough; the node's own alone, when it is.
+    /// The replicas within the lag limit, or only the local one if it qualifies.
     pub replicas: Vec<ClientServer>,
     /// This node's position in the member list, which keeps its connection ids apart from those of other nodes.
     pub node_index: usize,
@@ -33,7 +33,7 @@ pub struct ClientRoutes {
 }
 
 impl Node {
-    /// Where clients are to be led; taken at the end of a turn.
+    /// Returns the current routes. Call this at the end of a turn.
     pub fn client_routes(&self) -> ClientRoutes {
         let term = self.core.record().term;
         let own = |term, opens| ClientServer {
@@ -70,7 +70,7 @@ impl Node {
         checks.replica.is_ok() && checks.lag.is_some_and(|(_, lag)| lag <= self.lag_max())
     }
 
-    /// Known on the leader only.
+    /// Returns the replicas within the lag limit. Only the leader has this information.
     fn fresh_members(&self) -> Vec<ClientServer> {
         let uuid = self.server.observed().map(|server| server.server_uuid);
         let is_fresh = |report: &&Report| {

@@ -1,5 +1,4 @@
-//! Between the server and the others: what it observes goes to the core, and what becomes of it to the rooms that wait
-//! for that.
+//! Forwards server observations, operation results and process events to the election core and other components.
 
 use super::Node;
 use crate::context::{context, server_context};
@@ -47,8 +46,8 @@ impl Node {
         }
     }
 
-    /// Tells the core what has become known otherwise, if anything has. To the core it is an observation like any
-    /// other, by which other members are measured (F2, S3): one that has failed must not count as one.
+    /// Sends the view to the election core only if it has changed. The core treats every view as a new observation to
+    /// compare members with (F2, S3), and a failed observation must not count as one.
     pub(super) fn show_change(&mut self) {
         let view = self.local_view();
         if !self.server.has_shown(&view) {
@@ -82,7 +81,7 @@ impl Node {
         }
     }
 
-    /// L6: a leader that cannot serve gives leadership away instead of sitting on the lease.
+    /// L6: steps down if this leader cannot serve.
     pub(super) fn check_serving(&mut self) {
         let event = self.server.watch_backlog(&server_context!(self), &mut self.out);
         self.step_if(event);
@@ -127,7 +126,7 @@ impl Node {
             return;
         }
         let Done { what, state, .. } = done;
-        // Waiting for the applier changes nothing, and what closing for a handover changes is known.
+        // No observation is needed after a catch-up or a successful quiesce, whose effects are known.
         let known = state.is_some()
             || matches!(
                 what,
@@ -142,8 +141,7 @@ impl Node {
         let event = match self.server.on_outcome(&server_context!(self), &mut self.out, what) {
             Some(Event::Frozen { ticket, result }) => {
                 if self.server.observed().is_none() {
-                    // W2, V7: a vote that is refused for what a dead server has must say so, and no observation may
-                    // have told the core of its death yet.
+                    // W2, V7: a vote refusal must say that the server is dead, and the core may not know that yet.
                     self.show_change();
                 }
                 self.server.on_position(&mut self.out, ticket, result)

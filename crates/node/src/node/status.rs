@@ -1,4 +1,4 @@
-//! The status of this node.
+//! Assembles the node's status, warnings and election explanation.
 
 use super::Node;
 use crate::context::{context, server_context};
@@ -121,8 +121,7 @@ impl Node {
         Explanation { by: self.core.id().clone(), nodes: nodes.collect(), cluster, next }
     }
 
-    /// Warnings of plans, of elections and of the agent. Of a server whose data is being replaced (`repaired`) only
-    /// those that will still hold afterwards.
+    /// Collects all warnings. During a repair (`repaired`), omits those that the repair will resolve.
     fn warnings(&self, repaired: bool) -> Vec<Warning> {
         let record = self.core.record();
         let degraded = self
@@ -135,7 +134,7 @@ impl Node {
         });
         let paused = self.core.is_paused().then(|| {
             let what = "nobody is elected, whatever happens (end it: xenoncli cluster resume)";
-            // Only the leader keeps the end.
+            // Only the leader knows when the pause ends.
             let until = self
                 .switchover
                 .pause_ends_unix_ms()
@@ -205,7 +204,7 @@ impl Node {
         })
     }
 
-    /// The warnings, and those that are kept back while this node is in maintenance: not what concerns all nodes.
+    /// Splits warnings into shown and suppressed ones. Maintenance never suppresses cluster-wide warnings.
     fn in_maintenance(&self, warnings: Vec<Warning>) -> (Vec<Warning>, Vec<Warning>) {
         let is_shown =
             |warning: &Warning| warning.code.is_cluster_mode() || warning.code == Code::FormationRefused;
@@ -262,9 +261,9 @@ impl Node {
         }
     }
 
-    /// What this node has, and knows of members that may be lost.
+    /// Returns this node's position and its knowledge of members that may be lost.
     pub fn survivor_facts(&self) -> SurvivorFacts {
-        // Notes of duties outlive the agent, and have the name only.
+        // The saved duties survive an agent restart, but provide only the primary's name.
         let primary = self.reports.primary().or_else(|| self.duties.primary());
         let repair = self
             .server
@@ -298,7 +297,7 @@ fn replication_status(replication: &Replication) -> ReplicationStatus {
     }
 }
 
-/// The thirteen that the Go tool shows, by its names.
+/// Formats the thirteen settings that the Go version shows, under the same names.
 fn settings(config: &Config) -> String {
     let Config { raft, mysql, backup, .. } = config;
     let folder = backup.backupdir.as_deref().unwrap_or(Path::new(""));

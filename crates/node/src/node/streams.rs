@@ -1,4 +1,4 @@
-//! Streams for other agents: who may have which.
+//! Authorizes other agents' requests for binlog tails, checksums and data copies.
 
 use super::Node;
 use crate::Caller;

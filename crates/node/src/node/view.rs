@@ -1,4 +1,4 @@
-//! What health checks and metrics need to know, at one moment.
+//! Snapshots of the node for health checks and metrics.
 
 use super::Node;
 use crate::context::context;
@@ -10,16 +10,15 @@ use xenon_election::{NodeId, State};
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::{ReceiverState, ServerState};
 
-/// The result of a health check: why something is not so. Shown to anybody who asks, so it has no internals.
+/// The result of a health check. Anyone can read the error text, so it must not reveal internals.
 pub type Check = Result<(), &'static str>;
 
-/// What health checks are answered from.
+/// The inputs for the health endpoints.
 #[derive(Debug, Clone, Copy)]
 pub struct Checks {
     /// The name of the node's state.
     pub state: &'static str,
-    /// L1: when leadership ends unless it is confirmed before. `None`: nothing ends it (T4, or no majority is without
-    /// this node).
+    /// L1: the lease's expiry. `None` if it cannot expire: during a pause (T4), or when every quorum needs this node.
     pub lease_until: Option<Instant>,
     /// Whether this node leads and its server is open for writes, apart from the lease.
     pub primary: Check,
@@ -31,13 +30,13 @@ pub struct Checks {
     pub joined: Check,
     /// Whether the replicas can take more writes.
     pub headroom: Check,
-    /// When the lag was seen, and the lag, if the leader is heard.
+    /// The observation time and the replication lag, while the node is in contact with a leader.
     pub lag: Option<(Instant, Duration)>,
-    /// The server replicates from somebody.
+    /// The server has a replication source.
     pub replicates: bool,
 }
 
-/// What metrics have beside the status.
+/// The inputs for metrics.
 #[derive(Debug, Clone)]
 pub struct Measures {
     /// The node's status.
@@ -46,7 +45,7 @@ pub struct Measures {
     pub metric_counters: MetricCounters,
     /// How long leadership lasts unless it is confirmed; `None` when this node does not lead.
     pub lease: Option<Duration>,
-    /// How long ago each other member was heard.
+    /// The time since each other member's last message.
     pub heard: BTreeMap<NodeId, Duration>,
     /// The cluster is paused: nobody is elected.
     pub paused: bool,
@@ -59,11 +58,11 @@ pub struct Measures {
 }
 
 impl Node {
-    /// For health checks; taken at the end of a turn.
+    /// Returns the health snapshot. Call this at the end of a turn.
     pub fn checks(&self) -> Checks {
         let replication = self.server.observed().and_then(|server| server.replication.as_ref());
         let receives = replication.filter(|it| it.receiver == ReceiverState::Running);
-        // Only what the leader that is heard sends says how far behind a replica is.
+        // Lag is meaningful only while the replica receives from a live leader.
         let lag = receives.filter(|_| self.core.followed().is_some()).and_then(|it| {
             let whole = it.seconds_behind.map(Duration::from_secs);
             it.lag_us.map(Duration::from_micros).or(whole)
@@ -81,7 +80,7 @@ impl Node {
         }
     }
 
-    /// For metrics. Cheap: nothing is asked of anybody.
+    /// Returns the metrics snapshot, without querying the server or peers.
     pub fn measures(&self) -> Measures {
         let members = self.core.record().config.as_ref().map(|config| &config.members);
         let heard = self
