@@ -1,8 +1,7 @@
-//! W1: a rewound server's `gtid_executed` says that nothing is left of what was cut off. The tables themselves say it,
-//! too: once the node replicates again, the agent compares those that the dropped transactions had touched with the
-//! leader's.
+//! W1: verifies a rewind by table contents, in addition to `gtid_executed`. Once the node replicates again, the tables
+//! that the removed transactions touched are compared with the leader's.
 //!
-//! Nothing waits for that. Comparisons that are still to be made are forgotten when the agent ends.
+//! Comparisons run in the background, and pending ones do not survive an agent restart.
 
 use crate::action::Action;
 use crate::report::follow_up::FollowUp;
@@ -14,18 +13,18 @@ use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Election, NodeId, State, Term};
 
-/// Rewinds that wait for it, at most.
+/// The limit on queued comparisons.
 const WAITING_MAX: usize = 8;
-/// An attempt comes when the node has followed one leader for so long. Failures come in series, and a vote waits while
-/// the applier is stopped and started: for 2 s where a sync takes 50 ms.
+/// How long leadership must be stable before a comparison. Failures come in series, and pausing the applier delays a
+/// vote: by 2 s on a disk where a sync takes 50 ms.
 const CALM_WINDOW: Duration = Duration::from_secs(10);
 /// Pause after an attempt; doubled after each that fails.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Attempts to find a moment for it.
+/// The limit on failed attempts.
 const TRIES_MAX: u32 = 8;
-/// A table differs when so many comparisons have found that: its definition may be changed during one.
+/// A difference must appear in this many comparisons, because concurrent DDL can distort one.
 const COMPARISONS_MIN: u32 = 2;
-/// A replica that is further behind catches up first, microseconds.
+/// The highest replication lag at which a comparison starts.
 const LAG_MAX_US: u64 = 200_000;
 
 /// The result of a comparison.
@@ -44,7 +43,7 @@ pub struct Comparison {
 /// The comparisons that this node has to make, and those that it serves.
 #[derive(Default)]
 pub(crate) struct Comparisons {
-    /// The quarantine's folders.
+    /// The quarantine directories whose tables await comparison.
     waiting: VecDeque<PathBuf>,
     tries: u32,
     rounds: u32,
@@ -66,7 +65,7 @@ impl Comparisons {
         (!tables.is_empty()).then(|| differ(me, &tables))
     }
 
-    /// Other data has taken the place of what was rewound.
+    /// Clears all state after a rebuild has replaced the data.
     pub(super) fn forget(&mut self) {
         self.waiting.clear();
         self.differing.clear();
@@ -79,7 +78,6 @@ impl Comparisons {
         self.waiting.push_back(quarantine);
     }
 
-    /// Another node has its checksums.
     pub(super) fn on_served(&mut self) {
         self.serves = false;
     }
@@ -90,7 +88,7 @@ impl Comparisons {
         self.other.clear();
     }
 
-    /// Whether one more attempt is wanted; else `result` is what there is to report.
+    /// Returns whether to compare again. Otherwise `result` is final.
     fn judge(&mut self, result: &mut Result<Comparison, String>) -> bool {
         if let Ok(it) = result
             && it.vague

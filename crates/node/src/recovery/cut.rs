@@ -1,5 +1,4 @@
-//! W1, W3: a rewind that is decided on. The tail is quarantined, then cut off, and the result verified when the server
-//! answers.
+//! W1, W3: executes a rewind. Quarantines the binlog tail, truncates the binlog and verifies the restarted server.
 
 use super::rewind::{Job, NotCut, Rewind};
 use super::{ForRecovery, Recovery};
@@ -15,11 +14,10 @@ use xenon_plan::LogPaths;
 use xenon_plan::observation::ServerState;
 use xenon_plan::rewind::HINT;
 
-/// Attempts at a cut that the disk refuses.
+/// The limit on attempts after disk errors.
 const TRIES_MAX: u32 = 5;
-/// Between two tries.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// A quarantine that holds more is warned of at each rewind: agents never remove anything from it.
+/// Each rewind warns if the quarantine exceeds these limits, because the agent never cleans it up.
 const QUARANTINE_BYTES_WARN: u64 = 1 << 30;
 const QUARANTINE_FOLDERS_WARN: usize = 50;
 
@@ -43,8 +41,8 @@ impl Recovery {
     }
 
     pub(super) fn cut(&mut self, cx: &Context, out: &mut Out, rewind: Box<Rewind>) -> Option<ForRecovery> {
-        // Meanwhile the term may have become another one, or this node a candidate: what was compared holds all the
-        // same, for whoever leads later has what that leader was elected with (I2).
+        // The comparison stays valid even if the term has changed or this node is a candidate, because every later
+        // leader has the transactions with which that leader was elected (I2).
         let quarantine = rewind.quarantine.display();
         out.log(EventKind::Mysqld, format!("tail of the binlog quarantined in {quarantine}"));
         let what = format!(
@@ -70,8 +68,7 @@ impl Recovery {
         self.go_on_cutting(cx)
     }
 
-    /// S3 first: the record must expect what is done now. Also after a restart of the agent. Called again when the
-    /// record is saved.
+    /// S3: records the data change before the truncation, also after an agent restart. Called again after the save.
     pub(super) fn go_on_cutting(&mut self, cx: &Context) -> Option<ForRecovery> {
         if self.crash.try_at.is_some_and(|at| at > cx.now) {
             return None;
@@ -94,7 +91,7 @@ impl Recovery {
         Some(ForRecovery::Cut(None))
     }
 
-    /// Has the tail cut off, if the record on disk expects that.
+    /// Requests the truncation if the saved record has the new `server_uuid`.
     #[must_use]
     pub(crate) fn cut_tail(&mut self, cx: &Context, out: &mut Out) -> Option<ForRecovery> {
         let server_uuid = self.crash.rewind.as_ref()?.new_server_uuid;
@@ -130,15 +127,14 @@ impl Recovery {
         self.give_up(out, why);
     }
 
-    /// Every step of it is harmless by itself, so the server may start as far as it has come.
+    /// Aborts the rewind. Every intermediate state is safe, so mysqld may start.
     fn give_up(&mut self, out: &mut Out, why: &str) {
         self.crash.rewind = None;
         out.act(Action::ForgetRewind);
         self.refuse(out, why, HINT);
     }
 
-    /// The server answers after its rewind: has recovery undone what was cut off, and nothing else?
-    /// Gives the outcome, to be counted.
+    /// Checks that crash recovery rolled back exactly the truncated transactions. Returns the outcome for metrics.
     #[must_use]
     pub(crate) fn verify_rewind(&mut self, out: &mut Out, state: &ServerState) -> Option<&'static str> {
         let Some(rewind) = &self.crash.rewind else { return None };
@@ -146,7 +142,8 @@ impl Recovery {
         let mut outcome = "failed";
         if state.server_uuid == rewind.new_server_uuid {
             let kept = state.executed.intersect(&rewind.gtids);
-            // MariaDB undoes what its tables had not yet on disk, acknowledged or not. That comes back.
+            // MariaDB also rolls back acknowledged transactions that its tables had not flushed. Replication restores
+            // them.
             let is_mariadb = mariadb::server_of(&state.server_uuid).is_some();
             let lost = match is_mariadb {
                 true => GtidSet::new(),

@@ -1,5 +1,4 @@
-//! What happens to the data of a server that died: cut back to what a newer leader has, fetched by whoever needs it,
-//! compared.
+//! Recovery after a server crash: rewinding a former primary, rescuing its transactions and verifying the result.
 
 pub(crate) mod compared;
 mod cut;
@@ -18,10 +17,9 @@ use rewind::CrashRecovery;
 use xenon_election::{Election, Event};
 use xenon_gtid::Uuid;
 
-/// W2: the most that is fetched, bytes. Whoever lacks more is rebuilt rather than waited for.
+/// W2: the size limit of a rescue. A node that lacks more is rebuilt instead.
 const RESCUE_BYTES_MAX: u64 = 256 << 20;
 
-/// What is done about the data of a server that has died.
 #[derive(Default)]
 pub(crate) struct Recovery {
     crash: CrashRecovery,
@@ -29,13 +27,13 @@ pub(crate) struct Recovery {
     comparisons: Comparisons,
 }
 
-/// What a recovery needs of the server and of the core.
+/// A request from recovery to the server component or the election core.
 pub(crate) enum ForRecovery {
-    /// The status is to show this as what is being done.
+    /// Show this activity in the status.
     ShowWork(String),
-    /// The core is to hear this.
+    /// Pass this event to the election core.
     Step(Event),
-    /// The core is to hear this, if anything; when its record is on disk, [`Recovery::cut_tail`] follows.
+    /// Pass the event to the election core, and call [`Recovery::cut_tail`] once the record is saved.
     Cut(Option<Event>),
     /// The dead server has this `server_uuid` now.
     Renamed(Uuid),
@@ -60,7 +58,7 @@ impl Recovery {
         self.comparisons.on_served();
     }
 
-    /// Other data has taken the place of what was rewound.
+    /// Drops the table comparisons, because the data was replaced.
     pub(crate) fn on_rebuilt(&mut self) {
         self.comparisons.forget();
     }
@@ -78,14 +76,13 @@ pub struct Rescue {
     pub from: NodeId,
     /// The request to that agent.
     pub request: StreamRequest,
-    /// received(n) here: executed before anything that comes after it.
+    /// This node's received set, which must be applied before the fetched transactions.
     pub received: GtidSet,
-    /// What the other node has and this one lacks.
+    /// The transactions to fetch.
     pub lacks: GtidSet,
 }
 
 impl Rescue {
-    /// W2: what is fetched, and from whom.
     pub(crate) fn new(cx: &Context, from: NodeId, lacks: GtidSet) -> Result<Rescue, String> {
         let server = cx.server.observed().ok_or("mysqld of this node does not answer")?;
         let cluster = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();

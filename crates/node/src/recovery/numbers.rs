@@ -1,10 +1,8 @@
-//! I4: a server that did not sync its binary log, and whose host lost power, has forgotten the last GTIDs that it gave
-//! out. Others may have them: a learner, or a node that is away. The server would reuse them, and those nodes would
-//! skip what is new.
+//! I4: prevents GTID reuse after a power loss with an unsynced binary log.
 //!
-//! Where others have data, such a node does not lead before its data is theirs (S3). Where nobody else has, it leads
-//! on, under a `server_uuid` that has given out nothing yet; what others have of the old one beyond that is errant
-//! then, as it is.
+//! The server has lost its last GTIDs, but a learner or an absent node may have them and would skip new transactions
+//! with the same numbers. If other voters have data, this node may not lead until it has theirs (S3). Otherwise it
+//! leads with a new `server_uuid`, and the lost transactions correctly become errant on the nodes that have them.
 
 use super::{ForRecovery, Recovery};
 use crate::action::Action;
@@ -15,18 +13,18 @@ use xenon_election::{Event, Replaced};
 use xenon_gtid::{Uuid, mariadb};
 use xenon_plan::{LogPaths, forgot_numbers};
 
-/// The state of that check, for a dead server that is to be started.
+/// The progress of the check before a dead server starts.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Numbers {
     #[default]
     Unasked,
     Asking,
-    /// The record is to expect this `server_uuid`.
+    /// This new `server_uuid` is being saved in the record.
     Renaming(Uuid),
     Settled,
 }
 
-/// A result about the GTIDs of a dead server.
+/// The result of a step that prevents GTID reuse.
 #[derive(Debug, Clone)]
 pub enum NumbersOutcome {
     /// How mysqld ended last.
@@ -34,17 +32,17 @@ pub enum NumbersOutcome {
         /// It ended by a shutdown.
         in_order: bool,
     },
-    /// The server has another `server_uuid`, or could not get it.
+    /// The result of changing the `server_uuid`.
     Renamed {
         /// The new `server_uuid`.
         server_uuid: Uuid,
-        /// Why it could not get that, if so.
+        /// The error, if the change failed.
         result: Result<(), String>,
     },
 }
 
 impl Recovery {
-    /// Whether the dead server may be started, as far as its GTIDs are concerned.
+    /// Advances the check and returns whether the server may start.
     pub(super) fn has_own_numbers(&mut self, cx: &Context, out: &mut Out, places: &LogPaths) -> bool {
         if self.crash.numbers == Numbers::Unasked {
             let (history, boot) = (cx.server.history().last_run(), cx.agent.boot.clone());
@@ -79,7 +77,7 @@ impl Recovery {
                 let server_uuid = chance.uuid();
                 self.crash.numbers = Numbers::Renaming(server_uuid);
                 let reason = "its host went down while mysqld did not sync its binary log".to_owned();
-                // S3 first: the record must expect it.
+                // S3: save the new UUID in the record before changing the server.
                 return Some(ForRecovery::Step(Event::DataReplaced {
                     by: Replaced::Rewound { server_uuid },
                     reason,
@@ -98,7 +96,7 @@ impl Recovery {
         None
     }
 
-    /// Gives the server its new name, if the record expects that.
+    /// Changes the `server_uuid` if the saved record has the new one.
     fn rename_server(&mut self, cx: &Context, out: &mut Out, server_uuid: Uuid) {
         let (true, Some(places)) =
             (cx.core.record().server_uuid == Some(server_uuid) && cx.core.is_saved(), cx.server.log_paths())
@@ -109,7 +107,7 @@ impl Recovery {
         out.act(Action::RenameServer { data_dir: places.data_dir.clone(), server_uuid });
     }
 
-    /// Nobody else can serve, so it starts all the same.
+    /// Lets the server start with its old UUID, because no other node can serve.
     fn keeps_its_name(&mut self, out: &mut Out, why: &str) {
         self.crash.numbers = Numbers::Settled;
         let text = format!(

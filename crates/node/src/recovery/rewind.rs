@@ -1,6 +1,7 @@
-//! W1: a primary's mysqld that has died is not started before it is known what a newer leader has, within bounds. Then
-//! its binlog is cut where that ends, or mysqld is started as it is, and the reason logged. What to do is decided by
-//! [`xenon_plan::rewind`]; the files are `xenon-mysql`'s.
+//! W1: delays a crashed primary's restart, for a limited time, until a newer leader's GTID set is known. The binlog is
+//! then truncated to that set, or mysqld starts unchanged and the reason is logged.
+//!
+//! [`xenon_plan::rewind`] makes the decisions, and `xenon-mysql` changes the files.
 
 use super::numbers::Numbers;
 use super::{ForRecovery, Recovery};
@@ -17,15 +18,15 @@ use xenon_plan::LogPaths;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rewind::{Compared, Decision, Facts, HINT, NewLeader, Next, Tail, Waiting, decide, next};
 
-/// A dead primary is not kept from starting for longer by leaders that come and go.
+/// After this long, losing a leader no longer extends the wait.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// What is known of a dead mysqld, and what is being done about it.
+/// The progress of recovery for a dead mysqld.
 #[derive(Default)]
 pub(crate) struct CrashRecovery {
-    /// Since when it is dead, as far as this agent has seen it.
+    /// The time when this agent first saw mysqld dead.
     since: Option<Instant>,
-    /// Since then no leader is heard, if one was.
+    /// The time when contact with the last leader was lost.
     alone_since: Option<Instant>,
     heard: Option<Heard>,
     compared: Option<(Compared, Box<Comparison>)>,
@@ -34,7 +35,7 @@ pub(crate) struct CrashRecovery {
     cleared: bool,
     /// The rewind that is noted on disk, and is to be carried out or verified.
     pub(super) rewind: Option<Box<Rewind>>,
-    /// The core was told what is to be done, and its record is on disk.
+    /// The election core has been told about the rewind.
     pub(super) expected: bool,
     pub(super) tries: u32,
     pub(super) try_at: Option<Instant>,
@@ -60,10 +61,10 @@ pub(super) enum Job {
     Cutting,
 }
 
-/// A tail that is cut off, or was.
+/// A pending or completed binlog truncation.
 #[derive(Debug, Clone)]
 pub struct Rewind {
-    /// W3: the folder of the quarantine.
+    /// W3: the quarantine directory.
     pub quarantine: PathBuf,
     /// The transactions that are cut off.
     pub gtids: GtidSet,
@@ -71,13 +72,13 @@ pub struct Rewind {
     pub expected: GtidSet,
     /// I4: the server's new `server_uuid`.
     pub new_server_uuid: Uuid,
-    /// The files are changed.
+    /// The binlog has been truncated.
     pub cut: bool,
-    /// Bytes and folders in the quarantine, this one included.
+    /// The total bytes and directories in quarantine, including this one.
     pub kept: (u64, usize),
 }
 
-/// What a comparison of the files with a leader's set came to.
+/// The result of comparing the binlog with a leader's GTID set.
 #[derive(Debug)]
 struct Comparison {
     found: TailFound,
@@ -90,7 +91,7 @@ struct Comparison {
 pub struct NotCut {
     /// The reason.
     pub why: String,
-    /// The disk refused it: another attempt may succeed.
+    /// The cause was a disk error, so a retry may succeed.
     pub may_repeat: bool,
 }
 
@@ -104,7 +105,7 @@ pub enum RewindOutcome {
 }
 
 impl Recovery {
-    /// Takes up the rewind that was under way when the agent ended.
+    /// Resumes the rewind that an agent restart interrupted.
     pub(crate) fn new(rewind: Option<Rewind>) -> Recovery {
         let crash = CrashRecovery { rewind: rewind.map(Box::new), ..CrashRecovery::default() };
         Recovery { crash, ..Recovery::default() }
@@ -120,14 +121,14 @@ impl Recovery {
         self.crash.job == Some(Job::Cutting) || self.crash.rewind.as_ref().is_some_and(|rewind| !rewind.cut)
     }
 
-    /// When the next turn is due though nothing has come in.
+    /// Returns the next timer deadline.
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let waiting = self.crash.since.is_some() && !self.crash.cleared && self.crash.job.is_none();
         let soon = waiting.then(|| now + Duration::from_millis(100));
         self.crash.try_at.or(soon)
     }
 
-    /// It died, or runs again: what was known of its death is over.
+    /// Resets the per-crash state when mysqld exits or starts.
     pub(crate) fn reset(&mut self) {
         let rewind = self.crash.rewind.take();
         let refused = self.crash.refused.take();
@@ -203,7 +204,7 @@ impl Recovery {
             if self.crash.heard.take().is_some()
                 && self.crash.since.is_some_and(|at| now - at < LEADER_WAIT_MAX)
             {
-                // It may be elected again.
+                // Restart the wait, because that leader may be re-elected.
                 self.crash.alone_since = Some(now);
             }
             self.crash.compared = None;
@@ -220,12 +221,12 @@ impl Recovery {
         self.crash.heard = Some(heard);
     }
 
-    /// mysqld is started with the next plan.
+    /// Allows the next plan to start mysqld.
     pub(super) fn clear(&mut self, out: &mut Out, why: Option<String>) {
         self.crash.cleared = true;
         if let Some(why) = why {
             out.log(EventKind::Mysqld, format!("starting mysqld without a rewind: {why}"));
-            // Should the node turn out INVALID all the same.
+            // Keep the reason in case the node becomes INVALID.
             self.crash.refused = Some(format!(
                 "the crashed primary is not rewound: mysqld had to start before: {why}. {HINT}"
             ));
@@ -249,7 +250,6 @@ impl Recovery {
         ))
     }
 
-    /// What the dead server's binary log has that the leader lacks.
     pub(crate) fn on_tail_found(&mut self, found: TailFound) {
         let Some(Job::Comparing { leader_uuid, term, finally }) = self.crash.job.take() else {
             return;
@@ -315,7 +315,7 @@ impl Recovery {
         None
     }
 
-    /// The node will be INVALID.
+    /// Lets mysqld start without a rewind, which makes the node INVALID.
     pub(super) fn refuse(&mut self, out: &mut Out, condition: &str, hint: &str) {
         let text = format!("the crashed primary is not rewound: {condition}. {hint}");
         out.log(EventKind::Warning, text.clone());
@@ -323,8 +323,8 @@ impl Recovery {
         self.clear(out, None);
     }
 
-    /// Why an INVALID node was not rewound. Once it follows it has come back, and what is written there later is
-    /// another story.
+    /// Returns why an INVALID node was not rewound. The reason is cleared once the node replicates, because later
+    /// errant transactions have another cause.
     pub(crate) fn not_rewound(&mut self, cx: &Context) -> Option<String> {
         let replication = cx.server.observed().and_then(|server| server.replication.as_ref());
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
@@ -339,8 +339,8 @@ impl Recovery {
     }
 }
 
-/// Whether too few others are heard to elect anyone, or to acknowledge what the one that leads writes. One that
-/// has just started has had no time to hear them.
+/// Returns whether the cluster needs this server to elect a leader or acknowledge commits. A newly started agent first
+/// allows time for its peers' messages.
 fn is_needed(cx: &Context, now: Instant) -> bool {
     let Some(config) = cx.core.record().config.as_ref() else { return true };
     if let Some((_, info)) = cx.core.followed() {
