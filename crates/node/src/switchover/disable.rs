@@ -1,4 +1,4 @@
-//! `raft disable` on the leader: it hands over first, and takes no part when its server follows whoever leads then.
+//! `raft disable` on the leader: hands over first, and disables the node once it replicates from the new leader.
 
 use super::Switchover;
 use crate::{Asker, Caller, Context, CoreRequest, Out};
@@ -7,17 +7,16 @@ use xenon_api::Reply;
 use xenon_election::{Request as Ask, State};
 use xenon_plan::observation::ReceiverState;
 
-/// Whoever asked waits for five seconds.
+/// Shorter than the caller's timeout of five seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(4500);
-/// Between two tries.
 const TRY_INTERVAL: Duration = Duration::from_millis(50);
-/// After a handover that was given up.
+/// The delay after an aborted handover.
 const AGAIN_DELAY: Duration = Duration::from_millis(200);
-/// One that is given up later may have kept clients waiting for two seconds, and is not tried again; unless it was only
-/// being prepared, and as much time is left.
+/// A handover that aborts later than this may have blocked clients for two seconds and is not retried, unless it was
+/// still being prepared and this much time remains.
 const AGAIN_WINDOW: Duration = Duration::from_secs(2);
 
-/// A leader that is to take no part.
+/// A pending request to disable the leader.
 pub(crate) struct Disabling {
     caller: Caller,
     until: Instant,
@@ -25,7 +24,7 @@ pub(crate) struct Disabling {
     next: Instant,
     /// Leadership is being handed over.
     begun: bool,
-    /// Writes are not being closed for that yet.
+    /// The handover has not stopped writes yet.
     is_preparing: bool,
 }
 
@@ -61,7 +60,7 @@ impl Switchover {
         let leads = cx.core.state() == State::Leader;
         let is_late = cx.now >= disabling.until;
         let server = cx.server.observed();
-        // Left alone before that, it would be a replica of nobody.
+        // If the node were disabled earlier, its server would have no replication source.
         let replication = server.and_then(|server| server.replication.as_ref());
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
         let writable = server.is_some_and(|server| server.is_writable());

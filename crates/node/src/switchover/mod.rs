@@ -26,18 +26,18 @@ use xenon_gtid::GtidSet;
 use xenon_plan::duties::Duties;
 use xenon_plan::{SqlError, Work, blockers};
 
-/// Between two checks while blockers are waited for.
+/// The polling interval while blockers remain.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// What a replica says of its lag is up to a second old: one that has just caught up is not refused for that.
+/// Lag reports are up to a second old, so wait this long before refusing a replica that may have caught up.
 const STALE_STATUS_WINDOW: Duration = Duration::from_millis(1_500);
-/// The longest that an operator may have it wait.
+/// The upper limit on the wait that an operator can request.
 const WAIT_MAX: Duration = Duration::from_secs(3600);
 
-/// A switchover that was asked for and is not answered.
+/// A pending switchover request.
 pub(crate) struct Wanted {
     target: Option<NodeId>,
     dry_run: bool,
-    /// The term of the leadership that was asked. Whoever is elected after it is perhaps where it should be already.
+    /// The term of the request. An election cancels it, because the new leader may already be the desired one.
     term: Term,
     asked: Instant,
     /// The blockers are checked again until then.
@@ -86,7 +86,7 @@ pub struct Preflight {
     pub activity: ClientActivity,
 }
 
-/// Everything that moves the primary on purpose, or keeps it where it is.
+/// The state of planned handovers and pauses.
 pub(crate) struct Switchover {
     /// T1: a switchover that waits for its blockers.
     wanted: Option<Wanted>,
@@ -100,7 +100,7 @@ pub(crate) struct Switchover {
 }
 
 impl Switchover {
-    /// Takes what an earlier agent has noted.
+    /// Loads the saved schedule and the end of a pause.
     pub(crate) fn new(scheduled: Result<Option<Vec<u8>>, String>, pause_end: Option<Vec<u8>>) -> Switchover {
         Switchover {
             wanted: None,
@@ -112,7 +112,7 @@ impl Switchover {
         }
     }
 
-    /// When the next turn is due though nothing has come in.
+    /// Returns the next timer deadline.
     pub(crate) fn wake_at(&self, now: Instant, unix_ms: u64) -> Option<Instant> {
         let disabling = self.disabling.as_ref().map(Disabling::wake_at);
         let stopping = self.stopping.as_ref().and_then(|stopping| stopping.wake_at(now));
@@ -133,7 +133,7 @@ impl Switchover {
         self.stopping.is_some()
     }
 
-    /// The answer comes when it has begun, or is refused.
+    /// Starts the preflight check. The caller is answered when the handover begins or is refused.
     pub(crate) fn begin(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>, wanted: Wanted) {
         if self.wanted.as_ref().is_some_and(|other| !out.has_left(other.reply)) {
             out.answer(
@@ -149,11 +149,11 @@ impl Switchover {
         self.list_blockers(cx, out, duties, Duration::ZERO);
     }
 
-    /// Lists the work of clients, after a pause, and what else blocks a switchover.
+    /// Requests a preflight check after `pause`.
     fn list_blockers(&self, cx: &Context, out: &mut Out, duties: Option<&Duties>, pause: Duration) {
         let wanted = self.wanted.as_ref();
         let target = wanted.and_then(|wanted| server_to_follow(cx, wanted.target.as_ref()));
-        // Only whoever reads the primary's binary log from outside has need of the target's.
+        // The target's binlog history matters only to external binlog readers.
         let has_readers = duties.is_some_and(|duties| !duties.readers.is_empty());
         let history = wanted
             .filter(|wanted| wanted.dry_run && has_readers)
@@ -162,7 +162,7 @@ impl Switchover {
         out.act(Action::ListBlockers { pause, target, history, dry_run_ports });
     }
 
-    /// What clients are doing is known: begin, wait, or refuse.
+    /// Handles a preflight result by starting, postponing or refusing the switchover.
     #[must_use]
     pub(crate) fn on_work(
         &mut self,
@@ -176,7 +176,7 @@ impl Switchover {
             return self.on_work_while_stopping(cx, work);
         };
         if out.has_left(wanted.reply) {
-            // Whoever asked has given up waiting, and is not to be surprised later.
+            // The caller has left and does not expect a switchover later.
             return None;
         }
         if cx.core.record().term != wanted.term {
@@ -209,7 +209,7 @@ impl Switchover {
                 return None;
             }
             Err(no) => in_the_way.push(told(no)),
-            // Nobody waits for an upgrade.
+            // Waiting does not resolve a version mismatch.
             Ok(HandoverPlan { too_old: Some(no), .. }) if !wanted.dry_run => {
                 out.answer(wanted.reply, Reply::Refused(told(no)));
                 return None;
@@ -282,22 +282,21 @@ impl Switchover {
     }
 }
 
-/// The server that this node would replicate from. Not by a name: nothing here may wait for name servers.
+/// Returns the IP address and port of the target's server. The check must not wait for DNS.
 fn server_to_follow(cx: &Context, target: Option<&NodeId>) -> Option<(String, u16)> {
     let target = cx.core.plan_handover(target).ok()?.target;
     let (host, port) = cx.core.server_of(&target)?;
     Some((cx.peers.find(&target, host)?.to_string(), port))
 }
 
-/// Whether what blocks a switchover may go by itself: not so a name that is wrong, or a pause that somebody has to
-/// end.
+/// Returns whether a blocker can clear by itself, unlike an invalid target or a pause.
 fn may_pass(cx: &Context, target: Option<&NodeId>) -> bool {
     let config = cx.core.record().config.as_ref();
     let is_another = |target: &NodeId| target != cx.core.id() && config.is_some_and(|c| c.is_voter(target));
     cx.core.state() == State::Leader && !cx.core.is_paused() && target.is_none_or(is_another)
 }
 
-/// The old primary would be no replica of the target: of two nodes, nobody's commits would end.
+/// Refuses because the old primary could not replicate from the target. With two nodes, all commits would hang.
 fn could_not_follow(cx: &Context, target: &NodeId, error: &SqlError) -> Refusal {
     let hint = match error {
         SqlError::AccessDenied { .. } | SqlError::Server { .. } => format!(
@@ -309,7 +308,7 @@ fn could_not_follow(cx: &Context, target: &NodeId, error: &SqlError) -> Refusal 
         ),
     };
     let why = match error {
-        // Its own words are about another account.
+        // The error's `Display` text refers to the admin account.
         SqlError::AccessDenied { message, .. } => message.clone(),
         other => other.to_string(),
     };
@@ -333,7 +332,7 @@ fn blockers_of(work: Result<Vec<Work>, SqlError>) -> Vec<Refusal> {
     }
 }
 
-/// What is left to be done when the other members run a newer series already.
+/// Returns upgrade advice if this server is too old to replicate from the target.
 fn is_upgraded_last(cx: &Context, plan: &HandoverPlan) -> Option<String> {
     let own = cx.server.observed().and_then(|server| Series::of(&server.version))?;
     let next = plan.series.filter(|next| own.is_too_old_for(*next))?;

@@ -1,8 +1,10 @@
-//! T4: a pause is answered when it holds. Until a majority has it, a primary whose mysqld ends is deposed as ever, and
-//! whoever asked for the pause is about to end it.
+//! T4: confirms pauses and ends timed ones.
 //!
-//! A pause may have an end. The leader alone keeps it, and ends the pause as an operator would. Without a leader nobody
-//! does: one that is only cut off leads on during a pause, and by no clock can the others know when it has stopped.
+//! The caller is answered only after a quorum has the pause. Until then, stopping the primary's mysqld would still
+//! cause a failover.
+//!
+//! Only the leader stores the end time and resumes the cluster. Followers must not: a partitioned leader keeps leading
+//! during a pause, and no timeout tells them that it has stopped.
 
 use super::Switchover;
 use crate::action::{
@@ -15,21 +17,21 @@ use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Refusal, Reply, Response};
 use xenon_election::{Request as Ask, State, Term};
 
-/// A majority answers within milliseconds. Whoever asked waits 5 s, and should hear this.
+/// A quorum answers within milliseconds. This limit is below the caller's timeout of 5 s.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two attempts to end a pause: the last change of members may have to settle first.
+/// The retry interval for resuming, which a pending membership change can delay.
 const END_INTERVAL: Duration = Duration::from_secs(1);
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
-/// Somebody waits for a pause to hold.
+/// A caller who waits for a quorum to confirm the pause.
 pub(crate) struct Pausing {
-    /// What is answered then.
+    /// The answer to send on confirmation.
     answer: Reply,
     reply: Caller,
     until: Instant,
 }
 
-/// The note on disk.
+/// The persisted end of a timed pause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Note {
     /// The term of the leader that keeps it.
@@ -44,7 +46,7 @@ pub(crate) struct PauseEnd {
 }
 
 impl PauseEnd {
-    /// Takes what an earlier agent has noted.
+    /// Loads the saved end time.
     pub(super) fn new(noted: Option<Vec<u8>>) -> PauseEnd {
         PauseEnd { note: noted.and_then(|text| serde_json::from_slice(&text).ok()), next_try: None }
     }
@@ -54,7 +56,7 @@ impl PauseEnd {
         self.note.as_ref().map(|note| note.until_unix_ms)
     }
 
-    /// When it is due. What comes after that is seen to when heartbeats are sent.
+    /// Returns when the pause expires. Retries rely on the turns that heartbeats cause.
     pub(super) fn wake_at(&self, now: Instant, unix_ms: u64) -> Option<Instant> {
         until(now, unix_ms, self.until_unix_ms()?)
     }
@@ -71,7 +73,6 @@ impl Switchover {
         until: Option<u64>,
     ) {
         let Reply::Ok(response) = &mut answer else {
-            // Whoever asked may be gone.
             return out.answer(reply, answer);
         };
         let note = until.map(|until_unix_ms| Note { term: cx.core.record().term, until_unix_ms });
@@ -87,7 +88,7 @@ impl Switchover {
         }
     }
 
-    /// Called in every turn: heartbeats bring the answers that a pause waits for.
+    /// Answers the caller once heartbeat replies confirm the pause, or the wait fails. Runs in every turn.
     pub(crate) fn answer_pause(&mut self, cx: &Context, out: &mut Out) {
         let Some(pausing) = &self.pausing else { return };
         let holds = cx.core.pause_has_settled();
@@ -105,7 +106,7 @@ impl Switchover {
         });
     }
 
-    /// Called in every turn.
+    /// Requests a resume when a timed pause has expired. Runs in every turn.
     #[must_use]
     pub(crate) fn keep_pause_end(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
         let Note { term, until_unix_ms } = self.pause_end.note.clone()?;
@@ -124,7 +125,7 @@ impl Switchover {
         None
     }
 
-    /// The core's answer when the time of the pause has come. A refusal is asked again.
+    /// Handles the core's answer to the automatic resume. A refusal is retried.
     pub(crate) fn on_pause_ended(&mut self, out: &mut Out, answer: &Reply) {
         if let Reply::Ok(_) = answer {
             out.log(EventKind::Operator, "the pause is over: its time has come");

@@ -1,5 +1,5 @@
-//! A switchover that may wait is answered when writes are being closed. Given up before that, it has cost clients nothing,
-//! and waits on as for any other blocker.
+//! Delays the answer to a waiting switchover until writes are being stopped. A handover that aborts earlier has not
+//! affected clients, so it is retried as after any other blocker.
 
 use super::{RETRY_INTERVAL, Switchover, told};
 use crate::{Context, Out};
@@ -8,7 +8,7 @@ use xenon_api::{Refusal, Reply};
 use xenon_election::NodeId;
 use xenon_plan::duties::Duties;
 
-/// How long past its wait the answer is held back: callers allow five seconds for it.
+/// How long the answer may be delayed beyond the requested wait. Callers allow five seconds.
 const ANSWER_GRACE: Duration = Duration::from_secs(3);
 
 /// The handover of a switchover is being prepared.
@@ -32,7 +32,7 @@ impl Switchover {
         }
     }
 
-    /// Called in every turn: a leader's heartbeats bring enough of them.
+    /// Answers or retries when the preparation ends. It needs no timer, because heartbeats cause frequent turns.
     pub(crate) fn watch_preparation(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
         let Some(wanted) = &mut self.wanted else { return };
         if cx.core.preparing_for().is_some() && cx.now < wanted.until + ANSWER_GRACE {

@@ -1,8 +1,6 @@
-//! Scheduled switchovers: the leader begins one at its time, as if an operator had asked for it then.
+//! Starts a switchover at a scheduled time, as if an operator had requested it then.
 //!
-//! It belongs to the leadership under which it was scheduled: once there was an election, the primary is perhaps where
-//! it should be already, and whoever scheduled it has to decide again. It is noted on disk, so that a restart of the
-//! agent does not end it.
+//! The schedule survives an agent restart but not an election, because the new primary may already be the desired one.
 
 use super::{Switchover, WAIT_MAX, Wanted};
 use crate::action::{
@@ -15,21 +13,20 @@ use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Reply, Req
 use xenon_election::{State, Term};
 use xenon_plan::duties::Duties;
 
-/// A switchover that is later than this is not made up for: operators count on the primary being where it is by then.
-/// Milliseconds.
+/// A switchover that is later than this is skipped, because operators no longer expect the primary to move.
 const LATE_MS: u64 = 60_000;
 const DAY_MS: u64 = 24 * 3600 * 1000;
-/// "Not right now" is no answer to somebody who is not there to ask again, milliseconds.
+/// The minimum wait for transient blockers, because no operator is present to retry.
 const PATIENCE_MS: u64 = 3_000;
-/// Why it was not done is a warning of this node for so long: until those who scheduled it are at work again.
+/// How long a failure stays in the status, so that operators see it on the next day.
 const SHOWN_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
-/// The note on disk.
+/// The persisted schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Note {
     /// The term of the leadership under which it was scheduled.
     term: Term,
-    /// `None`: it is over.
+    /// `None` if nothing is scheduled.
     planned: Option<PlannedSwitchover>,
 }
 
@@ -45,20 +42,20 @@ enum UnderWay {
 pub(crate) struct ScheduledSwitchover {
     note: Note,
     under_way: Option<UnderWay>,
-    /// Why the last one was not done, and when that was.
+    /// The reason and time of the last failure.
     failed: Option<(String, Instant)>,
-    /// What was wrong with the note of an earlier agent.
+    /// The error from loading the saved schedule.
     damaged: Option<String>,
 }
 
-/// How this node stands to the leadership under which the switchover was scheduled.
+/// This node's leadership state, as it affects the schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Standing {
-    /// It leads, and clients may write.
+    /// The node is the writable primary.
     Serves,
-    /// It may be about to lead again: its agent has just started, or it waits for a majority.
+    /// The node may resume leading: its agent has just started, or it is waiting for a quorum.
     Unsure,
-    /// Another one leads, or this node takes no part any more.
+    /// Another node leads, or this node is disabled or no longer a voter.
     Gone,
 }
 
@@ -71,12 +68,11 @@ enum Due {
     Over,
     /// Its time has passed.
     Missed,
-    /// The agent ended in the midst of it.
+    /// The agent exited during the switchover.
     CutShort,
 }
 
-/// Decides by the clock on the wall: `now_ms`, milliseconds since 1970. What has begun never begins again, wherever
-/// the clock is set.
+/// Decides from the wall clock (`now_ms`, Unix time). A switchover never starts twice, even if the clock is set back.
 fn due(note: &Note, planned: &PlannedSwitchover, now_ms: u64, standing: Standing, term: Term) -> Due {
     if note.term != term || standing == Standing::Gone {
         return Due::Over;
@@ -97,7 +93,7 @@ fn due(note: &Note, planned: &PlannedSwitchover, now_ms: u64, standing: Standing
 }
 
 impl ScheduledSwitchover {
-    /// Takes the switchover that an earlier agent has noted; `Err`: what is wrong with the note.
+    /// Loads the saved schedule. `Err` is the error from reading the file.
     pub(super) fn new(noted: Result<Option<Vec<u8>>, String>) -> ScheduledSwitchover {
         let (note, damaged) = match noted.map(|text| text.map(|text| serde_json::from_slice(&text))) {
             Ok(None) => (None, None),
@@ -115,7 +111,7 @@ impl ScheduledSwitchover {
         self.note.planned.as_ref()
     }
 
-    /// Why the last one was not done, for as long as that is news.
+    /// Returns a warning if a scheduled switchover failed recently.
     pub(crate) fn warning(&self, now: Instant) -> Option<String> {
         let (why, _) = self.failed.as_ref().filter(|(_, at)| now.duration_since(*at) < SHOWN_WINDOW)?;
         Some(format!("{why} (to dismiss this: xenoncli cluster switchover --cancel)"))
@@ -123,17 +119,17 @@ impl ScheduledSwitchover {
 }
 
 impl Switchover {
-    /// Gives the note, to be sent to the disk.
+    /// Stores the schedule and returns the file to write.
     fn set_scheduled_switchover(&mut self, note: Note) -> action::Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.scheduled.note = note;
-        // An older note would begin what was cancelled.
+        // An outdated file would start a cancelled switchover.
         action::Note::new(NoteFile::Planned, text)
     }
 
     /// Forgets the scheduled switchover, which is over one way or the other.
     fn clear_scheduled_switchover(&mut self, out: &mut Out) -> action::Note {
-        // Left waiting, it would begin when its blockers are gone.
+        // Cancel the pending request too, or it would start when its blockers clear.
         if let Some(wanted) = self.wanted.take_if(|wanted| wanted.reply == Caller::SCHEDULED_SWITCHOVER) {
             out.answer(wanted.reply, Reply::refused("it is no longer scheduled", "schedule it again"));
         }
@@ -142,7 +138,7 @@ impl Switchover {
         action::Note::removed(NoteFile::Planned)
     }
 
-    /// Checks now what can be checked now; what clients do is checked at its time.
+    /// Validates and saves a schedule. Client activity is checked only at the scheduled time.
     pub(crate) fn plan_switchover(
         &mut self,
         cx: &Context,
@@ -173,7 +169,7 @@ impl Switchover {
         out.act(Action::Note(note.answering(reply, message, if_not)));
     }
 
-    /// Whether it may be scheduled; gives what blocks it now and may be gone by then.
+    /// Validates a schedule. Returns any current blocker that may clear in time.
     fn may_plan(&self, cx: &Context, wanted: &PlannedSwitchover) -> Result<Option<String>, Reply> {
         if let Some(planned) = self.scheduled.planned() {
             return Err(Reply::refused(
@@ -201,7 +197,7 @@ impl Switchover {
             return Err(Reply::refused(what, "schedule it when it is closer"));
         }
         match cx.core.plan_handover(wanted.target.as_ref()) {
-            // It may be upgraded by then; at its time the switchover is refused otherwise.
+            // An outdated server may be upgraded in time. If not, the switchover is refused then.
             Ok(plan) => Ok(plan.too_old.or(plan.behind).map(|blocker| blocker.what)),
             Err(no) => Err(Reply::refused(no.what, no.hint)),
         }
@@ -227,14 +223,14 @@ impl Switchover {
         out.act(Action::Note(note.answering(reply, format!("cancelled: {planned}"), if_not)));
     }
 
-    /// Called in every turn: a leader's heartbeats bring several a second.
+    /// Advances the schedule. It needs no timer, because heartbeats cause several turns a second.
     pub(crate) fn keep_scheduled_switchover(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
         if let Some(damaged) = self.scheduled.damaged.take() {
             out.log(EventKind::Warning, damaged);
         }
         let (standing, term) = (standing(cx), cx.core.record().term);
         if standing == Standing::Gone {
-            // Somebody else leads by now, whoever has seen to that.
+            // The failure is irrelevant once another node leads.
             self.scheduled.failed = None;
         }
         let Some(planned) = self.scheduled.planned().cloned() else { return };
@@ -268,7 +264,7 @@ impl Switchover {
         let request = Request::Switchover { target: target.clone(), dry_run: false, wait_ms };
         let call = Call { version: PROTOCOL_VERSION, who: planned.by.clone(), request };
         planned.begun = true;
-        // Not waited for: the disk may hang, and after an election it counts for nothing whatever it says.
+        // Do not wait for the write: the disk may hang, and an election invalidates the file anyway.
         let note =
             self.set_scheduled_switchover(Note { term: self.scheduled.note.term, planned: Some(planned) });
         out.act(Action::Note(note));
@@ -298,7 +294,7 @@ impl Switchover {
                 None if is_over && self.wanted.is_some() => self.drop_appointed(out, planned),
                 None => self.scheduled.under_way = Some(UnderWay::Asked),
             },
-            // The reports have it.
+            // The switchover report records the result.
             UnderWay::HandingOver if is_over => {
                 let note = self.clear_scheduled_switchover(out);
                 out.act(Action::Note(note));
@@ -377,7 +373,7 @@ mod tests {
             // An agent that has just started may lead again in a moment.
             (AT, Unsure, 7, Due::Wait),
             (AT + LATE_MS + 1, Unsure, 7, Due::Missed),
-            // Whoever won the election.
+            // Any election cancels the schedule, even if this node won.
             (AT - 1, Serves, 8, Due::Over),
             (AT, Unsure, 8, Due::Over),
             (AT - 1, Gone, 7, Due::Over),

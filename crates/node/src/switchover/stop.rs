@@ -10,10 +10,10 @@ use xenon_plan::{LockedOut, Planned, SqlError, Step, Work, blockers};
 
 /// How long a clean stop may take.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long what blocks the handover is waited for. Containers are often given ten seconds for all of it.
+/// How long to wait for blockers. Containers often get ten seconds for the whole shutdown.
 const HANDOVER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// With clients out of the way a handover takes no longer. What is left then is for closing the server, which may take
-/// a restart of it, and for its following another.
+/// The handover timeout after sessions were killed. The remaining time is for fencing the server, which may need a
+/// restart, and for repointing it.
 const AFTER_CLEARING_TIMEOUT: Duration = Duration::from_secs(4);
 /// Between two attempts, and between two checks of what blocks them.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -23,31 +23,31 @@ const TOO_LATE: &str = "that has taken too long";
 
 /// A stop under way.
 pub(crate) struct Stopping {
-    /// The agent ends by then.
+    /// The deadline for the agent's exit.
     until: Instant,
-    /// What comes next, if this node still leads, begins then.
+    /// The time to escalate if this node still leads.
     wait_until: Instant,
     /// The next attempt at a handover, while this node leads.
     next: Instant,
     /// A handover was begun. If this node leads after it, writes could not be closed.
     begun: bool,
-    /// The sessions of clients were ended, so that they could be.
+    /// Client sessions were killed to unblock the handover.
     cleared: bool,
 }
 
 impl Stopping {
-    /// When the next turn is due though nothing has come in.
+    /// Returns the next timer deadline.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         [self.next, self.wait_until, self.until].into_iter().filter(|at| *at > now).min()
     }
 }
 
-/// What a leader that is asked to stop needs done.
+/// The next action for a stopping leader.
 pub(crate) enum ToStop {
     HandOver(CoreRequest),
     /// These steps are to be run at the server.
     ClearTheWay(Vec<Planned>),
-    /// The core is to hear that this leader cannot serve.
+    /// Report to the election core that this leader cannot serve.
     GiveUp(Event),
 }
 
@@ -56,7 +56,7 @@ impl Switchover {
         let now = cx.now;
         let leads = cx.core.state() == State::Leader;
         if let Some(stopping) = &mut self.stopping {
-            // Asked again: what is waited for is waited for no longer.
+            // A repeated signal ends the current wait.
             let waits = leads && now < stopping.wait_until;
             *(if waits { &mut stopping.wait_until } else { &mut stopping.until }) = now;
             return;
@@ -99,17 +99,16 @@ impl Switchover {
             return Some(ToStop::HandOver(HAND_OVER));
         }
         if let Some(LockedOut::Refused(_) | LockedOut::Unsupported(_)) = &cx.server.faults().locked_out {
-            // Perhaps it is restarted with the right password: then it leads on, and no client notices (T3).
+            // T3: if the agent is restarted with the right password, it resumes leading without affecting clients.
             self.leave_open(cx, out, "mysqld does not let this agent in");
             return None;
         }
-        // An attempt that fails keeps every client waiting for two seconds: there is no second one before the way is
-        // free.
+        // A failed attempt blocks all clients for two seconds, so retry only when no blockers remain.
         self.list_blockers(cx, out, duties, Duration::ZERO);
         None
     }
 
-    /// What clients were doing after an attempt that had failed.
+    /// Retries a failed handover if no client blocks it any more.
     #[must_use]
     pub(super) fn on_work_while_stopping(
         &self,
@@ -120,7 +119,7 @@ impl Switchover {
         if self.stopping.is_none() || !leads {
             return None;
         }
-        // Transactions that are merely open hold up nothing. What cannot be seen is found out by trying.
+        // Idle transactions do not block a handover. If the sessions cannot be listed, just try.
         let runs = |work: &Work| work.locks_tables || !work.statement.is_empty();
         let work: Vec<_> = work.unwrap_or_default().into_iter().filter(runs).collect();
         blockers(&work).is_empty().then_some(HAND_OVER)
@@ -131,10 +130,10 @@ impl Switchover {
         let Some(stopping) = &mut self.stopping else { return };
         match reply {
             Reply::Ok(_) => stopping.begun = true,
-            // A follower is known to have caught up by its observations, once a second, and a leader may be opening: a
-            // refusal for the moment is asked again.
+            // Retry transient refusals: followers report their progress only once a second, and this leader's promotion
+            // may be incomplete.
             Reply::Refused(no) => {
-                // T4: a pause that a majority has yet to hear of would not keep it from electing another.
+                // T4: a pause prevents elections only after a quorum has it.
                 let is_paused = cx.core.is_paused() && cx.core.outlives_its_lease();
                 let for_good = !cx.core.has_successor() || is_paused;
                 if cx.core.is_open_leader() && for_good {
@@ -144,9 +143,8 @@ impl Switchover {
         }
     }
 
-    /// Ends the sessions of clients. Those that run a statement for so long lose it in any case. Ended now, before
-    /// anybody campaigns, none is left with a commit that nobody acknowledges, for which the server would have to be
-    /// killed (D3).
+    /// Kills client sessions, whose long statements would be lost anyway. Doing so before an election avoids
+    /// unacknowledged commits, which would require killing mysqld (D3).
     fn clear_the_way(&mut self, now: Instant) -> Option<ToStop> {
         let stopping = self.stopping.as_mut()?;
         (stopping.wait_until, stopping.next) = (now + AFTER_CLEARING_TIMEOUT, now);
@@ -163,19 +161,19 @@ impl Switchover {
         }
     }
 
-    /// The agent was asked to stop, and nothing is waited for any longer.
+    /// Returns whether the deadline for stopping has passed.
     pub(crate) fn must_stop(&self, now: Instant) -> bool {
         self.stopping.as_ref().is_some_and(|stopping| now >= stopping.until)
     }
 }
 
-/// Others elect a leader once this agent is gone. In a pause (T4), and of two (C5), nobody does.
+/// Returns whether the others would elect a new leader. They do not during a pause (T4) or with two voters (C5).
 fn would_be_replaced(cx: &Context) -> bool {
     cx.core.has_successor() && !cx.core.is_paused() && !cx.core.outlives_its_lease()
 }
 
-/// A leader that just ended would leave its server open, with clients whose commits nobody acknowledges. So the
-/// server is closed as that of any deposed primary (D1 to D3), and another node is told to campaign (T2).
+/// Steps down, so that the server is fenced (D1 to D3) and another node campaigns (T2). Simply exiting would leave it
+/// writable, with commits that no replica acknowledges.
 fn give_up_leading(cx: &Context, out: &mut Out) -> ToStop {
     let reason = format!("the agent is asked to stop, and still leads: {TOO_LATE}");
     out.trace_begins(&reason);
