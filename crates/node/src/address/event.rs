@@ -1,11 +1,11 @@
-//! What the agent reports of the service address.
+//! The agent's reports about the service address.
 
 /// How a hook failed.
 #[derive(Debug, Clone)]
 pub enum HookFailure {
-    /// It ended by itself, with an error.
+    /// The hook exited with an error.
     Exited(String),
-    /// It was not run to its end: what it should have done is not done.
+    /// The hook did not run to completion.
     NotDone(String),
 }
 
@@ -30,7 +30,7 @@ pub enum AddressEvent {
         /// How long it took, milliseconds.
         ms: f64,
     },
-    /// The address may be here, or not: why it could not be moved.
+    /// The move failed for this reason, and the state of the address is unknown.
     NotMoved(String),
     /// The address is not here any more.
     Dropped {
@@ -43,7 +43,7 @@ pub enum AddressEvent {
     },
     /// The address was dropped, since the node had not extended it in time.
     Lapsed,
-    /// Somebody had removed an address; it is back.
+    /// An externally removed address was restored.
     PutBack {
         /// The address.
         address: String,
@@ -57,17 +57,17 @@ pub enum AddressEvent {
         /// Its interface.
         link: String,
     },
-    /// Somebody had added the address on a node that does not lead.
+    /// An address that was added externally on a non-leader was removed.
     Uninvited(String),
     /// The guard has removed the address.
     TakenAway,
-    /// Something is worth an event.
+    /// A warning to log once.
     Warning(String),
-    /// Warnings that last.
+    /// The current warnings for the status.
     Warnings(Vec<String>),
 }
 
-/// What was found of the service address at the agent's start.
+/// The state of the service address when the agent starts.
 #[derive(Debug, Clone, Default)]
 pub struct AddressFound {
     /// The addresses that the agent moves itself.
@@ -76,6 +76,6 @@ pub struct AddressFound {
     pub away: bool,
     /// The start hook is known to be done.
     pub hooked: bool,
-    /// Sentences worth an event.
+    /// Messages to log as events.
     pub told: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! The two hooks of the config: the start command where this node is the primary, the stop command where it is no more.
+//! Runs `leader-start-command` when this node becomes the primary, and `leader-stop-command` when it stops being one.
 
 use super::{HookFailure, ServiceAddress};
 use crate::action::Action;
@@ -8,7 +8,7 @@ use xenon_api::EventKind;
 use xenon_config::Hook;
 use xenon_plan::{Address, AfterFailure, StartCommand};
 
-/// Pause before a stop command that was not run to its end runs again.
+/// The retry interval for a stop command that did not complete.
 const HOOK_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The program that serves as a start or stop hook.
@@ -27,8 +27,7 @@ pub enum HookCommand {
 
 impl ServiceAddress {
     pub(super) fn run_hook(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {
-        // Over as soon as the address goes, whether or not a command undoes it: else a node without a stop command
-        // would run its start command for its first leadership only.
+        // Reset the flag even without a stop command, or the start command would run only for the first leadership.
         let was_hooked = !up && std::mem::take(&mut self.hooked);
         if !up {
             self.start_command = StartCommand::default();
@@ -72,7 +71,7 @@ impl ServiceAddress {
         out.act(Action::RunHook { command, environment, up, bound });
     }
 
-    /// The environment of a hook (docs/clients.md, Hooks).
+    /// Builds the environment variables for a hook.
     fn hook_environment(&self, cx: &Context, up: bool, why: &str) -> Vec<(&'static str, String)> {
         let id = cx.core.id().to_string();
         let other = self.other_leader.as_ref().map(|it| it.node.to_string()).unwrap_or_default();
@@ -106,7 +105,7 @@ impl ServiceAddress {
         result: Result<String, HookFailure>,
     ) {
         if self.hook != Some(up) {
-            // The other hook runs since: this one had ended a moment before it was to be ended.
+            // This hook finished just before it was superseded, so its result is outdated.
             return;
         }
         self.hook = None;
@@ -116,7 +115,7 @@ impl ServiceAddress {
             false => self.on_stop_command(cx, out, result),
         }
         if up && self.is_native() && !self.wanted {
-            // It went while the hook ran, and the hook's doing is to be undone.
+            // The address was lost while the hook ran, so the hook's effects must be undone.
             self.place = Address::Unknown;
         }
         self.note_on_disk(out);
@@ -147,7 +146,7 @@ impl ServiceAddress {
                 }
             }
         };
-        // Given up, too, it may have been half done: the stop command is to run.
+        // Even a failed start command may have had partial effects, so the stop command must run later.
         self.place = Address::Here;
         self.hooked = true;
         out.log(kind, text);

@@ -1,5 +1,5 @@
-//! The service address, moved by the agent itself (`address.service-address`), by the two hooks of the config, or by
-//! both: then the hook runs when the agent has moved it.
+//! Moves the service address natively (`address.service-address`), with hooks, or both. With both, the hook runs after
+//! the native move.
 
 mod event;
 mod hooks;
@@ -14,9 +14,9 @@ use xenon_api::{AddressState, EventKind, ServiceAddressStatus};
 use xenon_config::Config;
 use xenon_plan::{Address, DesiredRole, StartCommand};
 
-/// Pause before the agent itself tries again to move the address, which costs next to nothing.
+/// The retry interval for a native move, which is cheap.
 const MOVE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the address outlives an agent without which nobody else can lead (T4, C5, a cluster of one): a restart.
+/// How long the address outlives the agent when no other node can lead (T4, C5, a single node). It covers a restart.
 const AWAY_MAX: Duration = Duration::from_secs(60);
 /// The address worker answers within this: it takes milliseconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,13 +26,13 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct ServiceAddress {
     services: Vec<String>,
     place: Address,
-    /// When it is moved again.
+    /// The time of the next attempt to move the address.
     retry: Option<Instant>,
     /// The attempts at the start command of this leadership.
     start_command: StartCommand,
     /// The worker was asked to take the address, and has not reported it gone since.
     wanted: bool,
-    /// Since when the worker owes an answer.
+    /// The time of the pending request to the worker.
     asked: Option<Instant>,
     /// The worker was asked to drop the address, and has not reported it gone since.
     leaving: bool,
@@ -52,9 +52,9 @@ pub(crate) struct ServiceAddress {
 }
 
 impl ServiceAddress {
-    /// `primary`: this node's server is the primary of the last term. T3: the address stays where it is, too, if the
-    /// start hook was known to be done. One that the agent moves itself stays for as long as it may, and is taken up
-    /// again when it is known that this node still leads.
+    /// `primary` is set if the server is the primary of the last term. T3: the address then stays if the start hook is
+    /// known to have run. A natively managed address stays until it expires, and is taken again once leadership is
+    /// confirmed.
     pub(crate) fn new(found: &AddressFound, primary: bool) -> ServiceAddress {
         let is_here = primary && found.hooked && found.services.is_empty();
         ServiceAddress {
@@ -103,7 +103,7 @@ impl ServiceAddress {
         self.start_command.warning()
     }
 
-    /// One of several addresses is here now, or on another interface.
+    /// Records the interface that an address is on.
     fn note_place(&mut self, address: &str, link: &str) {
         self.missing.retain(|(missing, _)| missing != address);
         self.places.retain(|(placed, _)| placed != address);
@@ -120,7 +120,6 @@ impl ServiceAddress {
         self.moved_ms = ms.or(self.moved_ms);
     }
 
-    /// Warnings about the address.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> + '_ {
         let failed = Some(&self.last_error).filter(|error| !error.is_empty()).cloned();
         failed.into_iter().chain(self.warnings.iter().cloned())
@@ -152,15 +151,15 @@ fn has_stop_command(config: &Config) -> bool {
 }
 
 impl ServiceAddress {
-    /// The address may be wanted here soon: the worker finds out meanwhile who has it.
+    /// Has the worker find the current holder of the address ahead of a promotion.
     fn prepare(&self, out: &mut Out) {
         if self.is_native() && !self.wanted {
             out.act(Action::Address(AddressRequest::Prepare));
         }
     }
 
-    /// Moves the address as soon as the server is open. Clients look for it there, and need not wait for what is saved
-    /// before the plan's next step.
+    /// Takes the address as soon as the server is writable, so that clients need not wait for the save before the next
+    /// step.
     pub(crate) fn take_first(&mut self, cx: &Context, out: &mut Out) {
         if matches!(self.seen(cx), Address::Away | Address::Unknown) {
             self.move_address(cx, out, true, "this node leads and its server is open");
@@ -169,7 +168,7 @@ impl ServiceAddress {
 
     pub(crate) fn move_address(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {
         if up && matches!(self.place, Address::Here | Address::Moving) {
-            // The plan's own step, after `take_first`.
+            // `take_first` has already done this plan step.
             return;
         }
         if !self.is_native() {
@@ -190,10 +189,9 @@ impl ServiceAddress {
         out.act(Action::Address(order));
     }
 
-    /// D1: this node does not lead any more. Waits for nothing that is done at the server.
+    /// D1: drops the address after losing leadership, without waiting for server operations.
     fn leave(&mut self, cx: &Context, out: &mut Out) {
-        // One that is on its way here counts as here, and so does one whose start command failed: it may have been
-        // half done.
+        // Also undo a pending move or a failed start command, which may have had partial effects.
         let half_done = self.place == Address::Unknown && self.retry.is_some();
         let hook_is_at_it = self.hook == Some(true);
         if self.wanted || self.place == Address::Here || hook_is_at_it || half_done {
@@ -201,7 +199,8 @@ impl ServiceAddress {
         }
     }
 
-    /// The address as plans see it: a primary does not ask for what may not be taken yet.
+    /// Returns the state for the planner. An address that may not be taken yet appears as moving, so no step requests
+    /// it.
     pub(crate) fn seen(&self, cx: &Context) -> Address {
         match (self.place, self.retry) {
             (Address::Unknown, Some(at)) if at > cx.now => Address::Moving,
@@ -216,7 +215,7 @@ impl ServiceAddress {
         }
     }
 
-    /// Extends the address at the end of every turn, so that an agent that hangs holds nothing.
+    /// Renews the address at the end of every turn, so that it expires if the agent hangs.
     pub(crate) fn hold(&mut self, cx: &Context, out: &mut Out) {
         if let Some((leader, info)) = cx.core.followed()
             && self.other_leader.as_ref().is_none_or(|known| known.node != *leader)
@@ -273,7 +272,7 @@ impl ServiceAddress {
                 EventKind::Warning,
                 format!("service address {ip} removed: somebody had added it, and this node does not lead"),
             ),
-            // The rest follows when the address has been dropped.
+            // The `Dropped` event will update the state.
             AddressEvent::TakenAway if self.leaving => out.log(
                 EventKind::Warning,
                 "the guard took the service address away: this agent had not done so in time",
@@ -329,7 +328,7 @@ impl ServiceAddress {
         self.run_hook(cx, out, true, "the service address is here");
     }
 
-    /// The address may be here, or not.
+    /// Marks the address state as unknown and schedules a retry.
     fn on_not_moved(&mut self, cx: &Context, out: &mut Out, why: &str) {
         self.place = Address::Unknown;
         self.retry = Some(cx.now + MOVE_RETRY_INTERVAL);
@@ -347,8 +346,7 @@ impl ServiceAddress {
         }
     }
 
-    /// The address went without the node's doing. What the start hook did is still done, if there is a stop hook that
-    /// could undo it.
+    /// Handles an unrequested loss of the address. If a stop hook exists, the start hook's effects still need undoing.
     fn on_lost(&mut self, cx: &Context, out: &mut Out) {
         let has_hook = has_stop_command(cx.config);
         self.hooked &= has_hook;
@@ -359,7 +357,7 @@ impl ServiceAddress {
     /// Notes where the address was left, for the agent's next start (T3 must not guess). A missing note costs a run of
     /// the start hook.
     fn note_on_disk(&self, out: &mut Out) {
-        // A restart of the agent is one more try for a start command that was given up.
+        // An agent restart retries a start command that had exhausted its attempts.
         let here = self.place == Address::Here && !self.start_command.is_given_up();
         let text = if here { "here\n" } else { "away\n" };
         out.act(Action::Note(Note::new(NoteFile::Address, text.into())));
@@ -368,13 +366,13 @@ impl ServiceAddress {
     /// Whether the address is here, for metrics.
     pub(crate) fn is_taken(&self) -> bool {
         if self.is_native() {
-            // Whatever the start hook, which runs afterwards, has come to.
+            // The result of the start hook does not affect a natively managed address.
             return self.is_here();
         }
         self.place == Address::Here && !self.start_command.is_given_up()
     }
 
-    /// The server has another role.
+    /// Drops or prepares the address after a role change.
     pub(crate) fn on_role(&mut self, cx: &Context, out: &mut Out) {
         let deposed = matches!(
             cx.server.role(),
@@ -395,9 +393,9 @@ impl ServiceAddress {
     }
 }
 
-/// I5: until when nobody else can take the address: to the end of the lease (L1), and for an agent that is late a
-/// quarter of the time from there to an election. `None` while this node does not lead, or does not know yet that
-/// it still does (T3).
+/// I5: returns until when no other node can take the address. This is the end of the lease (L1) plus, as slack for a
+/// slow agent, a quarter of the time from there to the earliest election. Returns `None` unless this node's leadership
+/// is confirmed (T3).
 fn until(cx: &Context) -> Option<Instant> {
     if !cx.core.leads_for_sure() {
         return None;
