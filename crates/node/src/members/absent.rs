@@ -1,7 +1,7 @@
-//! Members whose agents this leader does not hear: a server needs no agent to replicate, or to serve on.
+//! Checks whether the servers of members with unreachable agents still run and replicate.
 //!
-//! A connection of its receiver would prove nothing, for it outlives a host that is gone by many minutes. So the
-//! server is asked.
+//! The leader queries each server directly. An open replication connection proves nothing, because it can outlive a
+//! lost host by many minutes.
 
 use crate::action::Action;
 use crate::{Context, Out};
@@ -11,12 +11,10 @@ use xenon_api::AgentDown;
 use xenon_election::NodeId;
 use xenon_gtid::Uuid;
 
-/// An agent that was not heard for so long is away.
+/// An agent counts as down after this long without a message.
 const SILENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What is known of members whose agents are silent.
 #[derive(Default)]
 pub(crate) struct Absent {
     /// Host and port of each member's server, as its agent has said.
@@ -40,7 +38,7 @@ impl Absent {
         }
         self.next = Some(now + CHECK_INTERVAL);
         if let Some((leader, info)) = core.followed() {
-            // Should this node lead after it, the former leader's agent may never be heard again.
+            // Remember the leader's server now, because its agent may be down when this node takes over.
             let (host, port) = info.server();
             self.servers.insert(leader.clone(), (host.to_owned(), port));
         }
@@ -57,7 +55,7 @@ impl Absent {
             if heard.get(id).is_some_and(|at| now.duration_since(*at) < SILENT_TIMEOUT) {
                 continue;
             }
-            // Not by a name: nothing here may wait for name servers.
+            // Use an IP address, because this check must not wait for DNS.
             let server = self.servers.get(id);
             let found = server.and_then(|(host, port)| Some((cx.peers.find(id, host)?, *port)));
             asked.extend(found.map(|(host, port)| (id.clone(), host.to_string(), port)));
@@ -69,7 +67,7 @@ impl Absent {
         out.act(Action::AskSources { own, servers: asked });
     }
 
-    /// These have answered, with the `server_uuid` that each replicates from. `own`: that of the server here.
+    /// Records the source UUID of each server that answered. `own` is the local `server_uuid`.
     pub(super) fn on_sources(&mut self, cx: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
         let (now, heard) = (cx.now, cx.peers.heard());
         self.asking = false;

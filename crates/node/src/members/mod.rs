@@ -1,4 +1,4 @@
-//! The other members: from where they speak, which of their agents are away, and what happens when most are lost.
+//! Tracks the other members: their addresses, unreachable agents and loss of quorum.
 
 mod absent;
 pub(crate) mod majority;
@@ -13,7 +13,6 @@ use xenon_api::AgentDown;
 use xenon_election::NodeId;
 use xenon_gtid::Uuid;
 
-/// What is watched of the other members.
 #[derive(Default)]
 pub(crate) struct Members {
     absent: Absent,

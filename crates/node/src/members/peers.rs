@@ -1,5 +1,5 @@
-//! When members were heard, and the addresses from which they connect: a server sees its replicas there, and they are
-//! found there when names do not resolve.
+//! Records when and from which IP addresses members send messages. The addresses are used for the replication account's
+//! hosts and as a fallback when DNS fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,10 +15,9 @@ use xenon_plan::account::{Members, is_refusal};
 /// The most addresses that are kept of one member.
 const ADDRESSES_MAX: usize = 4;
 
-/// What messages have shown of the other members.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    /// When each member was heard last.
+    /// The time of each member's last message.
     heard: BTreeMap<NodeId, Instant>,
     /// The voters that last refused this node because it lacks their transactions, since a leader was last known.
     ahead: BTreeSet<NodeId>,
@@ -26,16 +25,16 @@ pub(crate) struct Peers {
     cluster: Option<Uuid>,
     /// The addresses of each member, in the order in which they were first seen.
     of: BTreeMap<NodeId, Vec<IpAddr>>,
-    /// How often they have changed.
+    /// Counts address changes, to invalidate `account_hosts`.
     changes: u64,
     account_hosts: AccountHosts,
 }
 
-/// The hosts of the members' servers, by the config and the addresses that they were put together from.
+/// The cached hosts of the members' servers, keyed by the config and the address change count.
 type AccountHosts = ((Option<(Uuid, ConfigId)>, u64), Arc<[Vec<String>]>);
 
 impl Peers {
-    /// Takes a message that came from `address`; says whether its sender is a member.
+    /// Records a message from `address`. Returns whether the sender is a member.
     pub(crate) fn on_message(
         &mut self,
         now: Instant,
@@ -90,14 +89,14 @@ impl Peers {
         self.cluster
     }
 
-    /// The address of a member's host, which it calls `host`; `None` when only names are known.
+    /// Resolves a member's `host` without DNS, if its address is known.
     pub(crate) fn find(&self, id: &NodeId, host: &str) -> Option<IpAddr> {
         let is_named_so = |endpoint: Endpoint| endpoint.host().eq_ignore_ascii_case(host);
         let heard = || self.of(id).first().copied().filter(|_| id.as_str().parse().is_ok_and(is_named_so));
         host.parse().ok().or_else(heard)
     }
 
-    /// Where a member's host is, the likeliest first: as its own name says, and as it was heard from there.
+    /// Returns a member's addresses, the most likely first: its endpoint's, then those it has connected from.
     pub(crate) fn known(&self, id: &NodeId) -> Vec<IpAddr> {
         let said = id.as_str().parse::<Endpoint>().ok().and_then(|endpoint| endpoint.host().parse().ok());
         said.into_iter().chain(self.of(id).iter().copied()).collect()
@@ -107,8 +106,7 @@ impl Peers {
         self.of.get(id).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// Addresses of the host that the server here is to replicate from, in case its name does not resolve; none where
-    /// it has no name.
+    /// Returns fallback addresses for a replication source that is configured by name.
     pub(crate) fn source_addresses(&self, core: &Election, role: &DesiredRole) -> Vec<String> {
         match (role, core.followed()) {
             (DesiredRole::Replica { source, .. }, Some((leader, _)))
@@ -126,7 +124,7 @@ impl Peers {
         Members { hosts: Arc::clone(&self.account_hosts.1), refused }
     }
 
-    /// Puts their names together, when a member or an address has come or gone: most turns need them.
+    /// Refreshes the host list when members or addresses change. It is cached because most turns need it.
     pub(crate) fn note_account_hosts(&mut self, core: &Election, settings: &Config) {
         let config = core.record().config.as_ref();
         let now = (config.map(|config| (config.cluster, config.id)), self.changes);

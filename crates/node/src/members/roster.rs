@@ -13,7 +13,7 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
-    /// Called every turn: the list is written when it is another one.
+    /// Writes the file if the member list has changed. Runs in every turn.
     pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(config) = &cx.core.record().config else { return };
         if self.noted == Some(config.id) {
@@ -21,8 +21,8 @@ impl Roster {
         }
         self.noted = Some(config.id);
         let text: String = config.members.keys().map(|id| format!("{id}\n")).collect();
-        // Every leader begins with a config of its own, of the same members. Writing them again would take
-        // milliseconds of the disk, and of a processor, from the clients who wait for that leader.
+        // Every new leader issues a config with the same members. Rewriting the file would cost disk and CPU time
+        // during the failover.
         if text != self.text {
             self.text.clone_from(&text);
             out.act(Action::Note(Note::new(NoteFile::Members, text.into_bytes())));
