@@ -1,4 +1,4 @@
-//! Who asked for what, and the result: both are events, refusals as well.
+//! The audit log: records each mutating request, its caller and its result, including refusals.
 
 use super::{Caller, Out};
 use crate::action::Action;
@@ -6,34 +6,33 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, Reply, Request, Response};
 
-/// The longest text of a request, or of its answer, in an event, characters.
+/// The limit in characters on a logged request or answer.
 const ABOUT_MAX: usize = 500;
-/// A caller that asks the same again within this still waits.
+/// An identical request within this window is treated as a retry.
 const SAME_WINDOW: Duration = Duration::from_secs(60);
-/// Callers that have left and are remembered.
+/// The number of disconnected callers that are remembered.
 const LEFT_MAX: usize = 64;
 
-/// Requests that change something and have no answer yet; and callers that do not wait for one any more.
+/// Tracks pending mutating requests and disconnected callers.
 #[derive(Debug, Default)]
 pub(super) struct Audit {
     asked: BTreeMap<Caller, (String, bool)>,
     left: BTreeSet<Caller>,
-    /// What an operator asked for that moves the primary.
+    /// The latest request that moves the primary.
     mover: Option<Asked>,
-    /// The switchover that was asked for last, as it was logged, and when: a caller that waits for one asks again and
-    /// again.
+    /// The text and time of the last switchover request, used to recognize retries.
     switchover_told: Option<(String, Instant)>,
-    /// Answers to what the node has asked itself, until they are fetched.
+    /// The uncollected answers to the node's internal requests.
     own: BTreeMap<Caller, Reply>,
 }
 
-/// Who asked for what.
+/// A request that a failover report may name as its cause.
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) by: String,
     pub(crate) what: String,
     caller: Caller,
-    /// How it was answered, and when: a refusal explains nothing that comes later, and a wait may be long.
+    /// The result and its time. Attribution counts from the answer, because a request may wait for long.
     answered: Option<(Answered, Instant)>,
 }
 
@@ -46,7 +45,7 @@ enum Answered {
 }
 
 impl Asked {
-    /// Whether the request explains what happens now.
+    /// Returns whether a current leadership change can be attributed to this request.
     fn counts_for(&self, now: Instant, bound: Duration) -> bool {
         match self.answered {
             None => true,
@@ -74,8 +73,8 @@ impl Out {
         self.audit.asked.insert(caller, (asked, again));
     }
 
-    /// Whether this was logged a moment ago: `xenoncli cluster switchover --wait` asks several times a minute, perhaps
-    /// for an hour.
+    /// Returns whether the request is a retry. `switchover --wait` repeats it several times a minute, for up to an
+    /// hour.
     fn is_told_again(&mut self, asked: &str) -> bool {
         let last = self.audit.switchover_told.replace((asked.to_owned(), self.now));
         last.is_some_and(|(text, at)| text == asked && self.now.duration_since(at) < SAME_WINDOW)
@@ -108,7 +107,7 @@ impl Out {
         self.audit.asked.remove(&caller)
     }
 
-    /// Nobody waits for this answer any more.
+    /// Records that a caller has stopped waiting.
     pub(crate) fn on_left(&mut self, caller: Caller) {
         if let Some((asked, _)) = self.take_asked(caller, Answered::Refused) {
             self.log(EventKind::Operator, format!("{asked}: the caller did not wait for an answer"));
@@ -123,22 +122,22 @@ impl Out {
         self.audit.left.contains(&caller)
     }
 
-    /// The answer to what the node has asked itself, once.
+    /// Removes and returns the answer to an internal request.
     pub(crate) fn take_answer(&mut self, caller: Caller) -> Option<Reply> {
         self.audit.own.remove(&caller)
     }
 
-    /// The request that moves the primary, if it explains what happens now.
+    /// Returns the request to which a current leadership change can be attributed.
     pub(crate) fn asked_within(&self, bound: Duration) -> Option<&Asked> {
         self.audit.mover.as_ref().filter(|asked| asked.counts_for(self.now, bound))
     }
 
-    /// The request that moved the primary explains nothing that is to come.
+    /// Stops attributing leadership changes to the last request.
     pub(crate) fn forget_asked(&mut self) {
         self.audit.mover = None;
     }
 
-    /// The same, unless it is not answered: a switchover that waits on explains its next handover, too.
+    /// Like `forget_asked`, but keeps a pending switchover, which also causes its next handover attempt.
     pub(crate) fn forget_answered(&mut self) {
         self.audit.mover.take_if(|asked| asked.answered.is_some());
     }
@@ -159,7 +158,7 @@ fn outcome_of(reply: &Reply) -> String {
     }
 }
 
-/// Callers name themselves, and what they name: nothing of it may break a line.
+/// Sanitizes caller-supplied text for a single log line.
 fn on_a_line(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(ABOUT_MAX).collect()
 }

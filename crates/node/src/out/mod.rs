@@ -1,5 +1,4 @@
-//! What leaves the node: the actions of a turn in order, the answers to callers, and the trace of a failover that they
-//! add up to.
+//! The node's output: the queue of actions, answers to callers, and the trace of the current failover.
 
 use xenon_api::Response;
 mod audit;
@@ -13,7 +12,7 @@ use std::time::Instant;
 use xenon_api::{EventKind, Reply};
 use xenon_election::NodeId;
 
-/// A caller that waits for an answer. The numbers are the driver's, from [`Caller::FIRST`] on.
+/// Identifies a caller that waits for an answer. The driver assigns numbers from [`Caller::FIRST`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Caller(pub u64);
 
@@ -26,19 +25,19 @@ impl Caller {
     pub const FIRST: u64 = 2;
 }
 
-/// The actions and the trace: filled while the node turns, emptied by its driver.
+/// The output buffer, which the node fills during a turn and the driver drains.
 #[derive(Debug)]
 pub(crate) struct Out {
     now: Instant,
     unix_ms: u64,
     actions: VecDeque<Action>,
     trace: Option<FailoverTrace>,
-    /// A trace that came to nothing and is not reported yet.
+    /// A trace that timed out and has not been reported yet.
     faded: Option<FailoverTrace>,
-    /// Warnings are events like any other, of which nobody gets a message.
+    /// Downgrades warnings to ordinary events, so that they trigger no notifications.
     in_maintenance: bool,
     audit: Audit,
-    /// What the leader should hear of the primary that was here.
+    /// The follow-ups that have not been sent to the leader yet.
     untold: Vec<FollowUp>,
 }
 
@@ -88,7 +87,7 @@ impl Out {
         self.act(Action::Warn(text.into()));
     }
 
-    /// A failover or handover begins here, unless one is under way.
+    /// Starts a failover trace unless one is active.
     pub(crate) fn trace_begins(&mut self, cause: &str) {
         let is_over = |trace: &FailoverTrace| trace.is_idle(self.now);
         if self.trace.as_ref().is_none_or(is_over) {
@@ -100,7 +99,7 @@ impl Out {
         }
     }
 
-    /// Adds something to the trace under way.
+    /// Updates the active trace, if there is one.
     pub(crate) fn trace(&mut self, tell: impl FnOnce(&mut FailoverTrace)) {
         if let Some(trace) = &mut self.trace {
             tell(trace);
@@ -118,12 +117,12 @@ impl Out {
         self.trace(|trace| trace.phase(name, now));
     }
 
-    /// Ends the trace under way, and gives it.
+    /// Ends and returns the active trace.
     pub(crate) fn trace_ends(&mut self) -> Option<FailoverTrace> {
         self.trace.take()
     }
 
-    /// Gives a trace that came to nothing because nothing more happened.
+    /// Removes and returns a trace that has timed out.
     pub(crate) fn trace_faded(&mut self) -> Option<FailoverTrace> {
         if self.trace.as_ref().is_some_and(|trace| trace.is_idle(self.now)) {
             return self.trace.take();
@@ -131,18 +130,16 @@ impl Out {
         self.faded.take()
     }
 
-    /// What is to be done next.
     pub(crate) fn next_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// Reports to the leader what is known of the primary that was here, or of what it has left.
+    /// Queues a follow-up about this node for the leader's failover report.
     pub(crate) fn tell_leader(&mut self, follow_up: FollowUp) {
         self.untold.truncate(WAITING_MAX - 1);
         self.untold.push(follow_up);
     }
 
-    /// Sends what has waited for a leader.
     pub(crate) fn send_follow_ups(&mut self, leader: &NodeId) {
         if !self.untold.is_empty() {
             let follow_up = std::mem::take(&mut self.untold);
