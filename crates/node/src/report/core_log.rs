@@ -1,15 +1,15 @@
-//! Notes of the election core as sentences of the log.
+//! Converts the election core's notes into log events.
 
 use super::Reports;
 use crate::{Context, Out};
 use xenon_api::EventKind;
 use xenon_election::Note;
 
-/// Sentences that are remembered while nobody leads.
+/// The number of messages remembered for deduplication while there is no leader.
 const TOLD_MAX: usize = 64;
 
 impl Reports {
-    /// Logs a note of the core, and takes from it what reports need.
+    /// Logs a note and adds it to the failover trace.
     pub(crate) fn on_note(&mut self, cx: &Context, out: &mut Out, note: &Note) {
         self.tell(cx, out, note.clone());
         self.note_for_report(cx, out, note);
@@ -21,7 +21,7 @@ impl Reports {
         if matches!(note, Note::Following { .. } | Note::Leading { .. }) {
             self.told_without_leader.clear();
         }
-        // Each try at an election says the same again, for as long as nobody can lead.
+        // Every election attempt repeats these notes while no node can lead.
         let is_repeated = matches!(note, Note::MayNotCampaign { .. } | Note::Warning { .. });
         let (kind, text) = match note {
             Note::AskingPreVotes { term, why } => {
@@ -96,7 +96,7 @@ impl Reports {
                 (Kind::Handover, what)
             }
             Note::Warning { what } => (Kind::Warning, what),
-            // In the words of other warnings that have ended, by which messages about them are known.
+            // Webhooks recognize a cleared warning by this prefix.
             Note::Over { what } => (Kind::Election, format!("over: {what}")),
         };
         if is_repeated && cx.core.leader().is_none() {

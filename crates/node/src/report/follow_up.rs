@@ -1,4 +1,4 @@
-//! What becomes known of an old primary after its report was made, and how the leader hears of it.
+//! Adds later information about a former primary to the leader's failover report.
 
 use super::Reports;
 use super::recorder::back_from;
@@ -8,29 +8,29 @@ use xenon_api::{Reply, Report, ReportHead, ReportOutcome, Response};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
-/// Follow-ups that wait for a leader, or for a report.
+/// The limit on follow-ups that wait for a leader or a report.
 pub(crate) const WAITING_MAX: usize = 16;
-/// Follow-ups that a report holds.
+/// The limit on follow-ups in one report.
 const FOLLOW_UPS_MAX: usize = 50;
 
-/// What became known of an old primary.
+/// An addition to a failover report about the former primary.
 #[derive(Debug, Clone, Default)]
 pub struct FollowUp {
-    /// As a sentence.
+    /// The message.
     pub what: String,
     /// W3: the transactions that were quarantined.
     pub quarantined: GtidSet,
-    /// An operator has to do something about it: what is kept, or what is said.
+    /// An operator must review the message or the quarantined transactions.
     pub decide: bool,
 }
 
 impl FollowUp {
-    /// A report in which this node was the primary before.
+    /// Returns whether the report describes a promotion that replaced `node`.
     pub fn is_about(head: &ReportHead, node: &NodeId) -> bool {
         head.outcome == ReportOutcome::Promoted && head.old_primary.as_ref() == Some(node)
     }
 
-    /// `back`: the old primary is not waited for any more.
+    /// Adds this follow-up to a report. `back` removes the open task of bringing the old primary back.
     pub fn add_to(self, report: &mut Report, node: &NodeId, back: bool, unix_ms: u64) {
         let FollowUp { what, quarantined, decide } = self;
         let after = unix_ms.saturating_sub(report.head.began_unix_ms) as f64 / 1e3;
@@ -43,20 +43,21 @@ impl FollowUp {
         if decide {
             report.todo.push(match quarantined.is_empty() {
                 true => what,
-                // It comes with every second failover under load, and clients were told of none of it.
+                // About every second failover under load quarantines transactions, and none was acknowledged to a
+                // client.
                 false => format!("nothing urgent: {what}; summary.txt there says what they changed"),
             });
         }
     }
 
-    /// Adds it to the newest report in which that node was the primary before. One that is `away` is still waited for.
+    /// Returns the action that amends the latest report about `node`. `away` is the old primary that is still missing.
     pub(crate) fn amend(self, node: &NodeId, away: Option<&NodeId>) -> Action {
         Action::Amend { node: node.clone(), follow_up: self, back: away != Some(node) }
     }
 }
 
 impl Reports {
-    /// Called at the end of every turn.
+    /// Reports expired traces and a returned primary, and sends queued follow-ups. Runs in every turn.
     pub(crate) fn go_on_recording(&mut self, cx: &Context, out: &mut Out) {
         if let Some(trace) = out.trace_faded() {
             self.report_given_up(cx, out, Some(trace), "nothing more happened".to_owned());
@@ -74,7 +75,7 @@ impl Reports {
         }
     }
 
-    /// Another node reports what became known there.
+    /// Handles a follow-up from another member.
     pub(crate) fn hear_follow_up(
         &mut self,
         cx: &Context,
@@ -87,9 +88,9 @@ impl Reports {
             return Reply::refused("the sender is no member of this node's cluster", "nothing to do");
         }
         follow_up.what = follow_up.what.chars().filter(|c| !c.is_control()).take(1000).collect();
-        // The report of what happens now is made when this node opens: an older one is about something else.
+        // During a promotion the report does not exist yet, and older reports describe other failovers.
         let is_reported = self.trace_context.reported.as_ref() == Some(&node) && !cx.core.is_opening();
-        // A report that was made by an agent that has been restarted since is looked for on the disk.
+        // The agent finds reports from before its restart on disk.
         if is_reported || cx.core.is_open_leader() {
             out.act(follow_up.amend(&node, self.away()));
             return noted();

@@ -1,4 +1,4 @@
-//! What has happened since the agent started, in numbers: the counters of `/metrics`.
+//! The counters for `/metrics`.
 
 use super::Reports;
 use crate::Context;
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use xenon_api::JobKind;
 use xenon_election::{Message, Note, State};
 
-/// By reason or outcome; the words come from closed lists in the code, so there are few.
+/// Counts by reason or outcome. The labels are fixed in the code, so their cardinality is low.
 pub type By = BTreeMap<&'static str, u64>;
 
 /// Counts, all from 0 at the agent's start.
@@ -52,11 +52,11 @@ pub struct MetricCounters {
 #[derive(Debug, Clone, Default)]
 struct Before {
     promoted: Option<u64>,
-    /// The term that was taken up again: nothing was opened for it.
+    /// The resumed term, which does not count as a promotion.
     resumed: Option<u64>,
     handing_over: bool,
     stood: bool,
-    /// Of the rebuild and of the backup: when it began, and whether it has ended.
+    /// The start time and completion flag of the last rebuild and the last backup.
     jobs: [Option<(u64, bool)>; 2],
 }
 
@@ -66,7 +66,7 @@ impl MetricCounters {
         match note {
             Note::AskingPreVotes { .. } => self.pre_votes_asked += 1,
             Note::Standing { .. } => {
-                // Another campaign, told or by itself: the one before came to nothing.
+                // A new campaign means that the previous one was lost.
                 self.elections_lost += u64::from(self.before.stood);
                 self.elections_begun += 1;
                 self.before.stood = true;
@@ -84,12 +84,10 @@ impl MetricCounters {
         }
     }
 
-    /// A message goes out.
     fn on_sent(&mut self, message: &Message) {
         count_refusal(&mut self.votes_refused, message);
     }
 
-    /// A message of a member came in.
     fn on_received(&mut self, message: &Message) {
         count_refusal(&mut self.refusals_received, message);
     }
@@ -123,7 +121,7 @@ impl MetricCounters {
         let was = before.replace((began, ended.is_some()));
         let went_on = match was {
             Some((same, over)) if same == began => !over,
-            // Another one, which has begun and ended since.
+            // A new job has started since the last turn.
             Some(_) => true,
             None => false,
         };

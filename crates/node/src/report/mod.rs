@@ -17,18 +17,18 @@ use std::time::Instant;
 use xenon_api::{Counters, TimingStatus};
 use xenon_election::State;
 
-/// What is gathered for operators. Nothing is decided by any of it.
+/// Diagnostic data for operators. No decision depends on it.
 pub(crate) struct Reports {
     /// What reports need besides the trace under way.
     trace_context: TraceContext,
     last_promotion: Option<TimingStatus>,
-    /// The last hours of the server.
+    /// The server's recent load history.
     samples: Samples,
     counters: Counters,
     metric_counters: MetricCounters,
-    /// The state of the core, and since when it has that.
+    /// The election state and the time it was entered.
     state: (State, Instant),
-    /// What was logged since a leader was known last, and would be again with each try at an election.
+    /// The messages logged since a leader was last known, which election retries must not repeat.
     told_without_leader: BTreeSet<String>,
 }
 
@@ -57,7 +57,6 @@ impl Reports {
         &self.metric_counters
     }
 
-    /// Since when the core has its state.
     pub(crate) fn state_since(&self) -> Instant {
         self.state.1
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use xenon_api::Outage;
 use xenon_election::State;
 
-/// So many heartbeats of a primary may be missing before its clients count as without one.
+/// An outage is reported after this many missed heartbeats.
 const HEARTBEATS_MISSED_MAX: u32 = 3;
 
 /// When a primary was last known to take writes.
@@ -15,19 +15,19 @@ const HEARTBEATS_MISSED_MAX: u32 = 3;
 struct LastWrites {
     /// The server here was the primary, and answered.
     here: Option<Instant>,
-    /// Another node said so.
+    /// The last heartbeat from another writable primary.
     elsewhere: Option<Instant>,
     /// The start of this agent, before which it knows of nothing.
     began: Instant,
 }
 
 impl LastWrites {
-    /// Since when nobody takes writes, and whether that is only when the agent was started. `None` while a primary is
-    /// heard: its next heartbeat is due within `patience`.
+    /// Returns the start of the outage, and whether that is merely the agent's start time. Returns `None` if a
+    /// primary's last heartbeat is within `patience`.
     fn over_since(self, now: Instant, patience: Duration) -> Option<(Instant, bool)> {
         let is_late = |at: &Instant| now.saturating_duration_since(*at) > patience;
         match (self.here, self.elsewhere) {
-            // Of its own server a node knows at once.
+            // A local failure is known immediately.
             (Some(here), elsewhere) if elsewhere.is_none_or(|at| at <= here) => Some((here, false)),
             (_, Some(elsewhere)) => Some((elsewhere, false)).filter(|(at, _)| is_late(at)),
             (_, None) => Some((self.began, true)).filter(|(at, _)| is_late(at)),
@@ -87,7 +87,7 @@ mod tests {
         // Another one has taken over from the server here.
         assert_eq!(over(Some(5_000), Some(5_400), 5_800), None);
         assert_eq!(over(Some(5_000), Some(5_400), 7_000), Some((5_400, false)));
-        // An agent that was restarted meanwhile knows no more than that.
+        // A restarted agent can only count from its own start.
         assert_eq!(over(None, None, 600), None);
         assert_eq!(over(None, None, 9_000), Some((0, true)));
     }

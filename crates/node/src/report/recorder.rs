@@ -1,4 +1,4 @@
-//! What this node sends to others for their reports, and what it gathers for its own. Nothing is decided by any of it.
+//! Builds failover reports from local events and from metadata on election messages. No decision depends on this data.
 
 use super::Reports;
 use super::follow_up::FollowUp;
@@ -13,31 +13,32 @@ use xenon_api::{Envelope, EventKind, ReportOutcome, ReportVote, TraceMetadata};
 use xenon_election::{Message, NodeId, Note, Refusal, State};
 use xenon_gtid::GtidSet;
 
-/// A longer GTID set is not sent with a vote, bytes of its text.
+/// The size limit, in bytes of text, of a GTID set attached to a vote.
 const SET_MAX: usize = 16 << 10;
-/// How long a request of an operator explains what happens.
+/// How long a handover is attributed to an operator's request.
 const REQUEST_WINDOW: Duration = Duration::from_secs(30);
-/// A kill is followed by its consequences within this.
+/// How long a failover is attributed to an operator's kill request.
 const KILL_WINDOW: Duration = Duration::from_secs(10);
-/// Why leadership was given away is the reason of what happens then, and not of what comes later.
+/// How long an election is attributed to the reason for stepping down.
 const RECENT_WINDOW: Duration = Duration::from_secs(5);
-/// How long something that is heard of an old primary is kept for a report that is still to be made.
+/// How long a follow-up is kept for a report that does not exist yet.
 const STARTUP_WINDOW: Duration = Duration::from_secs(300);
 
-/// What is known besides the trace under way.
+/// The report state that outlives a single trace.
 #[derive(Default)]
 pub(crate) struct TraceContext {
-    /// The primary that was heard or was here last.
+    /// The last known primary, which may be this node.
     pub(super) primary: Option<NodeId>,
-    /// When that primary was last heard as one that serves.
+    /// The time of that primary's last heartbeat while writable.
     pub(super) heard_open: Option<Instant>,
-    /// L1: when this leader has sent its clients away because no majority answered, by both clocks, and why.
+    /// L1: the monotonic time, Unix time and reason of this leader's suspension for lack of a quorum.
     suspended: Option<(Instant, u64, String)>,
     /// L6: why this leader could not serve.
     cannot_serve: Option<(String, Instant)>,
-    /// What this node heard of a leader that cannot serve, and when, as it is passed on to one that has more (V7).
+    /// The metadata from a leader that cannot serve, and its arrival time. It is forwarded to a more advanced node
+    /// (V7).
     told: Option<(Instant, TraceMetadata)>,
-    /// What was heard of an old primary for which there is no report yet.
+    /// The follow-ups that arrived before their report.
     pub(super) early: VecDeque<(Instant, NodeId, FollowUp)>,
     /// The old primary of the last promotion here that has a report.
     pub(super) reported: Option<NodeId>,
@@ -84,7 +85,7 @@ impl Reports {
             Message::TimeoutNow { after: Some(_), .. } => {
                 let asked = out.asked_within(REQUEST_WINDOW);
                 let stops = is_stopping.then(|| "its agent was asked to stop".to_owned());
-                // V8: by itself, and its own trace says why.
+                // V8: an automatic handover takes its reason from the trace.
                 let own = || out.trace_cause().map(str::to_owned);
                 TraceMetadata {
                     why: asked.map(|asked| asked.what.clone()).or(stops).or_else(own),
@@ -127,7 +128,7 @@ impl Reports {
         Some(Box::new(metadata))
     }
 
-    /// Takes from a message what reports need, before the core gets it.
+    /// Extracts report data from a message before the election core handles it.
     pub(crate) fn hear(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
         let from = &envelope.from;
         let record = cx.core.record();
@@ -146,7 +147,7 @@ impl Reports {
             Message::TimeoutNow { term, after }
                 if *term == record.term && cx.core.state() != State::Leader =>
             {
-                // One that has served for less than the time between two heartbeats was never heard as the primary.
+                // A primary that served for less than a heartbeat interval is known only from this metadata.
                 if let Some(primary) = metadata.and_then(|metadata| metadata.primary.clone()) {
                     self.trace_context.primary = Some(primary);
                 }
@@ -164,8 +165,7 @@ impl Reports {
                 };
                 out.trace(|trace| trace.evidence(said));
             }
-            // Once it is won, others refuse because they follow already: that says nothing of how they would have
-            // voted.
+            // After the election is won, voters refuse because they already follow, so their refusals are not recorded.
             Message::VoteReply { refusal: Some(_), .. } if cx.core.state() == State::Leader => {}
             Message::VoteReply { term, refusal } => {
                 let granted = matches!(refusal, None | Some(Refusal::Doubtful { .. }));
@@ -190,7 +190,7 @@ impl Reports {
             Note::LeaderLost { .. } | Note::AskingPreVotes { .. } => self.gather_evidence(cx, out),
             Note::Standing { term, .. } => out.trace(|trace| trace.stood = Some(*term)),
             Note::Leading { term, resumed: false } => {
-                // It was asked of an earlier leadership, and explains nothing that comes of this one.
+                // Requests from an earlier term cannot cause events in this one.
                 out.forget_asked();
                 let received = cx.core.received().cloned();
                 let node = cx.core.id().clone();
@@ -198,7 +198,7 @@ impl Reports {
                 let vote = ReportVote { node, term: *term, granted: true, why, received };
                 out.trace(|trace| {
                     trace.vote(vote);
-                    // First, as the one that asked.
+                    // List the candidate's own vote first.
                     trace.votes.rotate_right(1);
                 });
             }
@@ -207,7 +207,7 @@ impl Reports {
             Note::Rescued { result, .. } => out.trace(|trace| match result {
                 Ok(()) => {
                     trace.rescued = std::mem::take(&mut trace.rescuing);
-                    // What an earlier attempt did not get is here now.
+                    // This rescue makes up for earlier failed attempts.
                     trace.rescue_failed.clear();
                 }
                 Err(why) => trace.rescue_failed.clone_from(why),
@@ -237,9 +237,9 @@ impl Reports {
         }
     }
 
-    /// L1: this leader sends its clients away. The report is made when it serves again: there may be no election.
+    /// L1: records a suspension. The report is made when service resumes, which may need no election.
     pub(super) fn note_suspension(&mut self, cx: &Context, out: &mut Out, why: &str) {
-        // It may be about to serve again, and lose its lease before it does.
+        // Keep the first time if the lease is lost again before service resumes.
         if self.trace_context.suspended.is_none() {
             self.trace_context.suspended = Some((cx.now, cx.unix_ms, why.to_owned()));
             out.act(Action::TraceBegins { began_unix_ms: cx.unix_ms });
@@ -276,15 +276,15 @@ impl Reports {
         });
     }
 
-    /// When the primary of before served last, as far as known here, milliseconds since 1970.
+    /// Returns when the old primary was last known to serve, in Unix milliseconds.
     fn last_good(&self, cx: &Context, old: Option<&NodeId>) -> Option<u64> {
         let at =
             if old == Some(cx.core.id()) { cx.server.served_at() } else { self.trace_context.heard_open };
         at.map(|at| cx.unix_ms.saturating_sub(ago_ms(cx, at)))
     }
 
-    /// This node serves as the primary: makes the trace a report. A leader that was suspended goes on without an
-    /// election, and clients had to wait all the same.
+    /// Turns the trace into a report after a promotion. Resuming from a suspension also gets one, because clients had
+    /// an outage.
     pub(crate) fn report_promotion(&mut self, cx: &Context, out: &mut Out, term: u64) {
         let trace = out.trace_ends();
         let took = trace.as_ref().map_or(String::new(), |trace| {
@@ -315,10 +315,10 @@ impl Reports {
         let planned = trace.told.as_ref().is_some_and(|told| told.planned);
         let votes = |vote: &ReportVote| vote.term == term && vote.granted && Some(&vote.node) == old.as_ref();
         if trace.votes.iter().any(votes) {
-            // V4: whoever votes has nothing that the new primary lacks.
+            // V4: the old primary's vote proves that it has nothing that the new one lacks.
             trace.rescue_failed.clear();
         }
-        // C6: one that was given up is not to come back.
+        // C6: a forcibly removed node is not expected back.
         let is_member = |id: &NodeId| {
             cx.core.record().config.as_ref().is_some_and(|config| config.members.contains_key(id))
         };
@@ -352,7 +352,7 @@ impl Reports {
         }
     }
 
-    /// The trace came to nothing here. Worth a report if this node had campaigned, or had begun to hand over.
+    /// Reports a trace that ended without a promotion, if this node campaigned or aborted a handover.
     pub(super) fn report_given_up(
         &mut self,
         cx: &Context,
@@ -396,7 +396,7 @@ impl Reports {
         out.log(EventKind::Election, format!("full report: xenoncli failover {word}"));
     }
 
-    /// The report of the election that follows begins with who decided what, and on which grounds.
+    /// Starts the next election's trace with the operator's decision and its evidence.
     pub(crate) fn report_decision(&mut self, cx: &Context, out: &mut Out, decision: &Decision) {
         let Decision { plan, lost, by } = decision;
         let before = out.trace_ends();
@@ -425,7 +425,7 @@ if lost.is_empty() { return; }
         });
     }
 
-    /// The primary that was heard or was here last.
+    /// Returns the last known primary, which may be this node.
     pub(crate) fn primary(&self) -> Option<&NodeId> {
         self.trace_context.primary.as_ref()
     }

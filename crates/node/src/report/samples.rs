@@ -1,4 +1,4 @@
-//! The last hours of the server here, in samples at equal distances: what an observation shows anyway.
+//! Keeps three hours of commit rate, connection count and replication lag, sampled from the regular observations.
 
 use super::Reports;
 use crate::Context;
@@ -8,14 +8,12 @@ use xenon_api::History;
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
 
-/// From one sample to the next.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// Three hours of them, in less than 10 KiB.
+/// Three hours of samples, which take less than 10 KiB.
 const SAMPLES_MAX: usize = 360;
-/// A younger sample is not shown: a speed over a moment says little.
+/// A younger sample is hidden because its rate is unreliable.
 const SHOWN_AFTER: Duration = Duration::from_secs(5);
 
-/// What is kept of an interval.
 #[derive(Debug, Clone, Copy, Default)]
 struct Sample {
     commits_per_s: Option<f32>,
@@ -37,7 +35,7 @@ pub(crate) struct Samples {
     done: VecDeque<Sample>,
     current: Sample,
     began: Instant,
-    /// At the end of the sample before.
+    /// The count at the end of the previous sample.
     before: Option<Count>,
     last: Option<Count>,
 }
@@ -47,12 +45,12 @@ impl Samples {
         Samples { done: VecDeque::new(), current: Sample::default(), began: now, before: None, last: None }
     }
 
-    /// Takes an observation.
+    /// Adds an observation to the current sample.
     fn take(&mut self, now: Instant, server: &ServerState) {
         self.advance(now);
         let executed = server.executed.count();
         let count = Count { server: server.server_uuid, executed, at: now };
-        // A rebuild gives it another server's transactions, and a rewind takes some away.
+        // Restart the count after a rebuild or rewind has changed the executed set.
         let goes_on = |before: &Count| before.server == count.server && before.executed <= executed;
         self.before = self.before.filter(goes_on).or(Some(count));
         self.last = Some(count);
@@ -62,7 +60,7 @@ impl Samples {
         self.current.lag_ms = self.current.lag_ms.max(lag);
     }
 
-    /// Ends the samples whose time is over. Of one without an observation nothing is known.
+    /// Closes the elapsed intervals. An interval without observations gives an empty sample.
     fn advance(&mut self, now: Instant) {
         if now.saturating_duration_since(self.began) > INTERVAL.saturating_mul(SAMPLES_MAX as u32) {
             *self = Samples::new(now);
@@ -86,7 +84,7 @@ impl Samples {
         (seconds > 0.0).then_some((speed * 10.0).round() / 10.0)
     }
 
-    /// All of them. `unix_ms`: the time of `now`.
+    /// Returns all samples. `unix_ms` is the wall-clock time of `now`.
     fn history(&mut self, now: Instant, unix_ms: u64) -> History {
         self.advance(now);
         let age = now.saturating_duration_since(self.began);
@@ -139,7 +137,7 @@ mod tests {
         samples.take(at(0), &server(100, 5, None));
         samples.take(at(10), &server(200, 40, None));
         samples.take(at(20), &server(300, 7, None));
-        // The next one counts from there; nothing is lost between the two.
+        // The next sample continues from the last count, so no transaction is missed.
         samples.take(at(35), &server(450, 6, Some(250)));
         assert_eq!(samples.history(at(34), 0).commits_per_s, [Some(10.0)], "too young to be shown");
         let history = samples.history(at(40), 1_000);
@@ -171,7 +169,7 @@ mod tests {
         for minute in 0..1_000 {
             samples.take(begin + Duration::from_secs(60 * minute), &server(minute + 1, 1, None));
         }
-        // An agent that was stopped for a year is not kept busy by it.
+        // A gap of a year is skipped without iterating over it.
         assert_eq!(samples.done.len(), SAMPLES_MAX);
         let later = begin + Duration::from_secs(365 * 86_400);
         let history = samples.history(later, 0);

@@ -1,13 +1,13 @@
-//! Traces of failovers and handovers: what is gathered while one is under way, and the report that is made of it.
+//! Collects the phases, votes and evidence of a failover or handover, and turns them into a report.
 
 use std::time::{Duration, Instant};
 use xenon_api::{Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, ReportVote, TimingStatus};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
-/// A trace to which nothing was added for so long is over.
+/// A trace ends after this long without activity.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The most of each that a report holds.
+/// The size limits of a report.
 const PHASES_MAX: usize = 100;
 const EVIDENCE_MAX: usize = 50;
 const VOTES_MAX: usize = 100;
@@ -28,13 +28,13 @@ pub(crate) struct FailoverTrace {
     pub(super) handover: Option<HandedOver>,
     /// The last term in which this node campaigned.
     pub(super) stood: Option<u64>,
-    /// The primary before, as another one said.
+    /// The previous primary, according to another node.
     pub(super) primary_by_others: Option<NodeId>,
-    /// Who decided that it happens, where it is neither a handover nor by itself (C6).
+    /// C6: the operator who forced this election.
     pub(super) by: Option<String>,
-    /// What that one should do afterwards.
+    /// The remaining tasks for that operator.
     pub(crate) todo: Vec<String>,
-    /// W2: what is being fetched.
+    /// W2: the transactions being fetched.
     pub(super) rescuing: GtidSet,
     pub(super) rescued: GtidSet,
     pub(super) rescue_failed: String,
@@ -83,23 +83,20 @@ impl FailoverTrace {
         }
     }
 
-    /// Why it began.
     pub(crate) fn cause(&self) -> &str {
         &self.cause
     }
 
-    /// Nothing was added for so long that it is over.
     pub(crate) fn is_idle(&self, now: Instant) -> bool {
         now.duration_since(self.last) > IDLE_TIMEOUT
     }
 
-    /// Something is logged while it goes on: gives the milliseconds since it began.
+    /// Marks activity and returns the milliseconds since the trace began.
     pub(crate) fn on_event(&mut self, now: Instant) -> f64 {
         self.last = now;
         self.since_ms(now)
     }
 
-    /// How long it has been going on, milliseconds.
     fn since_ms(&self, now: Instant) -> f64 {
         millis(now - self.began)
     }
@@ -111,7 +108,7 @@ impl FailoverTrace {
         }
     }
 
-    /// Adds a sentence that speaks for the cause, once.
+    /// Adds evidence for the cause, ignoring duplicates.
     pub(super) fn evidence(&mut self, sentence: impl Into<String>) {
         let sentence = sentence.into();
         if self.evidence.len() < EVIDENCE_MAX && !self.evidence.contains(&sentence) {
@@ -119,7 +116,7 @@ impl FailoverTrace {
         }
     }
 
-    /// Adds a vote; what the same node said before in this term counts no more.
+    /// Adds a vote, replacing the same node's earlier answer in that term.
     pub(super) fn vote(&mut self, vote: ReportVote) {
         self.votes.retain(|other| other.node != vote.node || other.term != vote.term);
         if self.votes.len() < VOTES_MAX {
@@ -128,18 +125,17 @@ impl FailoverTrace {
     }
 }
 
-/// What the node knows besides the trace when that has ended.
+/// The additional facts needed to turn a finished trace into a report.
 pub(crate) struct Ending {
     pub(super) outcome: ReportOutcome,
     pub(super) term: u64,
-    /// The primary before it.
     pub(super) old_primary: Option<NodeId>,
-    /// When that one last served, milliseconds since 1970.
+    /// The time when the old primary last served.
     pub(super) last_good_unix_ms: Option<u64>,
     pub(super) todo: Vec<String>,
 }
 
-/// When each phase of a promotion ended.
+/// Extracts the phase timings of a promotion from its report.
 pub fn timing_of(report: &Report) -> TimingStatus {
     let head = &report.head;
     TimingStatus {
@@ -169,7 +165,7 @@ impl Ending {
         let by = trace.told.as_ref().and_then(|told| told.by.clone());
         let by = by.or_else(|| trace.handover.as_ref().and_then(|handover| handover.by.clone())).or(trace.by);
         let served = trace.told.as_ref().and_then(|told| told.served_unix_ms).or(last_good_unix_ms);
-        // The first primary of all has ended nothing.
+        // No outage precedes a cluster's first primary.
         let served = served.filter(|_| old_primary.is_some());
         let open = outcome == ReportOutcome::Promoted;
         let head = ReportHead {
@@ -207,7 +203,7 @@ fn millis(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
-/// Each with how long it took itself; together as long as the whole.
+/// Converts phase end times to durations, which add up to the promotion's total.
 fn phases_of(ended: &[(String, f64)], took_ms: f64, outcome: ReportOutcome) -> Vec<ReportPhase> {
     let mut before = 0.0;
     let mut phases: Vec<ReportPhase> = Vec::with_capacity(ended.len());

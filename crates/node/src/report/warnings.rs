@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::{Code, Warning};
 
-/// A warning that was not seen for so long is over. One that comes back sooner (an applier that is tried again every
-/// few seconds) was never gone.
+/// A warning clears after being absent for this long. This prevents flapping when a failing applier is restarted every
+/// few seconds.
 const OVER_GRACE: Duration = Duration::from_secs(15);
-/// The most warnings that are told apart.
+/// The limit on tracked warnings.
 const WARNINGS_MAX: usize = 100;
 
-/// What is to be logged.
+/// A change to log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum WarningChange {
     /// A warning has begun.
@@ -19,7 +19,7 @@ pub(crate) enum WarningChange {
     Over(String),
 }
 
-/// Warnings that were logged, and last.
+/// The active warnings that have been logged.
 #[derive(Debug, Default)]
 pub(crate) struct LastingWarnings {
     /// The latest message and when it was seen, by code and subject.
@@ -27,7 +27,7 @@ pub(crate) struct LastingWarnings {
 }
 
 impl LastingWarnings {
-    /// Takes the warnings as they are at this moment; gives what has changed.
+    /// Updates the active set and returns the warnings that appeared or cleared.
     pub(crate) fn update(&mut self, now: Instant, warnings: &[Warning]) -> Vec<WarningChange> {
         let key = |warning: &Warning| (warning.code, warning.subject.clone());
         let (known, new): (Vec<_>, Vec<_>) = warnings.iter().partition(|it| self.told.contains_key(&key(it)));
@@ -70,7 +70,7 @@ mod tests {
         };
         assert_eq!(at(0, &["hangs for 3 s"]), [WarningChange::Begins("hangs for 3 s".to_owned())]);
         assert_eq!(at(1, &["hangs for 4 s"]), []);
-        // Tried again, and back a moment later.
+        // A retry clears the warning only briefly.
         assert_eq!(at(2, &[]), []);
         assert_eq!(
             at(6, &["hangs for 9 s", "is full"]),
