@@ -1,6 +1,6 @@
 //! The core's timers on the monotonic clock (protocol.md section 11).
 
-use crate::chance::Chance;
+use crate::rng::Chance;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 use xenon_config::Timers;

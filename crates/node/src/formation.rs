@@ -5,11 +5,11 @@
 //! `xenoncli` checks that first, too; callers of the HTTP API may not.
 
 pub(crate) mod inspection;
+mod messages;
 mod seen;
-mod words;
 
 use crate::action::Action;
-use crate::chance::Chance;
+use crate::rng::Chance;
 use crate::{Asker, Caller, Context, CoreRequest, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
@@ -65,7 +65,7 @@ pub enum Entry {
 }
 
 /// The largest number of voters for which the primary and one acknowledgement make a quorum.
-const VOTERS_OF_ONE: usize = 3;
+const SINGLE_ACK_VOTERS_MAX: usize = 3;
 
 /// A cluster that has never had a leader, and why that is so.
 #[derive(Default)]
@@ -168,10 +168,11 @@ pub(crate) fn on_newcomers(
         }
     };
     if cx.config.raft.super_idle { &mut idle_nodes } else { &mut voters }.push(me);
-    if cx.server.observed().is_none_or(|server| server.waits_for_one) && voters.len() > VOTERS_OF_ONE {
+    if cx.server.observed().is_none_or(|server| server.waits_for_one) && voters.len() > SINGLE_ACK_VOTERS_MAX
+    {
         // L4: limit the voters if the server can wait for only one acknowledgement, or has not been observed yet. This
         // node, last in the list, keeps its vote. The leader promotes the others later if it can (C3).
-        joining.extend(voters.drain(VOTERS_OF_ONE - 1..voters.len() - 1));
+        joining.extend(voters.drain(SINGLE_ACK_VOTERS_MAX - 1..voters.len() - 1));
     }
     let form = Ask::Form { cluster: chance.uuid(), voters, joining, idle: idle_nodes, after };
     let what = if let Entry::Around { what, .. } = entry { Some(what) } else { None };

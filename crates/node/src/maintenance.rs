@@ -19,9 +19,9 @@ use xenon_plan::rebuild::Phase;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Notifications are repeated because a restarted peer forgets them.
-const TELL_INTERVAL: Duration = Duration::from_secs(30);
+const NOTIFY_INTERVAL: Duration = Duration::from_secs(30);
 /// The interval between handover attempts, each of which briefly stops writes.
-const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(60);
+const HANDOVER_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The persisted maintenance state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -192,7 +192,7 @@ impl MaintenanceWatch {
         if plan.behind.is_some() || plan.too_old.is_some() || !plan.left_behind.is_empty() {
             return None;
         }
-        self.next_handover = Some(cx.now + GIVE_WAY_INTERVAL);
+        self.next_handover = Some(cx.now + HANDOVER_RETRY_INTERVAL);
         out.log(EventKind::Handover, "this node is in maintenance, and others can lead again");
         // The election core logs the result.
         Some((Ask::HandOver { target: None }, Asker::Maintenance))
@@ -200,7 +200,7 @@ impl MaintenanceWatch {
 
     /// `until_unix_ms`: 0 when it is over.
     fn notify(&mut self, cx: &Context, out: &mut Out, until_unix_ms: u64) {
-        self.next_notification = Some(cx.now + TELL_INTERVAL);
+        self.next_notification = Some(cx.now + NOTIFY_INTERVAL);
         let me = cx.core.id();
         let maintenance = Maintenance {
             node: me.clone(),

@@ -17,7 +17,7 @@ use xenon_plan::{Address, DesiredRole, StartCommand};
 /// The retry interval for a native move, which is cheap.
 const MOVE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the address outlives the agent when no other node can lead (T4, C5, a single node). It covers a restart.
-const AWAY_MAX: Duration = Duration::from_secs(60);
+const AGENT_RESTART_GRACE: Duration = Duration::from_secs(60);
 /// The address worker answers within this: it takes milliseconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -401,7 +401,7 @@ fn until(cx: &Context) -> Option<Instant> {
         return None;
     }
     if cx.core.outlives_its_lease() {
-        return Some(cx.now + AWAY_MAX);
+        return Some(cx.now + AGENT_RESTART_GRACE);
     }
     Some(cx.clock.lease_until()? + cx.clock.beyond_lease() / 4)
 }

@@ -1,7 +1,7 @@
 //! Asks the nodes that are to join a cluster, and determines how they may join, or why not.
 
+use super::messages::{around, choose};
 use super::seen::{Seen, misfits, refusal};
-use super::words::{around, choose};
 use super::{Entry, KnownCluster, Newcomers};
 use crate::Input;
 use crate::host::{CallError, Host};

@@ -2,8 +2,8 @@
 
 pub(crate) mod admin;
 pub(crate) mod calls;
+mod components;
 mod effects;
-mod rooms;
 pub(crate) mod routes;
 mod server;
 mod status;
@@ -13,7 +13,6 @@ pub(crate) mod view;
 use crate::Out;
 use crate::action::Action;
 use crate::address::ServiceAddress;
-use crate::chance::Chance;
 use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
 use crate::duties::DutiesWatch;
@@ -28,6 +27,7 @@ use crate::purge::Purge;
 use crate::rebuild::Rebuild;
 use crate::recovery::Recovery;
 use crate::report::Reports;
+use crate::rng::Chance;
 use crate::server::Server;
 use crate::server::locks::not_ended;
 use crate::server::observation::{configured_unfit, server_view, wish};

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, Reply, Request, Response};
 
 /// The limit in characters on a logged request or answer.
-const ABOUT_MAX: usize = 500;
+const TEXT_CHARS_MAX: usize = 500;
 /// An identical request within this window is treated as a retry.
-const SAME_WINDOW: Duration = Duration::from_secs(60);
+const RETRY_WINDOW: Duration = Duration::from_secs(60);
 /// The number of disconnected callers that are remembered.
-const LEFT_MAX: usize = 64;
+const DISCONNECTED_MAX: usize = 64;
 
 /// Tracks pending mutating requests and disconnected callers.
 #[derive(Debug, Default)]
@@ -77,7 +77,7 @@ impl Out {
     /// hour.
     fn is_told_again(&mut self, asked: &str) -> bool {
         let last = self.audit.switchover_told.replace((asked.to_owned(), self.now));
-        last.is_some_and(|(text, at)| text == asked && self.now.duration_since(at) < SAME_WINDOW)
+        last.is_some_and(|(text, at)| text == asked && self.now.duration_since(at) < RETRY_WINDOW)
     }
 
     /// Answers a caller, who may be gone.
@@ -113,7 +113,7 @@ impl Out {
             self.log(EventKind::Operator, format!("{asked}: the caller did not wait for an answer"));
         }
         self.audit.left.insert(caller);
-        if self.audit.left.len() > LEFT_MAX {
+        if self.audit.left.len() > DISCONNECTED_MAX {
             self.audit.left.pop_first();
         }
     }
@@ -160,7 +160,7 @@ fn outcome_of(reply: &Reply) -> String {
 
 /// Sanitizes caller-supplied text for a single log line.
 fn on_a_line(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(ABOUT_MAX).collect()
+    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(TEXT_CHARS_MAX).collect()
 }
 
 #[cfg(test)]
@@ -174,7 +174,7 @@ mod tests {
         assert_eq!(outcome_of(&Reply::Refused(refusal)), "refused: this node does not lead");
         let done = Response::Done { message: "paused".into() };
         assert_eq!(outcome_of(&Reply::Ok(done)), "done: paused");
-        assert_eq!(on_a_line(&"x".repeat(1000)).len(), ABOUT_MAX);
+        assert_eq!(on_a_line(&"x".repeat(1000)).len(), TEXT_CHARS_MAX);
     }
 
     #[test]

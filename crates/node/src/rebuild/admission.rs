@@ -1,7 +1,7 @@
 //! W4: rebuild admission. Checks the cluster, the donor and the disk, and takes the rebuild lock.
 
 use super::bytes;
-use super::others::{Polled, being_rebuilt, candidates, cluster_seen, leader_of};
+use super::member_status::{Polled, being_rebuilt, candidates, cluster_seen, leader_of};
 use super::work::{CheckRequest, Checked};
 use crate::host::{DiskSpace, Host, status_of};
 use std::time::Duration;

@@ -24,9 +24,9 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(600);
 const CONFIRMATIONS: u32 = 3;
 /// An audit ends after this many comparisons that covered only databases, or that got no answer.
 const INCOMPLETE_MAX: u32 = 5;
-const SILENT_MAX: u32 = 30;
+const UNANSWERED_MAX: u32 = 30;
 /// An audit ends after this many comparisons whose missing names keep changing.
-const RESTLESS_MAX: u32 = 30;
+const UNSTABLE_MAX: u32 = 30;
 /// The number of names listed in a message.
 const NAMES_SHOWN: usize = 3;
 
@@ -159,7 +159,7 @@ impl Gaps {
             None => {
                 self.silent += 1;
                 let why = "one of the two servers did not name its databases".to_owned();
-                (self.silent >= SILENT_MAX).then_some(Some(why))
+                (self.silent >= UNANSWERED_MAX).then_some(Some(why))
             }
         };
         if let Some(open) = ended {
@@ -185,7 +185,7 @@ impl Gaps {
         self.missing = found.names.into_iter().map(|name| (name.clone(), times(&name))).collect();
         if !self.missing.is_empty() {
             self.restless += 1;
-            let ends = self.restless >= RESTLESS_MAX && !self.lacks_something();
+            let ends = self.restless >= UNSTABLE_MAX && !self.lacks_something();
             return ends.then_some(None);
         }
         let Some(why) = found.not_compared else { return Some(None) };
@@ -223,7 +223,7 @@ mod tests {
         assert!(gaps.warning().is_some_and(|warning| warning.contains("in shop.orders: ")));
         assert_eq!(need(&gaps), "", "a member is not rebuilt unasked");
         gaps.is_newcomer = true;
-        for _ in 0..RESTLESS_MAX {
+        for _ in 0..UNSTABLE_MAX {
             assert_eq!(
                 gaps.note(lacks("a.a a.b a.c a.d a.e")),
                 None,
@@ -239,7 +239,7 @@ mod tests {
     fn tables_that_come_and_go_are_no_gap() {
         let mut gaps = Gaps::default();
         let ends = (1..).find(|number| gaps.note(lacks(&format!("shop.job{number}"))).is_some());
-        assert_eq!((ends, need(&gaps)), (Some(RESTLESS_MAX), String::new()));
+        assert_eq!((ends, need(&gaps)), (Some(UNSTABLE_MAX), String::new()));
     }
 
     #[test]

@@ -8,16 +8,16 @@ mod auto;
 pub(crate) mod backup;
 mod blocked;
 mod calls;
+mod copy_progress;
 mod donor;
 mod follow;
 pub(crate) mod gaps;
 pub(crate) mod import;
 mod job;
 mod lock;
-mod news;
-mod others;
+mod member_status;
+mod phase_results;
 mod restore;
-mod serves;
 pub(crate) mod status;
 mod unlogged;
 pub(crate) mod work;
@@ -45,7 +45,7 @@ const FLICKER_GRACE: Duration = Duration::from_secs(8);
 const DENIED_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// With `mysql.monitor-disabled`, an external supervisor has this long to start mysqld before the agent does.
-const OTHER_STARTER_TIMEOUT: Duration = Duration::from_secs(15);
+const EXTERNAL_START_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// This node's rebuild state as a recipient, a donor and the leader.
 #[derive(Default)]
@@ -361,7 +361,7 @@ impl Rebuild {
                     && !cx.server.is_in_transit();
                 if is_down
                     && cx.config.mysql.monitor_disabled
-                    && cx.now.duration_since(at) > OTHER_STARTER_TIMEOUT
+                    && cx.now.duration_since(at) > EXTERNAL_START_TIMEOUT
                     && cx.agent.has_program
                 {
                     // Start only as a fallback: two simultaneous starts would wait for each other's locks, and a

@@ -3,8 +3,8 @@
 use super::rewind::{Job, NotCut, Rewind};
 use super::{ForRecovery, Recovery};
 use crate::action::Action;
-use crate::chance::Chance;
 use crate::report::follow_up::FollowUp;
+use crate::rng::Chance;
 use crate::{Context, Out};
 use std::time::Duration;
 use xenon_api::EventKind;
@@ -19,7 +19,7 @@ const TRIES_MAX: u32 = 5;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Each rewind warns if the quarantine exceeds these limits, because the agent never cleans it up.
 const QUARANTINE_BYTES_WARN: u64 = 1 << 30;
-const QUARANTINE_FOLDERS_WARN: usize = 50;
+const QUARANTINE_DIRS_WARN: usize = 50;
 
 impl Recovery {
     /// W3: quarantines the tail, before anything is changed.
@@ -53,7 +53,7 @@ impl Recovery {
         let quarantined = rewind.gtids.clone();
         out.tell_leader(FollowUp { what, quarantined, decide: true });
         let (bytes, folders) = rewind.kept;
-        if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_FOLDERS_WARN {
+        if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_DIRS_WARN {
             out.log(
                 EventKind::Warning,
                 format!(

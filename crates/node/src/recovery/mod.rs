@@ -1,19 +1,19 @@
 //! Recovery after a server crash: rewinding a former primary, rescuing its transactions and verifying the result.
 
-pub(crate) mod compared;
 mod cut;
-pub(crate) mod numbers;
+pub(crate) mod gtid_reuse;
 mod relay_logs;
 pub(crate) mod rewind;
+pub(crate) mod table_comparison;
 
 use xenon_api::{PROTOCOL_VERSION, StreamRequest, Wanted};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
 use crate::{Context, Out};
-use compared::{Comparison, Comparisons};
 use relay_logs::RelayLogs;
 use rewind::CrashRecovery;
+use table_comparison::{Comparison, Comparisons};
 use xenon_election::{Election, Event};
 use xenon_gtid::Uuid;
 

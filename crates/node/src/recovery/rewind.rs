@@ -3,10 +3,10 @@
 //!
 //! [`xenon_plan::rewind`] makes the decisions, and `xenon-mysql` changes the files.
 
-use super::numbers::Numbers;
+use super::gtid_reuse::Numbers;
 use super::{ForRecovery, Recovery};
 use crate::action::{Action, TailFound};
-use crate::chance::Chance;
+use crate::rng::Chance;
 use crate::server::history::SHUT_DOWN;
 use crate::{Context, Out};
 use std::path::PathBuf;

@@ -6,7 +6,7 @@ use xenon_api::EventKind;
 use xenon_election::Note;
 
 /// The number of messages remembered for deduplication while there is no leader.
-const TOLD_MAX: usize = 64;
+const DEDUPLICATED_MAX: usize = 64;
 
 impl Reports {
     /// Logs a note and adds it to the failover trace.
@@ -103,7 +103,7 @@ impl Reports {
             if self.told_without_leader.contains(&text) {
                 return;
             }
-            if self.told_without_leader.len() == TOLD_MAX {
+            if self.told_without_leader.len() == DEDUPLICATED_MAX {
                 self.told_without_leader.clear();
             }
             self.told_without_leader.insert(text.clone());

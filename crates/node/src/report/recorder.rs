@@ -14,7 +14,7 @@ use xenon_election::{Message, NodeId, Note, Refusal, State};
 use xenon_gtid::GtidSet;
 
 /// The size limit, in bytes of text, of a GTID set attached to a vote.
-const SET_MAX: usize = 16 << 10;
+const GTID_SET_BYTES_MAX: usize = 16 << 10;
 /// How long a handover is attributed to an operator's request.
 const REQUEST_WINDOW: Duration = Duration::from_secs(30);
 /// How long a failover is attributed to an operator's kill request.
@@ -22,7 +22,7 @@ const KILL_WINDOW: Duration = Duration::from_secs(10);
 /// How long an election is attributed to the reason for stepping down.
 const RECENT_WINDOW: Duration = Duration::from_secs(5);
 /// How long a follow-up is kept for a report that does not exist yet.
-const STARTUP_WINDOW: Duration = Duration::from_secs(300);
+const EARLY_FOLLOW_UP_WINDOW: Duration = Duration::from_secs(300);
 
 /// The report state that outlives a single trace.
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl Reports {
         let metadata = match message {
             Message::VoteReply { .. } => {
                 let received = cx.core.received().or(cx.server.frozen());
-                let short = |set: &&GtidSet| set.to_string().len() <= SET_MAX;
+                let short = |set: &&GtidSet| set.to_string().len() <= GTID_SET_BYTES_MAX;
                 TraceMetadata {
                     received: received.filter(short).cloned(),
                     primary: self.trace_context.primary.clone(),
@@ -345,7 +345,7 @@ impl Reports {
         self.file(out, report);
         self.trace_context.away.clone_from(&away);
         let Some(away) = away else { return };
-        self.trace_context.early.retain(|(at, ..)| cx.now.duration_since(*at) < STARTUP_WINDOW);
+        self.trace_context.early.retain(|(at, ..)| cx.now.duration_since(*at) < EARLY_FOLLOW_UP_WINDOW);
         let early: Vec<_> = self.trace_context.early.drain(..).collect();
         for (_, node, follow_up) in early.into_iter().filter(|(_, node, _)| *node == away) {
             out.act(follow_up.amend(&node, self.away()));

@@ -6,7 +6,7 @@ use xenon_api::{Code, Warning};
 
 /// A warning clears after being absent for this long. This prevents flapping when a failing applier is restarted every
 /// few seconds.
-const OVER_GRACE: Duration = Duration::from_secs(15);
+const CLEAR_DELAY: Duration = Duration::from_secs(15);
 /// The limit on tracked warnings.
 const WARNINGS_MAX: usize = 100;
 
@@ -35,7 +35,7 @@ impl LastingWarnings {
         let mut news: Vec<_> = new.iter().map(|it| WarningChange::Begins(it.message.clone())).collect();
         self.told.extend(known.iter().chain(new).map(|it| (key(it), (it.message.clone(), now))));
         self.told.retain(|_, (text, seen)| {
-            let lasts = now.saturating_duration_since(*seen) < OVER_GRACE;
+            let lasts = now.saturating_duration_since(*seen) < CLEAR_DELAY;
             if !lasts {
                 news.push(WarningChange::Over(text.clone()));
             }

@@ -9,7 +9,7 @@ use xenon_api::EventKind;
 use xenon_plan::{Connections, Room, SqlError, finds_none_free};
 
 /// The check interval while replicas cannot connect. Each replica retries once a second.
-const KEPT_OUT_INTERVAL: Duration = Duration::from_secs(1);
+const EXHAUSTED_INTERVAL: Duration = Duration::from_secs(1);
 /// The check interval until the original limit is restored.
 const RAISED_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -22,7 +22,7 @@ pub(crate) struct ConnectionWatch {
 impl Server {
     pub(super) fn check_connections(&mut self, cx: &ServerContext, out: &mut Out) {
         let every = match (kept_out(cx), self.history.room()) {
-            (1.., _) => KEPT_OUT_INTERVAL,
+            (1.., _) => EXHAUSTED_INTERVAL,
             (0, Some(_)) => RAISED_INTERVAL,
             (0, None) => return,
         };

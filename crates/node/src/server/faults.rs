@@ -22,12 +22,12 @@ use xenon_plan::{
 /// The agent counts as locked out after the server has rejected it for this long.
 const LOCKED_OUT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The node warns after this long without an observation. An observation takes at most two seconds.
-const BLIND_TIMEOUT: Duration = Duration::from_secs(10);
+const UNOBSERVED_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of consecutive reports that confirm a moved or missing data directory.
-const FOLDER_REPORTS_MIN: u32 = 2;
+const LOST_DIR_REPORTS_MIN: u32 = 2;
 
 /// How long the status warns that the server was found writable.
-const FOUND_OPEN_WINDOW: Duration = Duration::from_secs(600);
+const FOUND_WRITABLE_WINDOW: Duration = Duration::from_secs(600);
 
 /// The state of all health checks other than probes.
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl FaultWatch {
 
     /// Returns the warning for a server that answers probes but cannot be observed, which blocks all planning.
     pub(super) fn blind(&self, now: Instant, error: &str) -> Option<String> {
-        let since = self.blind.filter(|at| now.duration_since(*at) >= BLIND_TIMEOUT)?;
+        let since = self.blind.filter(|at| now.duration_since(*at) >= UNOBSERVED_TIMEOUT)?;
         Some(format!(
             "mysqld answers, but could not be observed for {} s ({error}), so nothing is changed there; see SHOW \
              PROCESSLIST",
@@ -84,7 +84,8 @@ impl FaultWatch {
 
     /// F3: returns a warning if the server was recently found writable.
     pub(super) fn found_open(&self, now: Instant) -> Option<String> {
-        let ago = self.found_open.map(|at| now.duration_since(at)).filter(|ago| *ago < FOUND_OPEN_WINDOW)?;
+        let ago =
+            self.found_open.map(|at| now.duration_since(at)).filter(|ago| *ago < FOUND_WRITABLE_WINDOW)?;
         Some(format!(
             "somebody opened this server for writes {} s ago; it was closed again. What was written meanwhile is \
              errant. Accounts with SYSTEM_VARIABLES_ADMIN or SUPER can do that (MariaDB: READ_ONLY ADMIN)",
@@ -158,7 +159,7 @@ impl Server {
             watch.folder_lost = if place.is_lost() { watch.folder_lost + 1 } else { 0 };
             // Without a process, the state is unknown. That does not mean that the directory is back.
             let still_missing = watch.folder == Folder::Missing && place == Folder::Unknown;
-            if !still_missing && !place.is_lost() || watch.folder_lost >= FOLDER_REPORTS_MIN {
+            if !still_missing && !place.is_lost() || watch.folder_lost >= LOST_DIR_REPORTS_MIN {
                 watch.folder = place;
             }
         }

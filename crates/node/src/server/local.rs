@@ -16,7 +16,7 @@ use xenon_plan::{DesiredRole, HistoryWatch, Planned, RestartPolicy, Twin, Variab
 const RECENT_FAILURE_WINDOW: Duration = Duration::from_secs(600);
 const FAILURES_MAX: usize = 8;
 /// The limit on extra waits for the marker. With the first wait, they total about a minute.
-const WAITS_MAX: u32 = 10;
+const MARKER_WAITS_MAX: u32 = 10;
 /// T1: how long sessions may stay on the old primary while there is no new one.
 pub(super) const SESSIONS_GRACE: Duration = Duration::from_secs(2);
 /// How long background work yields to a new primary's first clients. Counted from when writes stop, this covers the
@@ -173,7 +173,7 @@ pub(super) struct MarkerPatience {
 impl MarkerPatience {
     /// Sets the number of extra waits for a new term.
     pub(super) fn begin(&mut self) {
-        self.left = self.given_up.min(WAITS_MAX);
+        self.left = self.given_up.min(MARKER_WAITS_MAX);
     }
 
     /// Returns whether to wait again after the acknowledgement timed out.

@@ -8,7 +8,7 @@ use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;
 
 /// The refresh interval. `gtid_purged` changes when binlogs are purged.
-const ASK_INTERVAL: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The log paths that the server last reported.
 pub(crate) struct Logs {
@@ -42,7 +42,7 @@ impl Logs {
 impl Server {
     /// Called after a successful observation.
     pub(crate) fn ask_for_logs(&mut self, cx: &ServerContext, out: &mut Out) {
-        if self.logs.asked.is_some_and(|at| cx.now.duration_since(at) < ASK_INTERVAL) {
+        if self.logs.asked.is_some_and(|at| cx.now.duration_since(at) < REFRESH_INTERVAL) {
             return;
         }
         self.logs.asked = Some(cx.now);

@@ -15,9 +15,9 @@ use xenon_plan::{
 };
 
 /// The polling interval while the receiver is connecting.
-const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(20);
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long fast polling lasts after an operation.
-const OBSERVE_OFTEN_WINDOW: Duration = Duration::from_secs(1);
+const FAST_POLL_WINDOW: Duration = Duration::from_secs(1);
 
 /// The retry interval for replicating from a leader that is still applying.
 const LAGGING_LEADER_INTERVAL: Duration = Duration::from_millis(250);
@@ -181,8 +181,8 @@ impl Server {
         let is_on_trial = self.watch.applier.is_unproven()
             && state.replication.as_ref().is_some_and(|it| it.applier_running);
         let soon =
-            (connecting || is_on_trial) && cx.now.duration_since(self.local.changed) < OBSERVE_OFTEN_WINDOW;
-        self.local.observe_again = soon.then(|| cx.now + OBSERVE_AGAIN_INTERVAL);
+            (connecting || is_on_trial) && cx.now.duration_since(self.local.changed) < FAST_POLL_WINDOW;
+        self.local.observe_again = soon.then(|| cx.now + FAST_POLL_INTERVAL);
         self.await_lagging_leader(cx, &state);
         let leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
         let history = leader.map(|(_, leader)| (cx.core.record().term, &leader.received));

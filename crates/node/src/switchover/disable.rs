@@ -9,12 +9,12 @@ use xenon_plan::observation::ReceiverState;
 
 /// Shorter than the caller's timeout of five seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(4500);
-const TRY_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The delay after an aborted handover.
-const AGAIN_DELAY: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A handover that aborts later than this may have blocked clients for two seconds and is not retried, unless it was
 /// still being prepared and this much time remains.
-const AGAIN_WINDOW: Duration = Duration::from_secs(2);
+const RETRY_WINDOW: Duration = Duration::from_secs(2);
 
 /// A pending request to disable the leader.
 pub(crate) struct Disabling {
@@ -40,7 +40,7 @@ impl Switchover {
         let before = self.disabling.replace(Disabling {
             caller,
             until: now + ANSWER_TIMEOUT,
-            again_until: now + AGAIN_WINDOW,
+            again_until: now + RETRY_WINDOW,
             next: now,
             begun,
             is_preparing: false,
@@ -79,14 +79,14 @@ impl Switchover {
         }
         let was_preparing = std::mem::replace(&mut disabling.is_preparing, cx.core.preparing_for().is_some());
         let may_repeat =
-            cx.now < disabling.again_until || was_preparing && cx.now + AGAIN_WINDOW < disabling.until;
+            cx.now < disabling.again_until || was_preparing && cx.now + RETRY_WINDOW < disabling.until;
         if leads && disabling.begun && !cx.core.is_handing_over() && may_repeat {
-            (disabling.begun, disabling.next) = (false, cx.now + AGAIN_DELAY);
+            (disabling.begun, disabling.next) = (false, cx.now + RETRY_DELAY);
         }
         if cx.now < disabling.next {
             return None;
         }
-        disabling.next = cx.now + TRY_INTERVAL;
+        disabling.next = cx.now + POLL_INTERVAL;
         (leads && !disabling.begun).then_some((Ask::HandOver { target: None }, Asker::Disable))
     }
 

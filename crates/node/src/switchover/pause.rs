@@ -20,7 +20,7 @@ use xenon_election::{Request as Ask, State, Term};
 /// A quorum answers within milliseconds. This limit is below the caller's timeout of 5 s.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The retry interval for resuming, which a pending membership change can delay.
-const END_INTERVAL: Duration = Duration::from_secs(1);
+const RESUME_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 /// A caller who waits for a quorum to confirm the pause.
@@ -119,7 +119,7 @@ impl Switchover {
         }
         let is_due = until_unix_ms <= cx.unix_ms && self.pause_end.next_try.is_none_or(|at| at <= cx.now);
         if is_due && cx.core.leads_for_sure() {
-            self.pause_end.next_try = Some(cx.now + END_INTERVAL);
+            self.pause_end.next_try = Some(cx.now + RESUME_RETRY_INTERVAL);
             return Some((Ask::Resume, Asker::PauseEnd));
         }
         None

@@ -14,12 +14,12 @@ use xenon_election::{State, Term};
 use xenon_plan::duties::Duties;
 
 /// A switchover that is later than this is skipped, because operators no longer expect the primary to move.
-const LATE_MS: u64 = 60_000;
+const LATENESS_MAX_MS: u64 = 60_000;
 const DAY_MS: u64 = 24 * 3600 * 1000;
 /// The minimum wait for transient blockers, because no operator is present to retry.
-const PATIENCE_MS: u64 = 3_000;
+const WAIT_MIN_MS: u64 = 3_000;
 /// How long a failure stays in the status, so that operators see it on the next day.
-const SHOWN_WINDOW: Duration = Duration::from_secs(24 * 3600);
+const FAILURE_WARNING_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
 /// The persisted schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -83,7 +83,7 @@ fn due(note: &Note, planned: &PlannedSwitchover, now_ms: u64, standing: Standing
     if now_ms < planned.at_unix_ms {
         return Due::Wait;
     }
-    if now_ms - planned.at_unix_ms > LATE_MS {
+    if now_ms - planned.at_unix_ms > LATENESS_MAX_MS {
         return Due::Missed;
     }
     match standing {
@@ -113,7 +113,8 @@ impl ScheduledSwitchover {
 
     /// Returns a warning if a scheduled switchover failed recently.
     pub(crate) fn warning(&self, now: Instant) -> Option<String> {
-        let (why, _) = self.failed.as_ref().filter(|(_, at)| now.duration_since(*at) < SHOWN_WINDOW)?;
+        let (why, _) =
+            self.failed.as_ref().filter(|(_, at)| now.duration_since(*at) < FAILURE_WARNING_WINDOW)?;
         Some(format!("{why} (to dismiss this: xenoncli cluster switchover --cancel)"))
     }
 }
@@ -271,7 +272,7 @@ impl Switchover {
         out.take_answer(Caller::SCHEDULED_SWITCHOVER);
         out.audit(&call, Caller::SCHEDULED_SWITCHOVER);
         self.scheduled.under_way = Some(UnderWay::Asked);
-        let wanted = Wanted::new(cx, target, false, wait_ms.max(PATIENCE_MS), Caller::SCHEDULED_SWITCHOVER);
+        let wanted = Wanted::new(cx, target, false, wait_ms.max(WAIT_MIN_MS), Caller::SCHEDULED_SWITCHOVER);
         self.begin(cx, out, duties, wanted);
     }
 
@@ -368,16 +369,16 @@ mod tests {
         for (now_ms, standing, term, expected) in [
             (AT - 1, Serves, 7, Due::Wait),
             (AT, Serves, 7, Due::Begin),
-            (AT + LATE_MS, Serves, 7, Due::Begin),
-            (AT + LATE_MS + 1, Serves, 7, Due::Missed),
+            (AT + LATENESS_MAX_MS, Serves, 7, Due::Begin),
+            (AT + LATENESS_MAX_MS + 1, Serves, 7, Due::Missed),
             // An agent that has just started may lead again in a moment.
             (AT, Unsure, 7, Due::Wait),
-            (AT + LATE_MS + 1, Unsure, 7, Due::Missed),
+            (AT + LATENESS_MAX_MS + 1, Unsure, 7, Due::Missed),
             // Any election cancels the schedule, even if this node won.
             (AT - 1, Serves, 8, Due::Over),
             (AT, Unsure, 8, Due::Over),
             (AT - 1, Gone, 7, Due::Over),
-            (AT + LATE_MS + 1, Gone, 8, Due::Over),
+            (AT + LATENESS_MAX_MS + 1, Gone, 8, Due::Over),
         ] {
             assert_eq!(due_at(now_ms, standing, term), expected, "{now_ms} {standing:?} {term}");
         }

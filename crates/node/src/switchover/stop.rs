@@ -14,7 +14,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 const HANDOVER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The handover timeout after sessions were killed. The remaining time is for fencing the server, which may need a
 /// restart, and for repointing it.
-const AFTER_CLEARING_TIMEOUT: Duration = Duration::from_secs(4);
+const AFTER_KILL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Between two attempts, and between two checks of what blocks them.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -147,7 +147,7 @@ impl Switchover {
     /// unacknowledged commits, which would require killing mysqld (D3).
     fn clear_the_way(&mut self, now: Instant) -> Option<ToStop> {
         let stopping = self.stopping.as_mut()?;
-        (stopping.wait_until, stopping.next) = (now + AFTER_CLEARING_TIMEOUT, now);
+        (stopping.wait_until, stopping.next) = (now + AFTER_KILL_TIMEOUT, now);
         (stopping.begun, stopping.cleared) = (false, true);
         let why = "the agent is asked to stop, and their statements block the handover".to_owned();
         Some(ToStop::ClearTheWay(vec![Planned { step: Step::KillSessions, why }]))

@@ -17,7 +17,7 @@ use xenon_election::{Election, NodeId, State, Term};
 const WAITING_MAX: usize = 8;
 /// How long leadership must be stable before a comparison. Failures come in series, and pausing the applier delays a
 /// vote: by 2 s on a disk where a sync takes 50 ms.
-const CALM_WINDOW: Duration = Duration::from_secs(10);
+const STABLE_LEADER_DELAY: Duration = Duration::from_secs(10);
 /// Pause after an attempt; doubled after each that fails.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The limit on failed attempts.
@@ -129,7 +129,7 @@ impl Comparisons {
         }
         let term = cx.core.record().term;
         self.at.take_if(|(of, _)| *of != term);
-        let (_, at) = *self.at.get_or_insert((term, now + CALM_WINDOW));
+        let (_, at) = *self.at.get_or_insert((term, now + STABLE_LEADER_DELAY));
         if now < at {
             return;
         }

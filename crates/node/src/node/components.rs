@@ -7,7 +7,7 @@ use crate::members::majority::{SurvivorAnswer, SurvivorQuestion, on_survivors};
 use crate::out::done;
 use crate::rebuild::ForRebuild;
 use crate::recovery::ForRecovery;
-use crate::recovery::numbers::NumbersOutcome;
+use crate::recovery::gtid_reuse::NumbersOutcome;
 use crate::server::op::Op;
 use crate::switchover::stop::ToStop;
 use std::collections::BTreeMap;

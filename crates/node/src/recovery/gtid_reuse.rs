@@ -6,7 +6,7 @@
 
 use super::{ForRecovery, Recovery};
 use crate::action::Action;
-use crate::chance::Chance;
+use crate::rng::Chance;
 use crate::{Context, Out};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};

@@ -27,8 +27,8 @@ impl Chance {
 
     /// Returns a random `server_id` above the range that operators usually choose from.
     pub(crate) fn server_id(&mut self) -> u32 {
-        const CHOSEN_BY_PEOPLE: u32 = 1 << 24;
-        CHOSEN_BY_PEOPLE + (self.next() >> 33) as u32
+        const GENERATED_ID_MIN: u32 = 1 << 24;
+        GENERATED_ID_MIN + (self.next() >> 33) as u32
     }
 
     pub(crate) fn uuid(&mut self) -> Uuid {
