@@ -457,7 +457,7 @@ pub struct Note {
     pub file: NoteFile,
     /// The text; `None` removes the file.
     pub text: Option<Vec<u8>>,
-    /// Later actions wait for the write.
+    /// Later actions wait for the write, with a timeout in case the disk hangs.
     pub is_awaited: bool,
     /// The caller to answer after the write, the message, and the text to append if the write fails.
     pub answer: Option<(Caller, String, &'static str)>,

@@ -318,7 +318,7 @@ impl Server {
         let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
         self.history.sent = self.history.note.clone();
         let note = action::Note::new(NoteFile::RunHistory, text);
-        // An urgent save delays the remaining actions of this turn until it is on disk.
+        // An urgent save delays the remaining actions of this turn until it is on disk or times out.
         out.act(Action::Note(if urgent { note.awaited() } else { note }));
     }
 }
