@@ -11,7 +11,7 @@
 //! | cut off what only a dead primary has | [`binlog_tail_outside`], [`keep_tail`], [`Rewind`] |
 //! | compare tables of two servers | [`MysqlClient::snapshot`], [`Control::apply_until`] |
 //! | copy a server's data, prove a copy, put it in place | [`MysqlClient::clone_data`], [`Scratch`], [`Swap`] |
-//! | copy by stream with xtrabackup or mariabackup | [`find_kit`], [`Give`], [`Take`], [`prepare_copy`], [`make_whole`] |
+//! | copy by stream with xtrabackup or mariabackup | [`find_backup_tools`], [`BackupSender`], [`BackupReceiver`], [`prepare_copy`], [`finalize_copy`] |
 //! | copy over SQL, without a tool | [`Export`], [`Load`] |
 //! | make a backup, check it, bring it back | [`take_backup`], [`check_backup`], [`copy_backup`] |
 //! | see and enable scheduled events | [`MysqlClient::doings`], [`MysqlClient::enable_event`] |
@@ -69,7 +69,7 @@ mod work;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use backup::{
-    BackupFile, BackupOrigin, BackupPhase, BackupProgress, BackupRequest, BackupRoom, Manifest, ServerKind,
+    BackupFile, BackupOrigin, BackupPhase, BackupProgress, BackupRequest, BackupDestination, Manifest, ServerKind,
     abandon_backup, backup_method, check_backup, check_backup_source, check_backup_target, copy_backup,
     read_backup, take_backup,
 };
@@ -88,7 +88,7 @@ pub use databases::{Databases, Tables};
 pub use dialect::{Dialect, Family, ServerVersion, Words};
 pub use disk::{
     BinlogTail, DiskError, DiskLimits, DiskPosition, FileRange, FileSeen, OldData, REWIND_STEPS, RelayRest,
-    ReplicaTail, Rewind, RewindError, binlog_tail_outside, ended_in_order, has_shut_down, judge_transactions,
+    ReplicaTail, Rewind, RewindError, binlog_tail_outside, ended_cleanly, has_shut_down, judge_transactions,
     keep_dropped, keep_server_id, position_on_disk, relay_ranges, relay_rest, rename_server, replica_tail,
     start_options,
 };
@@ -102,7 +102,7 @@ pub use peer_tls::PeerTls;
 pub use persisted::open_start;
 pub use process::{
     Defaults, ExitRecord, ExitSeen, Mysqld, MysqldOptions, SeenBy, StartError, disk_missing, find_mysqld,
-    folder_of, forget_disk, has_room_for_appliers, left_to_mysqld_safe, mysqld_version, note_disk,
+    folder_of, forget_disk, has_memory_for_appliers, left_to_mysqld_safe, mysqld_version, note_disk,
     shutdown_had_begun,
 };
 pub use quarantine::{
@@ -112,8 +112,8 @@ pub use quarantine::{
 pub use set_globals::{GlobalFound, GlobalTo, GlobalValue, NOT_KEPT};
 pub use snapshot::Snapshot;
 pub use stream::{
-    CopyPosition, Give, Kit, KitPlaces, ServeRequest, StreamError, StreamLimits, StreamSettings, Take, Tool,
-    end_marked, find_kit, forget_given, give_to_server, make_whole, memory_bytes, prepare_copy,
+    CopyPosition, BackupSender, BackupTools, BackupToolPaths, ServeRequest, StreamError, StreamLimits, StreamSettings, BackupReceiver, Tool,
+    end_marked, find_backup_tools, forget_given, give_to_server, finalize_copy, memory_bytes, prepare_copy,
     read_position, tidy_copy,
 };
 pub use touched::Table;

@@ -1,7 +1,6 @@
 //! One connection to the server that is never reused after a deadline or a cancelled call.
 //!
-//! Why so strict: the answer to a statement that was given up comes later, and the next statement would read it as its
-//! own; and the server goes on with the old statement meanwhile.
+//! The server continues an abandoned statement, and the next statement would mistake its late reply for its own.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -37,16 +36,16 @@ pub(crate) const PROGRAM_ATTRIBUTE: &str = "program_name";
 pub(crate) const PROGRAM: &str = "xenon";
 pub(crate) const MYSQL_CLIENT_ATTRIBUTE: &str = "xenon_door";
 
-/// What becomes of the server's thread when a call is given up.
+/// Determines how urgently the server thread of an abandoned call is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// It only reads: killed when convenient.
+    /// The thread only reads, and is killed when convenient.
     Reading,
-    /// It changes things: must be gone before anything else is changed.
+    /// The thread changes the server, and must be gone before the next change.
     Changing,
 }
 
-/// Who logs in, and over what.
+/// The credentials and transport of a connection.
 #[derive(Clone)]
 pub(crate) struct Login {
     pub(crate) user: String,
@@ -81,17 +80,17 @@ pub(crate) struct Link {
     answered: Instant,
     /// The semi-sync variables of this server, once both sides are known to be loaded; see `observe.rs`.
     pub(crate) semi_sync_variables: Vec<String>,
-    /// It has been checked how long this server's receiver waits; see `control/replication.rs`.
+    /// Whether `replica_net_timeout` was already checked on this link.
     pub(crate) silence_is_bounded: bool,
     /// The prepared XA branches of this server match its binary log; see `control/xa_recovery.rs`.
     pub(crate) is_xa_recovered: bool,
-    /// What is known of a MariaDB server, shared with the client's other links.
+    /// Cached MariaDB state, shared with the client's other links.
     pub(crate) notes: Arc<Notes>,
     /// The client that opened this link, for work that needs another connection.
     pub(crate) client: WeakClient,
     /// Databases that a MariaDB server leaves out of its binary log, once it has said so.
     pub(crate) unlogged: Option<String>,
-    /// The mark of a MariaDB server's data folder, once it is read.
+    /// The mark of a MariaDB server's data directory, once it is read.
     pub(crate) folder: Option<xenon_gtid::Uuid>,
     /// How far replication was behind, microseconds, and when that was measured; see `lag.rs`.
     pub(crate) lag: Option<(Instant, u64)>,
@@ -119,7 +118,7 @@ impl Link {
             Err(_) => return Err(timeout(&format!("connecting to {address}"), started, until)),
         };
         let opened = abandoned.opened(conn.id());
-        // The words are those of the oldest server until this one has said what it is.
+        // Assume the oldest dialect until the version is known.
         let dialect = Dialect::OLDEST;
         let mut link = Self {
             conn: Some(conn),
@@ -165,7 +164,7 @@ impl Link {
         self.answered.elapsed()
     }
 
-    /// It may be used again.
+    /// Returns whether the connection may be reused.
     pub(crate) fn is_usable(&self) -> bool {
         self.conn.is_some()
     }

@@ -1,7 +1,7 @@
 //! Purging binary logs of a live server, and keeping it from purging by itself.
 //!
 //! What is in the files is asked of the server (`SHOW BINLOG EVENTS`), not read from the disk: so encrypted ones are
-//! understood, and no right to the folder is needed. MariaDB's are read unless they are encrypted, since it answers no such
+//! understood, and no right to the directory is needed. MariaDB's are read unless they are encrypted, since it answers no such
 //! question while a commit waits for its acknowledgement. On connections of its own: neither observations nor changes
 //! wait for it.
 
@@ -77,7 +77,7 @@ impl MysqlClient {
                 sleep(PAUSE_INTERVAL).await;
             }
             if found > 0 {
-                // One that a replica reads at this moment stays, and those behind it.
+                // The server keeps a file that a replica is reading, and all later files.
                 let left = list(&mut link, until).await?;
                 let gone = files.iter().take_while(|file| left.first().is_none_or(|f| f.name != file.name));
                 (purged.files, purged.bytes) =
@@ -97,7 +97,7 @@ fn steps(count: usize) -> impl Iterator<Item = usize> {
     (1..=count).filter(move |to| to % FILES_AT_ONCE == 0 || *to == count)
 }
 
-/// Says whether it was on, and whether the server has a switch for it beside the age.
+/// Returns whether it was on, and whether the server has a switch for it beside the age.
 async fn stop_expiry(link: &mut Link, until: Instant) -> Result<(bool, bool), SqlError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
          ('binlog_expire_logs_auto_purge', 'binlog_expire_logs_seconds', 'expire_logs_days')";
@@ -219,7 +219,7 @@ async fn search(
     Ok((search.found(), blocked))
 }
 
-/// What the server had in its binlog before this file.
+/// Returns the GTIDs logged before this file.
 async fn previous(link: &mut Link, file: &File, until: Instant) -> Result<GtidSet, SqlError> {
     let bad =
         |why: &str| SqlError::decode(WHAT, format!("{} does not say what was before it: {why}", file.name));

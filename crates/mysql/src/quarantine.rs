@@ -1,6 +1,6 @@
 //! W3: transactions that a rewind or a rebuild drops are kept, as binary log files with a readable summary.
 //!
-//! Each drop has a folder of its own below `<raft.meta-datadir>/quarantine`, named after its time and reason. It has
+//! Each drop has a directory of its own below `<raft.meta-datadir>/quarantine`, named after its time and reason. It has
 //! this name only when everything in it is on disk; until then it ends in `.part`, and is removed when the next one is
 //! made. Nothing else is ever removed here: what is there is for an operator to check and to delete.
 
@@ -19,9 +19,9 @@ use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 use crate::disk::BinlogTail;
 use crate::touched::{Table, touched_by};
 
-/// Below the agent's own folder.
+/// Below the agent's state directory.
 const FOLDER: &str = "quarantine";
-/// A folder that is being filled.
+/// A directory that is being filled.
 const PART: &str = "part";
 /// The summary for programs.
 const SUMMARY_JSON: &str = "summary.json";
@@ -29,31 +29,31 @@ const SUMMARY_JSON: &str = "summary.json";
 const SUMMARY_BYTES_MAX: u64 = 16 << 20;
 /// The summary for operators.
 const SUMMARY_TEXT: &str = "summary.txt";
-/// What is copied of a file that begins before the tail: its description, without which nothing of it can be read.
+/// The size limit of the format description event, which is copied so that the tail stays readable.
 const DESCRIPTION_BYTES_MAX: u32 = 1024;
 /// Magic, and the header of the first event.
 const BEGINNING_BYTES: usize = 4 + 19;
 /// Copied at once.
 const PIECE_BYTES: usize = 1024 * 1024;
-/// Folders that are counted at most for the size of all.
+/// Directories that are counted at most for the size of all.
 const FOLDERS_MAX: usize = 10_000;
 
-/// It could not be kept.
+/// The dropped transactions could not be saved.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "transactions that would be dropped cannot be kept: {path}: {source}; free space there, or correct its permissions"
 )]
 pub struct QuarantineError {
-    /// Where.
+    /// The affected file or directory.
     pub path: PathBuf,
-    /// The system's own words.
+    /// The operating system's error.
     pub source: io::Error,
 }
 
-/// What is dropped, and why: becomes the summary.
+/// The origin of dropped transactions and the reason, for the summary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
-    /// A word for the folder's name: `rewind`.
+    /// A word for the directory's name: `rewind`.
     pub reason: String,
     /// Why, in a sentence.
     pub why: String,
@@ -71,7 +71,7 @@ pub struct DroppedTransaction {
     /// Its GTID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gtid: Option<Gtid>,
-    /// What it is.
+    /// The transaction's kind, as text for operators.
     pub kind: String,
     /// Its events are compressed.
     pub compressed: bool,
@@ -92,10 +92,10 @@ pub struct Summary {
     pub version: u32,
     /// When it was kept, UTC.
     pub kept_at: String,
-    /// What and why.
+    /// The origin of the transactions and the reason for dropping them.
     #[serde(flatten)]
     pub dropped: Dropped,
-    /// All of them.
+    /// The GTIDs of all dropped transactions.
     pub gtids: GtidSet,
     /// The kept files have transactions between them that others have, too, and that are not dropped.
     #[serde(default)]
@@ -109,10 +109,10 @@ pub struct Summary {
     /// Schema and name of each table whose rows they change.
     #[serde(default)]
     pub tables: Vec<Table>,
-    /// There may be more of these, or it is not known.
+    /// `tables` may be incomplete.
     #[serde(default = "not_known")]
     pub more_tables: bool,
-    /// One by one; the first of them, when they are very many.
+    /// The individual transactions; a very long list is truncated.
     pub transactions: Vec<DroppedTransaction>,
 }
 
@@ -120,7 +120,7 @@ fn not_known() -> bool {
     true
 }
 
-/// The summary of what is kept in this folder. Blocking.
+/// The summary of what is kept in this directory. Blocking.
 ///
 /// # Errors
 /// It is not there, or was changed.
@@ -129,13 +129,13 @@ pub fn read_summary(folder: &Path) -> io::Result<Summary> {
     serde_json::from_reader(io::BufReader::new(file.take(SUMMARY_BYTES_MAX))).map_err(io::Error::other)
 }
 
-/// The folder of all that is kept by the agent that has this folder.
+/// The directory of all that is kept by the agent that has this directory.
 pub fn quarantine_of(meta_dir: &Path) -> PathBuf {
     meta_dir.join(FOLDER)
 }
 
 /// Keeps the tail of a binary log aside: its files as they are from its beginning on, and the summaries. All of it is
-/// on disk when this returns the folder. Blocking.
+/// on disk when this returns the directory. Blocking.
 ///
 /// Of the first file the description of the format is kept, and the tail right behind it, byte by byte as it was:
 /// `mysqlbinlog` reads that. The positions in its events are still those of the file that it was cut off.
@@ -160,7 +160,7 @@ pub fn keep_tail(meta_dir: &Path, tail: &BinlogTail, dropped: Dropped) -> Result
     Ok(folder)
 }
 
-/// Bytes on disk of all that is kept, and in how many folders. Blocking.
+/// Bytes on disk of all that is kept, and in how many directories. Blocking.
 pub fn kept_bytes(meta_dir: &Path) -> (u64, usize) {
     use std::os::unix::fs::MetadataExt;
     let mut sum = (0_u64, 0);
@@ -277,7 +277,7 @@ fn text(summary: &Summary) -> String {
     text
 }
 
-/// Without it the tool of MariaDB 10.8 and later ends at the second file: what stood before these is missing.
+/// Without this option, mariadb-binlog 10.8 and later stops at the second file because earlier GTIDs are missing.
 const LOOSE: &str = "--loose-skip-gtid-strict-mode";
 
 /// How to read them, and how to write them again.
@@ -345,7 +345,7 @@ fn tables_in_words(summary: &Summary) -> String {
     }
 }
 
-/// What was copied of a file.
+/// The extent of a file's copied part.
 struct Copied {
     /// From the offset on.
     bytes: u64,
@@ -401,7 +401,7 @@ fn sync_folder(path: &Path) -> Result<(), QuarantineError> {
     synced.map_err(|source| QuarantineError { path: path.to_owned(), source })
 }
 
-/// Of an agent that crashed while it kept something: nothing had been dropped then.
+/// Removes partial directories left by a crash. Their transactions had not been dropped yet.
 fn remove_parts(root: &Path) {
     let Ok(entries) = std::fs::read_dir(root) else { return };
     for entry in entries.flatten().take(FOLDERS_MAX) {

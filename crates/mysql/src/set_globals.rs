@@ -16,7 +16,7 @@ use crate::{Dialect, MysqlClient, SqlError};
 pub struct GlobalValue {
     /// Its name.
     pub name: String,
-    /// What it is to be.
+    /// The new value.
     pub value: GlobalTo,
     /// `SET PERSIST`.
     pub persist: bool,
@@ -24,7 +24,7 @@ pub struct GlobalValue {
     pub at_start: bool,
 }
 
-/// What the server would do with a value.
+/// The result of validating an assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GlobalFound {
     /// The variable, as this server names it.
@@ -94,7 +94,7 @@ const WRONG_VALUE: u16 = 1231;
 const READ_ONLY: u16 = 1238;
 
 impl MysqlClient {
-    /// What the server would do with each of these values, if they were persisted. Nothing is set.
+    /// Validates the assignments as `SET PERSIST` would, without applying them.
     ///
     /// # Errors
     /// As [`MysqlClient::set_globals`], for the first that it would refuse.
@@ -138,7 +138,7 @@ impl MysqlClient {
         for value in values {
             let name = dialect.variable(&value.name);
             let is_ours = is_name(&name) && why_ours(&name).is_some() && !value.persist;
-            if !is_ours || !is_so_already(&mut link, &name, &value.value, until).await {
+            if !is_ours || !has_value_already(&mut link, &name, &value.value, until).await {
                 wanted.push(value.clone());
             }
         }
@@ -163,7 +163,7 @@ async fn check(link: &mut Link, value: &GlobalValue, until: Instant) -> Result<(
 }
 
 /// `name` is one ([`is_name`]).
-async fn is_so_already(link: &mut Link, name: &str, value: &GlobalTo, until: Instant) -> bool {
+async fn has_value_already(link: &mut Link, name: &str, value: &GlobalTo, until: Instant) -> bool {
     let (GlobalTo::Number(wanted) | GlobalTo::Text(wanted)) = value else { return false };
     // Semi-sync is there under the names of the plugin that was loaded.
     for name in [semi_sync_in_new_words(name), semi_sync_in_old_words(name)] {

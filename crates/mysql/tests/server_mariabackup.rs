@@ -12,10 +12,10 @@ use tokio::sync::watch;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_mysql::{
-    BackupOrigin, BackupProgress, BackupRequest, CopyPosition, Give, Kit, KitPlaces, MysqlClient,
+    BackupOrigin, BackupProgress, BackupRequest, CopyPosition, BackupSender, BackupTools, BackupToolPaths, MysqlClient,
     MysqlClientOptions, MysqldOptions, ScratchOptions, ServeRequest, ServerKind, StreamLimits,
-    StreamSettings, Take, Tool, WorkFolder, check_backup, check_complete, copy_backup, find_kit,
-    keep_settings, make_whole, prepare_copy, read_backup, read_position, take_backup, tidy_copy, written_at,
+    StreamSettings, BackupReceiver, Tool, WorkFolder, check_backup, check_complete, copy_backup, find_backup_tools,
+    keep_settings, finalize_copy, prepare_copy, read_backup, read_position, take_backup, tidy_copy, written_at,
 };
 
 /// Every character that a wrong quoting in an option file would trip over.
@@ -153,8 +153,8 @@ impl MariaDb {
         }
     }
 
-    fn places(&self) -> KitPlaces {
-        KitPlaces { bindir: ".".into(), mysqld: self.options().mysqld }
+    fn places(&self) -> BackupToolPaths {
+        BackupToolPaths { bindir: ".".into(), mysqld: self.options().mysqld }
     }
 
     fn serve_request(&self) -> ServeRequest {
@@ -194,10 +194,10 @@ impl Drop for MariaDb {
 }
 
 /// The donor's stream, unpacked and prepared in `to`.
-async fn copied(kit: &Kit, donor: &MariaDb, to: &Path, work: &Path) -> u64 {
+async fn copied(kit: &BackupTools, donor: &MariaDb, to: &Path, work: &Path) -> u64 {
     let limits = StreamLimits::default();
-    let mut give = Give::start(kit, &donor.serve_request(), limits).await.expect("begun");
-    let mut take = Take::start(kit, to, work, limits).expect("begun");
+    let mut give = BackupSender::start(kit, &donor.serve_request(), limits).await.expect("begun");
+    let mut take = BackupReceiver::start(kit, to, work, limits).expect("begun");
     while let Some(piece) = give.next().await.expect("more") {
         take.write(&piece).await.expect("taken");
     }
@@ -230,7 +230,7 @@ async fn server_mariadb_goes_on_from_a_copy_and_gets_back_what_it_wrote_itself()
     donor.sql("STOP SLAVE SQL_THREAD");
     old.sql("INSERT INTO app.t (b) VALUES ('its own')");
 
-    let kit = find_kit(Tool::Mariabackup, &donor.places()).await.expect("beside the server's program");
+    let kit = find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("beside the server's program");
     assert!(kit.version.contains("MariaDB") && kit.program.starts_with(&base), "{kit:?}");
     let new = folder.path().join("3");
     let mut node = MariaDb::at(&base, &new, 1);
@@ -251,7 +251,7 @@ async fn server_mariadb_goes_on_from_a_copy_and_gets_back_what_it_wrote_itself()
     drop(old);
 
     let options = ScratchOptions { mysqld: node.options(), work: work.clone(), buffer_pool_mib: 32 };
-    let facts = make_whole(&options, &copy, &position).await.expect("a server starts on it");
+    let facts = finalize_copy(&options, &copy, &position).await.expect("a server starts on it");
     assert_eq!((facts.executed.to_string(), facts.tables), (set_of(&applied).unwrap().to_string(), 2));
     check_complete(&copy).expect("complete");
     keep_settings(&node.data(), &copy).expect("nothing to keep");
@@ -290,8 +290,8 @@ async fn server_mariadb_says_why_its_tool_has_failed() {
     let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let donor = MariaDb::new(&base, folder.path(), 1);
     donor.sql("REVOKE ALL PRIVILEGES, GRANT OPTION FROM agent@localhost");
-    let kit = find_kit(Tool::Mariabackup, &donor.places()).await.expect("the tools");
-    let mut give = Give::start(&kit, &donor.serve_request(), StreamLimits::default()).await.expect("begun");
+    let kit = find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("the tools");
+    let mut give = BackupSender::start(&kit, &donor.serve_request(), StreamLimits::default()).await.expect("begun");
     let failed = loop {
         match give.next().await {
             Ok(Some(_)) => {}
@@ -383,7 +383,7 @@ async fn server_mariadb_is_copied_after_a_failed_file_creation() {
     // Some versions remove it themselves.
     let _ = std::fs::remove_file(obstacle);
     donor.sql(create);
-    let kit = find_kit(Tool::Mariabackup, &donor.places()).await.expect("the tools");
+    let kit = find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("the tools");
     let copy = folder.path().join("copy");
     copied(&kit, &donor, &copy, folder.path()).await;
     assert!(copy.join("app/t.ibd").is_file());

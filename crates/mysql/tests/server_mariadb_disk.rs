@@ -9,7 +9,7 @@ use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{first_number, last_of_domains, set_of, uuid_of};
 use xenon_mysql::{
     BinlogPosition, DiskError, DiskLimits, Dropped, LogPaths, RelayRest, Rewind, Search, binlog_tail_outside,
-    ended_in_order, has_shut_down, judge_transactions, keep_server_id, keep_tail, position_on_disk,
+    ended_cleanly, has_shut_down, judge_transactions, keep_server_id, keep_tail, position_on_disk,
     read_summary, relay_ranges, relay_rest, start_options,
 };
 
@@ -203,7 +203,7 @@ async fn server_mariadb_dead_primary_ends_with_what_nobody_acknowledged() {
     assert_eq!(tail.gtids.count(), tail.count);
     assert!(tail.not_undone.is_none(), "{tail:?}");
     assert_eq!(binlog_tail_outside(&places, &dead.executed, LIMITS).await.unwrap(), None);
-    assert!(!ended_in_order(&places).unwrap());
+    assert!(!ended_cleanly(&places).unwrap());
 
     // Another server applies it as a relay log (W2).
     let ranges = relay_ranges(&places, &tail, LIMITS).await.unwrap();
@@ -231,7 +231,7 @@ async fn server_mariadb_dead_primary_ends_with_what_nobody_acknowledged() {
     assert!(!has_shut_down(&places, "").unwrap());
     primary.mysqld.terminate(&primary.mysql_client).unwrap();
     primary.mysqld.gone(LONG).await.unwrap();
-    assert!(ended_in_order(&places).unwrap());
+    assert!(ended_cleanly(&places).unwrap());
     restart(&mut primary).await;
     primary.sql("FLUSH BINARY LOGS").await;
     assert!(has_shut_down(&places, "").unwrap());

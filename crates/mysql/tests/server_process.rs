@@ -32,7 +32,7 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
         server.mysqld.observe_every(Duration::from_millis(1));
         let mysqld = &server.mysqld;
         let watching = async {
-            let exit = if by_looks { mysqld.wait_exit_by_looks().await } else { mysqld.wait_exit().await };
+            let exit = if by_looks { mysqld.wait_exit_by_polling().await } else { mysqld.wait_exit().await };
             (exit, Instant::now())
         };
         let address = (server.host.clone(), server.port);
@@ -228,7 +228,7 @@ async fn a_group_of_its_own_is_named_before_all_else() {
 /// Replicas that fall behind are outages that wait; whoever has chosen a number has his reasons.
 #[tokio::test(flavor = "multi_thread")]
 async fn applier_threads_are_enough_unless_somebody_has_chosen() {
-    let usual = match xenon_mysql::has_room_for_appliers() {
+    let usual = match xenon_mysql::has_memory_for_appliers() {
         _ if is_57() => "0",
         true => "32",
         false => "4",

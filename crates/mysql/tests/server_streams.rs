@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use xenon_gtid::GtidSet;
 use xenon_mysql::{
     CloneFrom, CloneLimits, CloneRequest, CopyPosition, CopyProgress, Scratch, ScratchOptions, ServerVersion,
-    WorkFolder, make_whole, read_position, strip_identity, tidy_copy,
+    WorkFolder, finalize_copy, read_position, strip_identity, tidy_copy,
 };
 
 /// Transactions that the copy's own table of GTIDs lacks: seen where that table is written after the copy's moment.
@@ -45,7 +45,7 @@ async fn server_a_copy_gets_the_position_that_its_tool_has_noted() {
     tidy_copy(&copy).unwrap();
     assert!(!copy.join("binlog.000002").exists() && !copy.join("xtrabackup_binlog_info").exists());
     let options = ScratchOptions { mysqld: server.options.clone(), work: work.clone(), buffer_pool_mib: 32 };
-    let facts = make_whole(&options, &copy, &noted).await.unwrap();
+    let facts = finalize_copy(&options, &copy, &noted).await.unwrap();
     assert_eq!((facts.executed, facts.tables), (position.clone(), 1));
     // It was written, and a second time there is nothing to add.
     strip_identity(&copy).unwrap();

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use xenon_mysql::{
-    Give, Kit, KitPlaces, MysqlClient, MysqlClientOptions, ServeRequest, StreamError, StreamLimits, Take,
-    Tool, end_marked, find_kit, forget_given, prepare_copy,
+    BackupSender, BackupTools, BackupToolPaths, MysqlClient, MysqlClientOptions, ServeRequest, StreamError, StreamLimits, BackupReceiver,
+    Tool, end_marked, find_backup_tools, forget_given, prepare_copy,
 };
 
 const PASSWORD: &str = r#"s3cr"et\word"#;
@@ -21,7 +21,7 @@ const LIMITS: StreamLimits = StreamLimits {
 
 struct TimeoutNow {
     folder: tempfile::TempDir,
-    kit: Kit,
+    kit: BackupTools,
 }
 
 impl TimeoutNow {
@@ -39,8 +39,8 @@ impl TimeoutNow {
         std::fs::write(folder.path().join("my.cnf"), "[mysqld]\n").unwrap();
         std::fs::create_dir(folder.path().join("meta")).unwrap();
         std::fs::create_dir(folder.path().join("work")).unwrap();
-        let places = KitPlaces { bindir: folder.path().to_owned(), mysqld: "mysqld".into() };
-        let kit = find_kit(Tool::Xtrabackup, &places).await.unwrap();
+        let places = BackupToolPaths { bindir: folder.path().to_owned(), mysqld: "mysqld".into() };
+        let kit = find_backup_tools(Tool::Xtrabackup, &places).await.unwrap();
         Self { folder, kit }
     }
 
@@ -72,7 +72,7 @@ impl TimeoutNow {
     }
 
     async fn given(&self) -> Result<Vec<u8>, StreamError> {
-        let mut give = Give::start(&self.kit, &self.order(), LIMITS).await?;
+        let mut give = BackupSender::start(&self.kit, &self.order(), LIMITS).await?;
         let mut all = Vec::new();
         while let Some(piece) = give.next().await? {
             all.extend_from_slice(&piece);
@@ -83,7 +83,7 @@ impl TimeoutNow {
     }
 
     async fn taken(&self, stream: &[u8]) -> Result<(), StreamError> {
-        let mut take = Take::start(&self.kit, &self.at("work/data"), &self.at("work"), LIMITS)?;
+        let mut take = BackupReceiver::start(&self.kit, &self.at("work/data"), &self.at("work"), LIMITS)?;
         for piece in stream.chunks(64 << 10) {
             take.write(piece).await?;
         }
@@ -197,13 +197,13 @@ async fn a_preparation_that_fails_in_any_way_is_none() {
 #[tokio::test]
 async fn what_is_dropped_or_left_behind_ends() {
     let campaign = TimeoutNow::new("hang").await;
-    let mut give = Give::start(&campaign.kit, &campaign.order(), LIMITS).await.unwrap();
+    let mut give = BackupSender::start(&campaign.kit, &campaign.order(), LIMITS).await.unwrap();
     assert!(give.next().await.unwrap().is_some());
     assert!(campaign.left() > 0 && campaign.at("meta/stream-give/login.cnf").exists());
     drop(give);
     campaign.all_gone().await;
     // As an agent that crashed leaves it, were there nothing that ends it.
-    let mut give = Give::start(&campaign.kit, &campaign.order(), LIMITS).await.unwrap();
+    let mut give = BackupSender::start(&campaign.kit, &campaign.order(), LIMITS).await.unwrap();
     assert!(give.next().await.unwrap().is_some());
     std::mem::forget(give);
     assert!(campaign.left() > 0);
@@ -218,7 +218,7 @@ async fn the_speed_is_kept_to() {
     let campaign = TimeoutNow::new("").await;
     let order = ServeRequest { throttle_mib_s: 4, ..campaign.order() };
     let began = Instant::now();
-    let mut give = Give::start(&campaign.kit, &order, LIMITS).await.unwrap();
+    let mut give = BackupSender::start(&campaign.kit, &order, LIMITS).await.unwrap();
     let mut bytes = 0;
     while let Some(piece) = give.next().await.unwrap() {
         bytes += piece.len();

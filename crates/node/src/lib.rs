@@ -1,16 +1,15 @@
-//! One node of a cluster, as a value: it is told what happened, and at what time, and answers with what is to be done.
+//! One cluster node as a deterministic state machine, without IO, a clock or a source of entropy.
 //!
-//! No file, socket, clock or chance is in it. The agent drives it with a real server and real peers, the simulator
-//! drives whole clusters of it in virtual time: both run this code. [`Node::handle`] takes an [`Input`],
-//! [`Node::poll`] gives the [`Action`]s that follow, [`Node::wake_at`] says when it wants to turn next.
+//! The agent drives it with a real server and real peers, and the simulator drives whole clusters in virtual time.
+//! [`Node::handle`] takes an [`Input`], [`Node::poll`] returns the resulting [`Action`]s, and [`Node::wake_at`] returns
+//! the next timer deadline. Handling one input is called a turn.
 //!
-//! Who leads is decided in `xenon-election`, what is done to a server in `xenon-plan`; here is what holds both
-//! together.
+//! This crate connects `xenon-election` (the core), which chooses the leader, with `xenon-plan`, which chooses the
+//! steps to run on the server.
 
 mod action;
 mod address;
 mod asker;
-mod chance;
 mod clock;
 mod context;
 mod duties;
@@ -27,6 +26,7 @@ mod purge;
 mod rebuild;
 mod recovery;
 mod report;
+mod rng;
 mod server;
 mod start;
 mod switchover;
@@ -58,9 +58,9 @@ pub use rebuild::import::{compare_data, refuse_while_importing};
 pub use rebuild::work::{CheckRequest, Checked, Dropped, PhaseEvent, PhaseOutcome, PhaseRequest, Told, Work};
 pub use rebuild::{LeftRebuild, bytes};
 pub use recovery::Rescue;
-pub use recovery::compared::Comparison;
-pub use recovery::numbers::NumbersOutcome;
+pub use recovery::gtid_reuse::NumbersOutcome;
 pub use recovery::rewind::{NotCut, Rewind, RewindOutcome};
+pub use recovery::table_comparison::Comparison;
 pub use report::follow_up::FollowUp;
 pub use report::metric_counters::{By, MetricCounters};
 pub use report::trace::timing_of;

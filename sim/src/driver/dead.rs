@@ -71,7 +71,7 @@ impl World {
                 empty: outside().filter(|tx| tx.is_empty()).map(|tx| tx.gtid).collect(),
                 count: outside().count() as u64,
                 inside_after: log.iter().map(|tx| tx.gtid).find(|gtid| set.contains(gtid)),
-                in_use: !server.ended_in_order,
+                in_use: !server.ended_cleanly,
                 in_earlier_file: earlier
                     .iter()
                     .find(|tx| !tx.is_empty() && !set.contains(&tx.gtid))
@@ -151,7 +151,7 @@ impl World {
 
     /// I4.
     pub(super) fn ask_end(&mut self, at: usize) {
-        let in_order = self.nodes[at].mysqld.ended_in_order;
+        let in_order = self.nodes[at].mysqld.ended_cleanly;
         self.tell_agent(at, 5 * MS, Input::Numbers(NumbersOutcome::Ended { in_order }));
     }
 

@@ -28,7 +28,7 @@ impl World {
                 Question::ApplierTables => Input::ApplierTables(Vec::new()),
                 Question::Locks => Input::Locks(Err(error)),
                 Question::HowItEnded { start, .. } => {
-                    Input::HowItEnded { start, has_shut_down: server.ended_in_order }
+                    Input::HowItEnded { start, has_shut_down: server.ended_cleanly }
                 }
             };
             return self.tell_agent(at, 2 * MS, answer);
@@ -73,7 +73,7 @@ impl World {
             Question::ApplierTables => Input::ApplierTables(Vec::new()),
             Question::Locks => Input::Locks(Ok(Vec::new())),
             Question::HowItEnded { start, .. } => {
-                Input::HowItEnded { start, has_shut_down: server.ended_in_order }
+                Input::HowItEnded { start, has_shut_down: server.ended_cleanly }
             }
         };
         let delay = self.rng.skewed(MS / 2, 5 * MS);

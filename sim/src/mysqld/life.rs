@@ -84,7 +84,7 @@ impl World {
         if has_recovered {
             server.survived = server.committed;
         }
-        server.ended_in_order = false;
+        server.ended_cleanly = false;
         // Nobody looks at it before it starts; then this is what the binlog says.
         server.committed = server.binlog.len();
         server.executed = server.in_binlog.clone();
@@ -174,7 +174,7 @@ impl World {
         }
         self.end_server(at, "shut down in order");
         let server = &mut self.nodes[at].mysqld;
-        (server.survived, server.ended_in_order) = (server.binlog.len(), true);
+        (server.survived, server.ended_cleanly) = (server.binlog.len(), true);
     }
 
     /// Somebody's option file has relay_log_recovery=ON, and mysqld is started past the agent.

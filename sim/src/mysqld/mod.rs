@@ -126,7 +126,7 @@ pub(crate) struct Mysqld {
     /// So many of the binlog the engine had committed when the process ended.
     pub(crate) survived: usize,
     /// It ended by a shutdown.
-    pub(crate) ended_in_order: bool,
+    pub(crate) ended_cleanly: bool,
     /// The agent's account has a password that the agent does not know.
     pub(crate) denies_agent: bool,
     // The process.
@@ -240,7 +240,7 @@ impl Mysqld {
             purged: GtidSet::new(),
             in_earlier_files: 0,
             survived: 0,
-            ended_in_order: true,
+            ended_cleanly: true,
             denies_agent: false,
             process: Process::Down,
             number: 0,

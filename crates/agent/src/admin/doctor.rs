@@ -20,7 +20,7 @@ use xenon_api::{
 use xenon_channel::ChannelError;
 use xenon_config::{Config, Endpoint};
 use xenon_election::NodeId;
-use xenon_mysql::{MysqldOptions, Secret, ServerSettings, SqlError, Tool, find_kit, rights_at};
+use xenon_mysql::{MysqldOptions, Secret, ServerSettings, SqlError, Tool, find_backup_tools, rights_at};
 use xenon_node::Snapshot;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,7 +92,7 @@ impl DoctorRun {
             leads: self.leads,
             agent_purges: !self.context.config.raft.purge_binlog_disabled,
             agent_starts: self.mysqld.is_some(),
-            has_applier_memory: xenon_mysql::has_room_for_appliers(),
+            has_applier_memory: xenon_mysql::has_memory_for_appliers(),
             now_s: i64::try_from(unix_ms() / 1000).unwrap_or(i64::MAX),
         };
         let mut found = Findings::default();
@@ -125,12 +125,12 @@ impl DoctorRun {
                 }
                 if settings.is_mariadb() {
                     let tool =
-                        find_kit(Tool::Mariabackup, &self.context.kit_places()).await.map(|kit| kit.version);
+                        find_backup_tools(Tool::Mariabackup, &self.context.kit_places()).await.map(|kit| kit.version);
                     judge::mariadb::backup_tool(&tool, &mut found);
                 }
                 if judge::mysql57::is_mysql57(settings) {
                     let tool =
-                        find_kit(Tool::Xtrabackup, &self.context.kit_places()).await.map(|kit| kit.version);
+                        find_backup_tools(Tool::Xtrabackup, &self.context.kit_places()).await.map(|kit| kit.version);
                     judge::mysql57::backup_tool(&tool, &mut found);
                 }
             }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysql::{
     BinlogTail, DiskError, DiskLimits, Dropped, LogPaths, Rewind, RewindError, TailTransaction,
-    binlog_tail_outside, ended_in_order, judge_transactions, keep_tail, kept_bytes, kind_in_words,
+    binlog_tail_outside, ended_cleanly, judge_transactions, keep_tail, kept_bytes, kind_in_words,
     position_on_disk, rename_server, shutdown_had_begun,
 };
 use xenon_node::{Input, NotCut, NumbersOutcome, Reading, RewindOutcome, TailFound};
@@ -190,7 +190,7 @@ pub(super) async fn judge(
 /// I4: reports whether mysqld shut down cleanly. An unclear result counts as a crash, because a new `server_uuid` is
 /// harmless.
 pub(super) async fn ask_end(context: Arc<Context>, places: Box<LogPaths>) {
-    let ended = tokio::task::spawn_blocking(move || ended_in_order(&places)).await;
+    let ended = tokio::task::spawn_blocking(move || ended_cleanly(&places)).await;
     let in_order = matches!(ended, Ok(Ok(true)));
     context.report(Input::Numbers(NumbersOutcome::Ended { in_order })).await;
 }

@@ -11,7 +11,7 @@ use xenon_api::{Call, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
 use xenon_channel::{ChannelError, Client};
 use xenon_config::{Config, SysVars};
 use xenon_election::NodeId;
-use xenon_mysql::{KitPlaces, MysqlClient, MysqldOptions, PeerTls, Secret};
+use xenon_mysql::{BackupToolPaths, MysqlClient, MysqldOptions, PeerTls, Secret};
 use xenon_node::Caller;
 
 /// Limit on concurrent name lookups, which cannot be cancelled if they hang.
@@ -98,9 +98,9 @@ impl Context {
     }
 
     /// Returns the locations to search for xtrabackup and mariadb-backup.
-    pub(crate) fn kit_places(&self) -> KitPlaces {
+    pub(crate) fn kit_places(&self) -> BackupToolPaths {
         let bindir = self.config.backup.xtrabackup_bindir.clone();
-        KitPlaces { bindir, mysqld: process::options(&self.config).mysqld }
+        BackupToolPaths { bindir, mysqld: process::options(&self.config).mysqld }
     }
 
     /// Returns mysqld's launch options, with the data directory that the server reported.

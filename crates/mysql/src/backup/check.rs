@@ -14,10 +14,10 @@ const SPARE_BYTES: u64 = 64 << 20;
 
 /// Where a backup goes, and its approximate size.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BackupRoom {
-    /// The folder, links resolved.
+pub struct BackupDestination {
+    /// The directory, links resolved.
     pub to: PathBuf,
-    /// The folder above it.
+    /// The directory above it.
     pub parent: PathBuf,
     /// The directory's name while the backup is in progress.
     pub incomplete: String,
@@ -29,8 +29,8 @@ pub struct BackupRoom {
     pub free_bytes: u64,
 }
 
-/// Checks the folder that an operator named. Changes nothing. Blocking.
-pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupRoom, CopyError> {
+/// Checks the directory that an operator named. Changes nothing. Blocking.
+pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupDestination, CopyError> {
     let no = |why: String| Err(CopyError::impossible(WHAT, why));
     let shown = to.display();
     if !to.is_absolute() {
@@ -93,7 +93,7 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupRoom, Cop
     // files.
     rustix::fs::access(&parent, rustix::fs::Access::WRITE_OK)
         .map_err(|error| CopyError::io("the agent cannot write to", &parent, error.into()))?;
-    Ok(BackupRoom { incomplete: format!("{name}.incomplete"), to, parent, replaces, data_bytes, free_bytes })
+    Ok(BackupDestination { incomplete: format!("{name}.incomplete"), to, parent, replaces, data_bytes, free_bytes })
 }
 
 /// Data and index files of non-InnoDB tables, which a streamed backup includes.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use xenon_plan::rebuild::CopyMethod;
 
-use crate::{CopyError, Dialect, KitPlaces, MysqlClient, SqlError};
+use crate::{CopyError, Dialect, BackupToolPaths, MysqlClient, SqlError};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const ENCRYPTED_FLAG: u32 = 1 << 13;
@@ -13,7 +13,7 @@ const ENCRYPTED_FLAG: u32 = 1 << 13;
 ///
 /// # Errors
 /// Neither method is possible, or the server does not answer.
-pub async fn backup_method(client: &MysqlClient, places: &KitPlaces) -> Result<CopyMethod, CopyError> {
+pub async fn backup_method(client: &MysqlClient, places: &BackupToolPaths) -> Result<CopyMethod, CopyError> {
     let version = client.facts(QUERY_TIMEOUT).await?.version;
     let physical = match Dialect::of(&version)? {
         dialect if dialect.has_clone() => CopyMethod::Clone,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use super::{BackupOrigin, BackupRoom, DATA, MANIFEST, MANIFEST_SUM, Manifest};
+use super::{BackupOrigin, BackupDestination, DATA, MANIFEST, MANIFEST_SUM, Manifest};
 use crate::copy::{MARK, sync_folder};
 use crate::{CopyError, WorkFolder};
 
@@ -48,7 +48,7 @@ pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> 
 }
 
 /// `made` gets the name of the old one, which is then removed. Blocking.
-pub(super) fn replace(made: &Path, room: &BackupRoom) -> Result<(), CopyError> {
+pub(super) fn replace(made: &Path, room: &BackupDestination) -> Result<(), CopyError> {
     let to = &room.to;
     // Mark the old backup, so that cleanup after a power loss may remove it.
     WorkFolder::adopt(to)?;
@@ -132,7 +132,7 @@ mod tests {
     fn the_new_one_takes_the_place_of_the_old_one_and_of_nothing_else() {
         let parent = tempfile::tempdir().expect("folder");
         let (to, made) = (parent.path().join("nightly"), parent.path().join("nightly.incomplete"));
-        let room = BackupRoom {
+        let room = BackupDestination {
             to: to.clone(),
             parent: parent.path().to_owned(),
             incomplete: "nightly.incomplete".to_owned(),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worse_one_does_not() {
+    fn worse_backup_is_not_a_replacement() {
         let to = Path::new("/backup/nightly");
         assert!(may_replace(&origin(None), &origin(None), to).is_ok());
         assert!(may_replace(&origin(None), &origin(Some("it lacks some")), to).is_err());

@@ -8,20 +8,20 @@ use super::take::tell;
 use super::{BackupPhase, BackupProgress, BackupRequest};
 use crate::copy::{blocking, own_like};
 use crate::stream::{
-    CopyPosition, Give, Kit, ServeRequest, StreamLimits, Take, Tool, find_kit, forget_given, memory_bytes,
+    CopyPosition, BackupSender, BackupTools, ServeRequest, StreamLimits, BackupReceiver, Tool, find_backup_tools, forget_given, memory_bytes,
     prepare_copy, read_position, tidy_copy,
 };
-use crate::{CopyError, Dialect, Export, KitPlaces, Load, ScratchOptions, ServerVersion, WorkFolder};
+use crate::{CopyError, Dialect, Export, BackupToolPaths, Load, ScratchOptions, ServerVersion, WorkFolder};
 
 const WHAT: &str = "making a backup";
 /// The subdirectory of the agent's state directory for the tool's temporary files. Donor streams use another one.
 const FOLDER: &str = "stream-backup";
 
 /// Finds the local backup tool and checks that it matches the server's release series.
-pub(super) async fn kit(places: &KitPlaces, server: &str) -> Result<Kit, String> {
+pub(super) async fn kit(places: &BackupToolPaths, server: &str) -> Result<BackupTools, String> {
     let is_57 = Dialect::of(server).is_ok_and(|dialect| dialect.is_57());
     let tool = if is_57 { Tool::Xtrabackup } else { Tool::Mariabackup };
-    let kit = find_kit(tool, places).await?;
+    let kit = find_backup_tools(tool, places).await?;
     let series = |text: &str| ServerVersion::parse(text).map(|version| (version.major, version.minor));
     if series(&kit.version) == if is_57 { Some((2, 4)) } else { series(server) } {
         return Ok(kit);
@@ -42,7 +42,7 @@ pub(super) async fn kit(places: &KitPlaces, server: &str) -> Result<Kit, String>
     Err(why)
 }
 
-/// Copies the server into `to`, in the work folder, and prepares the copy. Gives its position. Dropping the future ends
+/// Copies the server into `to`, in the work directory, and prepares the copy. Gives its position. Dropping the future ends
 /// the programs.
 pub(super) async fn copy_itself(
     order: &BackupRequest,
@@ -64,8 +64,8 @@ pub(super) async fn copy_itself(
         iops: order.stream.iops,
         throttle_mib_s: order.throttle_mib_per_s,
     };
-    let mut give = Give::start(kit, &serve, limits).await?;
-    let mut take = Take::start(kit, to, work.path(), limits)?;
+    let mut give = BackupSender::start(kit, &serve, limits).await?;
+    let mut take = BackupReceiver::start(kit, to, work.path(), limits)?;
     let mut done = 0;
     while let Some(piece) = give.next().await? {
         done += piece.len() as u64;
@@ -107,7 +107,7 @@ pub(super) async fn copy_logically(
     Ok(CopyPosition::of_logical_copy(to))
 }
 
-/// Ends and removes what a backup by stream has left in the agent's own folder.
+/// Ends and removes what a backup by stream has left in the agent's state directory.
 pub(super) async fn forget_stream(meta: &Path) -> Result<(), CopyError> {
     let parent = meta.to_owned();
     let Some(own) = blocking(move || Ok(WorkFolder::find(&parent, FOLDER))).await? else { return Ok(()) };

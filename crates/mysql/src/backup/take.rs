@@ -14,13 +14,13 @@ use super::check::check_target;
 use super::files::{digest, list, tidy};
 use super::replace::{may_replace, replace};
 use super::{
-    BackupOrigin, BackupRoom, DATA, MANIFEST, MANIFEST_SUM, Manifest, ServerKind, backup_method, stream,
+    BackupOrigin, BackupDestination, DATA, MANIFEST, MANIFEST_SUM, Manifest, ServerKind, backup_method, stream,
 };
 use crate::copy::{blocking, sync_folder};
 use crate::{
     CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Dialect, Layout, MysqlClient,
     MysqldOptions, Scratch, ScratchOptions, ServerFacts, SqlError, StreamSettings, WorkFolder,
-    check_complete, end_marked, make_whole, strip_identity, sync_all, written_at,
+    check_complete, end_marked, finalize_copy, strip_identity, sync_all, written_at,
 };
 
 /// How long a query of the server may take.
@@ -39,7 +39,7 @@ pub struct BackupRequest {
     pub mysqld: MysqldOptions,
     /// The server that is backed up. It serves on meanwhile.
     pub mysql_client: MysqlClient,
-    /// The backup's folder: absolute, with its parent there; not there yet, empty, or an older backup of this cluster.
+    /// The backup's directory: absolute, with its parent there; not there yet, empty, or an older backup of this cluster.
     pub to: PathBuf,
     /// MiB a second; 0 for as fast as it goes.
     pub throttle_mib_per_s: u32,
@@ -89,12 +89,12 @@ impl BackupPhase {
     }
 }
 
-/// Checks all that can be checked before a backup: the folder, the space, the tool where one is wanted, and tables that
+/// Checks all that can be checked before a backup: the directory, the space, the tool where one is wanted, and tables that
 /// would be left out. Changes nothing.
 ///
 /// # Errors
 /// See [`CopyError`].
-pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupRoom, CopyError> {
+pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupDestination, CopyError> {
     let (layout, _) = check_backup_source(&order.mysqld, &order.mysql_client, &order.stream.places).await?;
     let to = order.to.clone();
     let room = blocking(move || check_target(&to, &layout)).await?;
@@ -111,7 +111,7 @@ pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupRoom, Co
 pub async fn check_backup_source(
     mysqld: &MysqldOptions,
     client: &MysqlClient,
-    places: &crate::KitPlaces,
+    places: &crate::BackupToolPaths,
 ) -> Result<(Layout, CopyMethod), CopyError> {
     let mysqld = mysqld.clone();
     Ok((blocking(move || Layout::of(&mysqld)).await?, backup_method(client, places).await?))
@@ -155,7 +155,7 @@ pub async fn abandon_backup(to: &Path, meta: &Path) -> Result<(), CopyError> {
 
 async fn make(
     order: &BackupRequest,
-    room: &BackupRoom,
+    room: &BackupDestination,
     progress: &watch::Sender<BackupProgress>,
     cancel: watch::Receiver<bool>,
 ) -> Result<Manifest, CopyError> {
@@ -194,7 +194,7 @@ async fn make(
             });
             let position = unless_cancelled(cancel.clone(), copied).await?;
             tell(progress, BackupPhase::Prove, 0, 0);
-            let proved = async { Ok(make_whole(&options, &data, &position).await?) };
+            let proved = async { Ok(finalize_copy(&options, &data, &position).await?) };
             let facts = unless_cancelled(cancel.clone(), proved).await?;
             check_complete(&data)?;
             // A MariaDB copy does not record which server wrote which earlier transactions.
@@ -331,7 +331,7 @@ fn sum(
 }
 
 /// Writes the manifest, syncs all files, and then renames the backup into place.
-fn keep(manifest: &Manifest, work: WorkFolder, room: &BackupRoom) -> Result<(), CopyError> {
+fn keep(manifest: &Manifest, work: WorkFolder, room: &BackupDestination) -> Result<(), CopyError> {
     manifest.write(work.path())?;
     sync_all(work.path())?;
     let made = work.keep_only(&[DATA, MANIFEST, MANIFEST_SUM])?;

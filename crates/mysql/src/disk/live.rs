@@ -1,4 +1,4 @@
-//! The binary logs of a server that runs, by its files: MariaDB answers no question about them while a commit waits.
+//! Reads a running server's binary logs from disk, because MariaDB blocks queries about them while a commit waits.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(crate) async fn log_files(
     within(limits(deadline), read).await
 }
 
-/// What the server had in its binary log before this file; `None` when the file does not say so yet.
+/// Returns the GTIDs logged before this file, or `None` if its header is not written yet.
 pub(crate) async fn before_file(path: &Path, deadline: Duration) -> Result<Option<GtidSet>, DiskError> {
     let path = path.to_owned();
     within(limits(deadline), move |budget| previous(LogKind::Binlog, &path, &budget)).await

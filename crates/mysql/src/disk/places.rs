@@ -1,4 +1,4 @@
-//! Where a server keeps its logs, and what of its set is not in them.
+//! Queries a server's log paths and the GTIDs that its logs do not contain.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,7 +25,7 @@ impl MysqlClient {
 }
 
 fn statements(dialect: &crate::Dialect) -> String {
-    // What MariaDB has applied and does not have in its binary log came with a copy of the data.
+    // On MariaDB, gtid_slave_pos covers transactions that came with a copy and are not in the binlog.
     let (purged, server) = match dialect.is_mariadb() {
         true => ("gtid_slave_pos", "server_id"),
         false => ("gtid_purged", "server_uuid"),

@@ -1,4 +1,4 @@
-//! received(n) of a dead mysqld.
+//! Computes the executed and retrieved GTID sets of a stopped mysqld from its logs.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use super::dead::must_be_dead;
 use super::files::{beginning, listed, read, read_relay_logs};
 use super::{Budget, DiskError, DiskLimits, LogPaths, within};
 
-/// What a dead mysqld has.
+/// The GTID position of a stopped mysqld.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskPosition {
     /// What `gtid_executed` will be after a restart, unacknowledged transactions included (V5). On MariaDB:
@@ -46,7 +46,7 @@ impl DiskPosition {
 }
 
 /// Reads what the dead mysqld of these files has (V4). The caller must have seen it dead; that nothing works in its
-/// folder is checked here too, before and after. On another thread: the files may be large and the disk slow.
+/// directory is checked here too, before and after. On another thread: the files may be large and the disk slow.
 ///
 /// # Errors
 /// Whenever the files do not show it with certainty; then this node does not vote. See [`DiskError`].
@@ -70,7 +70,7 @@ fn position(places: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, Disk
         Err(DiskError::NoIndex { .. }) if !places.follows || summary.mariadb => None,
         outcome => Some(outcome?),
     };
-    // One that was started meanwhile may have changed what was read.
+    // A mysqld that started meanwhile may have changed the files.
     must_be_dead(&places.data_dir)?;
     let (retrieved, relay_log) = relay.unzip();
     let (executed, retrieved) = (logged.union(&places.purged), retrieved.unwrap_or_default());
@@ -96,8 +96,8 @@ pub(super) fn trusted_binlog(places: &LogPaths) -> Result<&Path, DiskError> {
     }
 }
 
-/// What a log holds, from its last file: that one names what was in all before it. A server that died while it created
-/// the last file has not written that yet; then the file before it tells.
+/// Reads a log's GTIDs from its last file, including Previous_gtids. Uses the preceding file if the server crashed
+/// before writing that event.
 fn held(
     log: LogKind,
     index: &Path,
@@ -117,8 +117,8 @@ fn held(
     })
 }
 
-/// What the relay logs of a server of MariaDB hold. A new file need not say what was before it, so they are read from the
-/// last that does on, and from an earlier one while nothing whole is in them.
+/// Reads the GTIDs in MariaDB's relay logs. Not every file starts with a GTID list, so the scan extends backwards until
+/// it includes such a list and a complete transaction.
 fn received_by_mariadb(places: &LogPaths, budget: &mut Budget) -> Result<(GtidSet, FileSeen), DiskError> {
     let files = listed(&places.relay_log_index, &places.data_dir)?;
     let (mut back, bytes_left) = (1, budget.bytes_left);
@@ -126,7 +126,7 @@ fn received_by_mariadb(places: &LogPaths, budget: &mut Budget) -> Result<(GtidSe
         let from = files.len().saturating_sub(back);
         let last = files.get(from..).unwrap_or_default();
         let (mut received, mut is_empty) = (GtidSet::new(), true);
-        // What is read once more counts once.
+        // Do not charge the budget twice for files that are read again.
         budget.bytes_left = bytes_left;
         let summaries = read_relay_logs(last, budget, |_, _, transaction| {
             is_empty = false;
@@ -156,7 +156,7 @@ impl FileSeen {
     }
 }
 
-/// The folder's own server must be the one that was seen: another one's `gtid_purged` would be added to its set.
+/// The directory's own server must be the one that was seen: another one's `gtid_purged` would be added to its set.
 pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
     let Some(wanted) = places.server_uuid else { return Ok(()) };
     if let Some((_, server_id)) = mariadb::server_of(&wanted) {
@@ -173,7 +173,7 @@ pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
     }
 }
 
-/// The data folder of MariaDB names no server. Its last binary log file says whose it is.
+/// The data directory of MariaDB names no server. Its last binary log file says whose it is.
 fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError> {
     let Some(index) = &places.binlog_index else { return Ok(()) };
     // The last one may have just been created.
@@ -194,7 +194,7 @@ fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError
     Ok(())
 }
 
-/// The `server_uuid` of the folder's server; `None` when it names none.
+/// The `server_uuid` of the directory's server; `None` when it names none.
 pub(crate) fn server_uuid_in(data_dir: &Path) -> Result<Option<Uuid>, DiskError> {
     Ok(named_in(data_dir)?.parse().ok())
 }

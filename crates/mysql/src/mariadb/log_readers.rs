@@ -1,5 +1,4 @@
-//! Who is sent the binary log. MariaDB lists the sessions, and the replicas that have registered, and does not say which
-//! belongs to which.
+//! Matches binlog dump sessions to registered replicas, which MariaDB lists separately.
 
 use mysql_async::Row;
 use xenon_gtid::Uuid;
@@ -18,7 +17,7 @@ pub(crate) struct LogReader {
     pub(crate) user: String,
     /// The host that it connects from, without the port.
     pub(crate) host: String,
-    /// Of the replica; `None` when it has not registered.
+    /// The replica's identity; `None` if the reader has not registered.
     pub(crate) server_uuid: Option<Uuid>,
 }
 

@@ -117,7 +117,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
                 Backlog::Empty | Backlog::Unreadable => GtidSet::new(),
             };
         } else if !known {
-            // What it says is of a source that it had before.
+            // The reported position belongs to a previous source.
             replication.retrieved = GtidSet::new();
         }
         let retrieved = link.notes.retrieved(std::mem::take(&mut replication.retrieved));
@@ -144,7 +144,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
 }
 
 /// Fills in what a row of `SHOW SLAVE STATUS` says in MariaDB's own columns.
-pub(crate) fn tell_position(row: &Row, replication: &mut Replication) -> Result<(), SqlError> {
+pub(crate) fn decode_position(row: &Row, replication: &mut Replication) -> Result<(), SqlError> {
     let Some(using) = named(row, &["Using_Gtid"]) else { return Ok(()) };
     if super::replication::is_leaving(row) {
         replication.receiver = ReceiverState::Stopped;
@@ -161,11 +161,11 @@ pub(super) fn position(text: &str) -> Result<GtidSet, SqlError> {
     set_of(text).ok_or_else(|| SqlError::decode(WHAT, format!("a position is '{}'", shown())))
 }
 
-/// What is applied here, and where the server keeps its files: asked before a change that rests on it.
+/// The server's GTID state and file locations, read just before a change that depends on them.
 pub(super) struct Applied {
     /// All that it has, its own included.
     pub(super) set: GtidSet,
-    /// What its binary log says of that.
+    /// The GTIDs in `gtid_binlog_state`.
     pub(super) logged: GtidSet,
     /// The last that it has applied of a source, in each domain.
     pub(super) from_source: GtidSet,
@@ -191,8 +191,8 @@ impl Applied {
         })
     }
 
-    /// Where replication goes on. What a replica has written itself stands behind that, with numbers that its source
-    /// gives out, too; a former primary goes on behind its own. Who leads a term is the only one to write in it.
+    /// Returns the position to replicate from. It excludes a replica's errant GTIDs, whose numbers the source also
+    /// uses, but includes a former primary's own. Only the leader of a term writes in that term.
     pub(super) fn until(&self, follows: bool) -> GtidSet {
         let own = uuid_of(0, self.server_id);
         let others = self.set.without_uuid(&own);

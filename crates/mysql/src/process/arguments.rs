@@ -1,4 +1,4 @@
-//! What the agent adds to mysqld's command line: what L5 wants, and defaults that let replicas keep up.
+//! Builds the agent's mysqld arguments: a safe, read-only start (L5), and defaults that reduce replication lag.
 
 use super::defaults_file::Defaults;
 use crate::dialect::Family;
@@ -14,17 +14,17 @@ const GTIDS_BY_DEFAULT: ServerVersion = ServerVersion::new(9, 5, 0);
 /// See [`applier_workers`]. The server's own default is 4.
 const APPLIER_WORKERS: u32 = 32;
 /// Each of these threads has 9 MiB of its own (9.7.4): not on a host that has less than this many bytes.
-const ROOMY: u64 = 7 << 30;
+const PARALLEL_APPLY_MIN_MEMORY: u64 = 7 << 30;
 
 /// This host, or what the agent runs in, has the memory for more applier threads than the server's own default.
-pub fn has_room_for_appliers() -> bool {
+pub fn has_memory_for_appliers() -> bool {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let host = read("/proc/meminfo");
     let kib = host.strip_prefix("MemTotal:").and_then(|rest| rest.split_ascii_whitespace().next());
     let host: u64 = kib.and_then(|kib| kib.parse().ok()).unwrap_or(0);
     // "max" where there is no limit, and no file outside of a container.
     let limit: u64 = read("/sys/fs/cgroup/memory.max").trim().parse().unwrap_or(u64::MAX);
-    host.saturating_mul(1024).min(limit) >= ROOMY
+    host.saturating_mul(1024).min(limit) >= PARALLEL_APPLY_MIN_MEMORY
 }
 
 /// More applier threads than the server's own default, unless somebody has chosen a number.
@@ -36,12 +36,12 @@ pub fn has_room_for_appliers() -> bool {
 pub(super) fn applier_workers(dialect: &Dialect, defaults: &Defaults) -> Option<String> {
     let said = ["replica_parallel_workers", "slave_parallel_workers"].iter().any(|name| defaults.has(name));
     let has_default = !dialect.is_mariadb() && dialect.version >= PARALLEL_BY_DEFAULT;
-    (has_default && !said && has_room_for_appliers())
+    (has_default && !said && has_memory_for_appliers())
         .then(|| format!("--replica-parallel-workers={APPLIER_WORKERS}"))
 }
 
-/// Without it the applier threads of the replicas have little to do: a server before 8.4 lets them apply in parallel
-/// only what was committed at the same moment, unless an operator has chosen.
+/// Enables WRITESET tracking unless the operator chose a mode. Before 8.4, replicas otherwise apply in parallel only
+/// the transactions that committed concurrently.
 pub(super) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Option<String> {
     if dialect.is_57() {
         return mysql57::dependency_tracking(dialect.version, defaults).map(str::to_owned);
@@ -51,7 +51,7 @@ pub(super) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Opt
         .then(|| format!("--{}=WRITESET", name.replace('_', "-")))
 }
 
-/// What L5 wants, after everything else on the command line so that nothing overrides it.
+/// Returns the arguments for a safe, read-only start (L5). They come last, so that nothing overrides them.
 pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<String> {
     if dialect.is_mariadb() {
         return mariadb::forced_arguments(defaults);
@@ -96,7 +96,7 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
 /// A node that is rebuilt from a donor which lags has lost what it wrote itself and the donor had yet to apply;
 /// without this it would never get that back, since a replica skips what bears its own server_id. With GTIDs
 /// nothing goes round in circles: each transaction is applied once. Without them the server refuses the option.
-pub(super) fn takes_back_its_own(
+pub(super) fn same_server_id_argument(
     dialect: &Dialect,
     defaults: &Defaults,
     persisted: Option<&str>,

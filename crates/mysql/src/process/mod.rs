@@ -20,7 +20,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub use arguments::has_room_for_appliers;
+pub use arguments::has_memory_for_appliers;
 pub(crate) use auto_cnf::close_at_start;
 pub use defaults_file::Defaults;
 pub use disk_note::{disk_missing, forget_disk, note_disk};
@@ -45,12 +45,11 @@ pub struct MysqldOptions {
     pub defaults_file: PathBuf,
     /// Further arguments, before those that are forced (L5).
     pub extra_args: Vec<String>,
-    /// What the server has said its data folder is; counts where the option file names none (as Ubuntu's, which leaves
-    /// it to the program).
+    /// The data directory that the server reported. Used if the option file names none, as on Ubuntu.
     pub data_dir: Option<PathBuf>,
-    /// Account to run as when the agent is root; the owner of the data folder when absent.
+    /// Account to run as when the agent is root; the owner of the data directory when absent.
     pub user: Option<String>,
-    /// The agent's own folder: holds `mysqld.pid` (which process), `mysqld.disk` (on which disk its data is) and
+    /// The agent's state directory: holds `mysqld.pid` (which process), `mysqld.disk` (on which disk its data is) and
     /// `mysqld.out` (what it prints).
     pub meta_dir: PathBuf,
 }

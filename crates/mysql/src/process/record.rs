@@ -1,4 +1,4 @@
-//! `mysqld.pid` in the agent's folder: identifies the agent's mysqld, even if a later process has the same number.
+//! `mysqld.pid` in the agent's directory: identifies the agent's mysqld, even if a later process has the same number.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -14,7 +14,7 @@ pub(super) struct ProcessRecord {
     pub(super) pid: Pid,
     /// Clock ticks since boot.
     pub(super) start_ticks: u64,
-    /// Of which boot: ticks begin again at the next one.
+    /// The boot ID, because ticks restart at each boot.
     pub(super) boot: String,
 }
 

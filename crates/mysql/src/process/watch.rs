@@ -1,4 +1,4 @@
-//! A running mysqld: seen dying at once, signalled without mistaking another process for it, seen gone.
+//! A handle to a mysqld process: detects its exit promptly, and signals it safely despite PID reuse.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -30,7 +30,7 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// Checks, a millisecond apart, when a thread has ended.
 const ENDING_READS: u32 = 20;
 
-/// What showed that the process has ended.
+/// The mechanism that detected a process exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeenBy {
     /// The end of one of its threads, and its flags then: at once.
@@ -53,7 +53,7 @@ async fn ended(thread: Option<&AsyncFd<OwnedFd>>) {
 /// The process has ended or is about to; it serves no client any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExitSeen {
-    /// What showed it.
+    /// The mechanism that detected the exit.
     pub how: SeenBy,
 }
 
@@ -129,7 +129,7 @@ impl Mysqld {
         self.observe_every_ms.store(millis(every), Ordering::Relaxed);
     }
 
-    /// It runs and is not on its way out. One cheap system call.
+    /// Returns whether the process runs and is not exiting, with one cheap system call.
     pub fn is_alive(&self) -> bool {
         matches!(self.stat.read(), Ok(Some(stat)) if !stat.is_exiting())
     }
@@ -148,7 +148,7 @@ impl Mysqld {
     ///
     /// # Errors
     /// As there.
-    pub async fn wait_exit_by_looks(&self) -> io::Result<ExitSeen> {
+    pub async fn wait_exit_by_polling(&self) -> io::Result<ExitSeen> {
         self.wait_exit_by(|_| None).await
     }
 
@@ -204,7 +204,7 @@ impl Mysqld {
         self.signal(Signal::KILL)
     }
 
-    /// SIGTERM: mysqld shuts down in order. `mysql_client` leads to the same server, which may need a connection to
+    /// SIGTERM: mysqld shuts down cleanly. `mysql_client` leads to the same server, which may need a connection to
     /// wake up.
     pub fn terminate(&self, mysql_client: &MysqlClient) -> io::Result<()> {
         self.signal(Signal::TERM)?;
@@ -220,7 +220,7 @@ impl Mysqld {
     }
 
     /// Waits until nothing is left of the process: ended, and reaped by its parent. A new mysqld refuses to start on
-    /// the same data folder while its predecessor is a zombie (MY-010259).
+    /// the same data directory while its predecessor is a zombie (MY-010259).
     ///
     /// # Errors
     /// `TimedOut` when it still runs, or is a zombie whose parent doesn't reap it, after `deadline`.

@@ -1,4 +1,4 @@
-//! One program under way: a process group of its own, the end of its standard error, and a certain end.
+//! Runs a backup tool in its own process group, captures its standard error, and guarantees its termination.
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
@@ -15,24 +15,24 @@ use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Kit, StreamError};
+use super::{BackupTools, StreamError};
 use crate::Secret;
 
-/// By this variable of its environment a program, and whatever it starts, is found again. It holds a folder.
+/// The environment variable that identifies a tool and its descendants. Its value is the work directory.
 const MARK: &str = "XENON_STREAM";
 /// How much of a program's output is kept, bytes.
 const KEPT: usize = 16 << 10;
 /// How much of it is in a message, characters.
-const TOLD: usize = 600;
+const MESSAGE_CHARS_MAX: usize = 600;
 /// How long to wait for its last output, which may come a moment after its end.
-const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(2);
+const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a killed program may take to be gone.
 const GONE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two checks whether it is.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(10);
 /// Longest environment of a process that is read, bytes.
 const ENVIRONMENT_MAX: usize = 1 << 20;
-/// What the tools end with when all went well.
+/// The tools' final message on success.
 const COMPLETED: &str = "completed OK!";
 
 /// The end of a program's output.
@@ -61,14 +61,14 @@ pub(super) struct Start<'a> {
     pub(super) arguments: Vec<OsString>,
     pub(super) stdin: Stdio,
     pub(super) stdout: Stdio,
-    /// The folder that it works for; by it [`end_marked`] finds it.
+    /// The directory that it works for; by it [`end_marked`] finds it.
     pub(super) mark: &'a Path,
     /// Never shown, should it be in the output.
     pub(super) hidden: Option<Secret>,
 }
 
 impl Running {
-    pub(super) fn start(kit: &Kit, start: Start<'_>) -> Result<Self, StreamError> {
+    pub(super) fn start(kit: &BackupTools, start: Start<'_>) -> Result<Self, StreamError> {
         let Start { program, arguments, stdin, stdout, mark, hidden } = start;
         let mut command = match &kit.guard {
             // Ends with the agent, however that ends. The kernel's own way is `unsafe` for this process.
@@ -105,11 +105,12 @@ impl Running {
         let text = self.text();
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         let last = lines.get(lines.len().saturating_sub(3)..).unwrap_or_default().join(" | ");
-        let skip = last.chars().count().saturating_sub(TOLD);
+        let skip = last.chars().count().saturating_sub(MESSAGE_CHARS_MAX);
         let last: String = last.chars().skip(skip).filter(|c| !c.is_control()).collect();
         let first = self.said.lock().unwrap_or_else(PoisonError::into_inner).first_error.clone();
         let first = self.redact(&first.unwrap_or_default());
-        let first: String = first.trim().chars().filter(|c| !c.is_control()).take(TOLD).collect();
+        let first: String =
+            first.trim().chars().filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX).collect();
         if !last.contains(&first) {
             return format!("{last}; its first error: {first}");
         }
@@ -141,7 +142,7 @@ impl Running {
             .is_some_and(|line| line.trim_end().ends_with(COMPLETED))
     }
 
-    /// It hangs: ends it.
+    /// Kills the stalled program and returns the error to report.
     pub(super) fn hangs(&mut self, state: &'static str, after: Duration) -> StreamError {
         self.kill();
         StreamError::Hangs {
@@ -152,7 +153,7 @@ impl Running {
         }
     }
 
-    /// Waits for its end, which must be a good one.
+    /// Waits for a successful exit. `must_say` also requires the final "completed OK!".
     pub(super) async fn ended(&mut self, within: Duration, must_say: bool) -> Result<(), StreamError> {
         let status = match timeout(within, self.child.wait()).await {
             Ok(Ok(status)) => status,
@@ -164,7 +165,7 @@ impl Running {
         };
         // Reaped: its number may be another's from here on.
         self.group = None;
-        let _ = timeout(LAST_WORDS_TIMEOUT, &mut self.listening).await;
+        let _ = timeout(FINAL_OUTPUT_TIMEOUT, &mut self.listening).await;
         self.judge(status, must_say)
     }
 
@@ -179,7 +180,7 @@ impl Running {
 
     fn kill(&mut self) {
         if let Some(group) = self.group {
-            // Not reaped yet, so the number is still its own. It may have ended by itself.
+            // The PID cannot be reused before it is reaped. The process may already have exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
@@ -230,8 +231,8 @@ async fn listen(stderr: Option<ChildStderr>, said: Arc<Mutex<Said>>) {
     }
 }
 
-/// Ends every program that was started for this folder and whatever that has started: what an agent that crashed, or a
-/// stream that was given up, has left. Returns when they are gone, or after ten seconds with how many are not.
+/// Ends every program that was started for this directory and whatever that has started: what an agent that crashed, or a
+/// stream that was abandoned, has left. Returns when they are gone, or after ten seconds with how many are not.
 ///
 /// # Errors
 /// Some do not go away.

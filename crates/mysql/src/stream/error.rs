@@ -1,4 +1,4 @@
-//! What can go wrong with a stream, with what to try.
+//! Errors of a streamed copy, with advice for the operator.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ pub enum StreamError {
     Run {
         /// The program.
         program: PathBuf,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
     },
     /// A program ended with an error, or was killed.
@@ -26,7 +26,7 @@ pub enum StreamError {
         /// The end of its standard error.
         said: String,
     },
-    /// It ended with 0 and did not say that it is done.
+    /// The program exited with status 0 but did not report completion.
     #[error(
         "{program} ended without an error, but its last output is not \"completed OK!\", so its result is not used: \
          {said}"
@@ -59,7 +59,7 @@ pub enum StreamError {
         doing: &'static str,
         /// The program's name.
         program: String,
-        /// The system's own words.
+        /// The operating system's error.
         source: io::Error,
         /// The end of its standard error.
         said: String,

@@ -2,11 +2,11 @@
 //!
 //! | on | what | by |
 //! |---|---|---|
-//! | both hosts | which programs are there, and of which version | [`find_kit`] |
-//! | the donor's | the backup as a stream of bytes | [`Give`] |
-//! | the recipient's | the stream unpacked into a folder | [`Take`] |
+//! | both hosts | which programs are there, and of which version | [`find_backup_tools`] |
+//! | the donor's | the backup as a stream of bytes | [`BackupSender`] |
+//! | the recipient's | the stream unpacked into a directory | [`BackupReceiver`] |
 //! | the recipient's | the copy's own log applied to it | [`prepare_copy`] |
-//! | the recipient's | what the copy has, and a data folder that a server starts on | [`read_position`], [`make_whole`] |
+//! | the recipient's | what the copy has, and a data directory that a server starts on | [`read_position`], [`finalize_copy`] |
 //!
 //! A program counts as done only when it has ended with 0 *and* its last output is `completed OK!`: its authors say
 //! that no other output means success. Each runs in a process group of its own, which is ended when its handle is
@@ -14,24 +14,24 @@
 
 mod child;
 mod error;
-mod give;
-mod kit;
+mod finalize;
 mod option_file;
 mod owner;
 mod position;
 mod prepare;
-mod take;
-mod whole;
+mod receiver;
+mod sender;
+mod tools;
 
 pub use child::end_marked;
 pub use error::StreamError;
-pub use give::{Give, ServeRequest, forget_given};
-pub use kit::{Kit, KitPlaces, Tool, find_kit};
+pub use finalize::{finalize_copy, tidy_copy};
 pub use owner::give_to_server;
 pub use position::{CopyPosition, read_position};
 pub use prepare::{memory_bytes, prepare_copy};
-pub use take::Take;
-pub use whole::{make_whole, tidy_copy};
+pub use receiver::BackupReceiver;
+pub use sender::{BackupSender, ServeRequest, forget_given};
+pub use tools::{BackupTools, BackupToolPaths, Tool, find_backup_tools};
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamSettings {
     /// Where they are.
-    pub places: KitPlaces,
+    pub places: BackupToolPaths,
     /// Threads that copy (`backup.backup-parallel`).
     pub parallel: u32,
     /// At most so many reads a second (`backup.backup-iops-limits`), as the program counts them; 0 for no limit.
@@ -57,7 +57,7 @@ pub struct StreamLimits {
     pub ends_within: Duration,
     /// Ends a preparation that says nothing for so long: it reports its progress as it goes.
     pub prepare_silence: Duration,
-    /// All of the copying, and all of the preparing.
+    /// The overall timeout, applied separately to copying and to preparing.
     pub total: Duration,
 }
 

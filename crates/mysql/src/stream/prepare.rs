@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::child::{Running, Start, option};
-use super::{Kit, StreamError, StreamLimits};
+use super::{BackupTools, StreamError, StreamLimits};
 
 /// Pause between two checks whether it still prints something.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(50);
@@ -16,14 +16,14 @@ const MEMORY_MIN: u64 = 16 << 20;
 /// And the most that makes sense.
 const MEMORY_MAX: u64 = 1 << 40;
 
-/// Prepares the copy in `folder` with so much memory, bytes. `mark` is the folder by which [`super::end_marked`] finds
+/// Prepares the copy in `folder` with so much memory, bytes. `mark` is the directory by which [`super::end_marked`] finds
 /// the program. Dropping the future ends it.
 ///
 /// # Errors
 /// It ends with an error, does not say that it is done, says nothing for [`StreamLimits::prepare_silence`], or takes
 /// longer than [`StreamLimits::total`].
 pub async fn prepare_copy(
-    kit: &Kit,
+    kit: &BackupTools,
     folder: &Path,
     mark: &Path,
     memory_bytes: u64,

@@ -1,4 +1,4 @@
-//! `raft disable` on the leader: it hands over first, and takes no part when its server follows whoever leads then.
+//! `raft disable` on the leader: hands over first, and disables the node once it replicates from the new leader.
 
 use super::Switchover;
 use crate::{Asker, Caller, Context, CoreRequest, Out};
@@ -7,17 +7,16 @@ use xenon_api::Reply;
 use xenon_election::{Request as Ask, State};
 use xenon_plan::observation::ReceiverState;
 
-/// Whoever asked waits for five seconds.
+/// Shorter than the caller's timeout of five seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(4500);
-/// Between two tries.
-const TRY_INTERVAL: Duration = Duration::from_millis(50);
-/// After a handover that was given up.
-const AGAIN_DELAY: Duration = Duration::from_millis(200);
-/// One that is given up later may have kept clients waiting for two seconds, and is not tried again; unless it was only
-/// being prepared, and as much time is left.
-const AGAIN_WINDOW: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The delay after an aborted handover.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// A handover that aborts later than this may have blocked clients for two seconds and is not retried, unless it was
+/// still being prepared and this much time remains.
+const RETRY_WINDOW: Duration = Duration::from_secs(2);
 
-/// A leader that is to take no part.
+/// A pending request to disable the leader.
 pub(crate) struct Disabling {
     caller: Caller,
     until: Instant,
@@ -25,7 +24,7 @@ pub(crate) struct Disabling {
     next: Instant,
     /// Leadership is being handed over.
     begun: bool,
-    /// Writes are not being closed for that yet.
+    /// The handover has not stopped writes yet.
     is_preparing: bool,
 }
 
@@ -41,7 +40,7 @@ impl Switchover {
         let before = self.disabling.replace(Disabling {
             caller,
             until: now + ANSWER_TIMEOUT,
-            again_until: now + AGAIN_WINDOW,
+            again_until: now + RETRY_WINDOW,
             next: now,
             begun,
             is_preparing: false,
@@ -61,7 +60,7 @@ impl Switchover {
         let leads = cx.core.state() == State::Leader;
         let is_late = cx.now >= disabling.until;
         let server = cx.server.observed();
-        // Left alone before that, it would be a replica of nobody.
+        // If the node were disabled earlier, its server would have no replication source.
         let replication = server.and_then(|server| server.replication.as_ref());
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
         let writable = server.is_some_and(|server| server.is_writable());
@@ -80,14 +79,14 @@ impl Switchover {
         }
         let was_preparing = std::mem::replace(&mut disabling.is_preparing, cx.core.preparing_for().is_some());
         let may_repeat =
-            cx.now < disabling.again_until || was_preparing && cx.now + AGAIN_WINDOW < disabling.until;
+            cx.now < disabling.again_until || was_preparing && cx.now + RETRY_WINDOW < disabling.until;
         if leads && disabling.begun && !cx.core.is_handing_over() && may_repeat {
-            (disabling.begun, disabling.next) = (false, cx.now + AGAIN_DELAY);
+            (disabling.begun, disabling.next) = (false, cx.now + RETRY_DELAY);
         }
         if cx.now < disabling.next {
             return None;
         }
-        disabling.next = cx.now + TRY_INTERVAL;
+        disabling.next = cx.now + POLL_INTERVAL;
         (leads && !disabling.begun).then_some((Ask::HandOver { target: None }, Asker::Disable))
     }
 

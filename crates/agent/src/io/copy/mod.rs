@@ -191,7 +191,7 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result
         tracing::warn!(%error, "super_read_only could not be persisted for this node's next start");
     }
     let executed = match &order.stream {
-        Some(stream) => stream::make_whole(order, stream, tell).await?,
+        Some(stream) => stream::finalize_copy(order, stream, tell).await?,
         None => GtidSet::new(),
     };
     check_keys(&order.mysqld).await?;

@@ -15,8 +15,8 @@ use xenon_channel::{Bytes, Client, Inflow, Outflow, StreamBounds};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysql::{
-    CopyPosition, Give, Kit, KitPlaces, Layout, MysqlClient, MysqldOptions, ScratchOptions, StreamLimits,
-    Take, Tool, WorkFolder, find_kit, written_at,
+    CopyPosition, BackupSender, BackupTools, BackupToolPaths, Layout, MysqlClient, MysqldOptions, ScratchOptions, StreamLimits,
+    BackupReceiver, Tool, WorkFolder, find_backup_tools, written_at,
 };
 use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, ToolSeen, server_name};
@@ -43,7 +43,7 @@ pub(crate) struct StreamCopyRequest {
     pub(crate) from: NodeId,
     pub(crate) request: StreamRequest,
     pub(crate) method: CopyMethod,
-    pub(crate) places: KitPlaces,
+    pub(crate) places: BackupToolPaths,
     /// `backup.backup-use-memory`.
     pub(crate) memory: String,
     /// How much data the donor has.
@@ -69,9 +69,9 @@ fn tool_of(way: CopyMethod) -> Option<Tool> {
 }
 
 /// Finds the backup tools that are installed on this host.
-pub(crate) async fn tools(places: &KitPlaces) -> Vec<ToolSeen> {
+pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<ToolSeen> {
     let find = |way, tool| async move {
-        ToolSeen { way, found: find_kit(tool, places).await.map(|kit| kit.version) }
+        ToolSeen { way, found: find_backup_tools(tool, places).await.map(|kit| kit.version) }
     };
     let (xtrabackup, mariabackup) = tokio::join!(
         find(CopyMethod::Xtrabackup, Tool::Xtrabackup),
@@ -89,7 +89,7 @@ pub(crate) async fn no_clone_here(options: &MysqldOptions) -> Option<String> {
 pub(crate) async fn describe_for_streams(
     mysql_client: &MysqlClient,
     data: &Path,
-    places: &KitPlaces,
+    places: &BackupToolPaths,
     facts: DonorFacts,
 ) -> Result<DonorFacts, String> {
     let no_tool =
@@ -120,7 +120,7 @@ pub(super) async fn copy(
         let Some(tool) = tool_of(stream.method) else {
             return logical::receive(&order.mysqld, stream, &work, tell).await;
         };
-        let kit = find_kit(tool, &stream.places).await?;
+        let kit = find_backup_tools(tool, &stream.places).await?;
         receive(stream, &kit, &work, limits, tell).await?;
         prepare(&order.mysqld, stream, &kit, &work, limits, tell).await
     });
@@ -170,13 +170,13 @@ impl Incoming {
 
 async fn receive(
     stream: &StreamCopyRequest,
-    kit: &Kit,
+    kit: &BackupTools,
     work: &WorkFolder,
     limits: StreamLimits,
     tell: &ProgressSender,
 ) -> Result<(), String> {
     let mut incoming = Incoming::open(stream).await?;
-    let mut take = Take::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(text)?;
+    let mut take = BackupReceiver::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(text)?;
     while let Some(piece) = incoming.next(tell).await? {
         take.write(&piece).await.map_err(text)?;
     }
@@ -186,7 +186,7 @@ async fn receive(
 async fn prepare(
     mysqld: &MysqldOptions,
     stream: &StreamCopyRequest,
-    kit: &Kit,
+    kit: &BackupTools,
     work: &WorkFolder,
     limits: StreamLimits,
     tell: &ProgressSender,
@@ -203,7 +203,7 @@ async fn prepare(
 
 /// Turns the prepared copy into a data directory, and starts a server on it to verify the position that the tool
 /// reported. Returns the full GTID set for MariaDB, whose files do not record it, and an empty set for MySQL.
-pub(super) async fn make_whole(
+pub(super) async fn finalize_copy(
     order: &CopyRequest,
     stream: &StreamCopyRequest,
     tell: &ProgressSender,
@@ -228,7 +228,7 @@ pub(super) async fn make_whole(
     .await?;
     let position = position.map_err(text)?;
     let scratch = ScratchOptions { mysqld: order.mysqld.clone(), work, buffer_pool_mib: SCRATCH_MIB };
-    let facts = xenon_mysql::make_whole(&scratch, &copy, &position).await.map_err(text)?;
+    let facts = xenon_mysql::finalize_copy(&scratch, &copy, &position).await.map_err(text)?;
     let line = format!(
         "S10  a server starts on the copy: {}, {} table(s), {}",
         server_name(&facts.version),
@@ -279,7 +279,7 @@ pub(crate) async fn forget_given(meta: &Path) {
 pub(crate) async fn give(
     order: ServeRequest,
     method: CopyMethod,
-    places: KitPlaces,
+    places: BackupToolPaths,
     mut writer: Outflow,
 ) -> Result<u64, String> {
     let sent = match tool_of(method) {
@@ -301,11 +301,11 @@ pub(crate) async fn give(
 async fn pump(
     order: &ServeRequest,
     tool: Tool,
-    places: &KitPlaces,
+    places: &BackupToolPaths,
     writer: &mut Outflow,
 ) -> Result<u64, String> {
-    let kit = find_kit(tool, places).await?;
-    let mut give = Give::start(&kit, order, StreamLimits::default()).await.map_err(text)?;
+    let kit = find_backup_tools(tool, places).await?;
+    let mut give = BackupSender::start(&kit, order, StreamLimits::default()).await.map_err(text)?;
     loop {
         let piece = tokio::select! {
             piece = give.next() => piece.map_err(text)?,

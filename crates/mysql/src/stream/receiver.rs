@@ -1,4 +1,4 @@
-//! The recipient's side: a stream, unpacked into a folder.
+//! The recipient's side: a stream, unpacked into a directory.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -8,25 +8,25 @@ use tokio::process::ChildStdin;
 use tokio::time::timeout;
 
 use super::child::{Running, Start};
-use super::{Kit, StreamError, StreamLimits};
+use super::{BackupTools, StreamError, StreamLimits};
 
 /// A stream that is being unpacked. Dropping it ends the program; what it has unpacked stays, for the caller to
 /// remove.
 #[derive(Debug)]
-pub struct Take {
+pub struct BackupReceiver {
     running: Running,
     stdin: Option<ChildStdin>,
     to: PathBuf,
     limits: StreamLimits,
 }
 
-impl Take {
-    /// Starts the unpacking program; `to` is made, and must not be there. `mark` is the folder by which
+impl BackupReceiver {
+    /// Starts the unpacking program; `to` is made, and must not be there. `mark` is the directory by which
     /// [`super::end_marked`] finds it.
     ///
     /// # Errors
-    /// The folder cannot be made or the program not run.
-    pub fn start(kit: &Kit, to: &Path, mark: &Path, limits: StreamLimits) -> Result<Self, StreamError> {
+    /// The directory cannot be made or the program not run.
+    pub fn start(kit: &BackupTools, to: &Path, mark: &Path, limits: StreamLimits) -> Result<Self, StreamError> {
         std::fs::create_dir(to).map_err(|error| StreamError::io("cannot create", to, error))?;
         let start = Start {
             program: &kit.unpacker,

@@ -1,4 +1,4 @@
-//! The donor's side: the program's standard output, piece by piece.
+//! The donor's side of a streamed copy: runs the backup tool and reads its output in chunks.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::child::{Running, Start, option};
 use super::option_file::OptionFile;
-use super::{Kit, StreamError, StreamLimits, Tool, end_marked};
+use super::{BackupTools, StreamError, StreamLimits, Tool, end_marked};
 use crate::copy::blocking;
 use crate::link::{Purpose, until};
 use crate::{MysqlClient, ServerVersion, WorkFolder};
@@ -22,16 +22,16 @@ const CHUNK_MIB: u32 = 10;
 /// Time for a statement before the tool starts. The recipient waits for the first byte meanwhile.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What is to be copied from here, and how.
+/// The source server and settings of a streamed backup.
 #[derive(Debug, Clone)]
 pub struct ServeRequest {
     /// The way to the server: the program logs in as the agent does.
     pub mysql_client: MysqlClient,
     /// The server's own option file.
     pub defaults_file: PathBuf,
-    /// The server's data folder.
+    /// The server's data directory.
     pub data_dir: PathBuf,
-    /// A folder of the agent's own, in which the program keeps its temporary files.
+    /// A directory of the agent's own, in which the program keeps its temporary files.
     pub parent: PathBuf,
     /// Threads that copy (`backup.backup-parallel`); 0 is taken for 1.
     pub parallel: u32,
@@ -43,7 +43,7 @@ pub struct ServeRequest {
 
 /// A backup that is being made. Dropping it ends the program, and removes the file with the password.
 #[derive(Debug)]
-pub struct Give {
+pub struct BackupSender {
     running: Running,
     stdout: ChildStdout,
     folder: PathBuf,
@@ -54,12 +54,12 @@ pub struct Give {
     _login: OptionFile,
 }
 
-impl Give {
+impl BackupSender {
     /// Starts the program. What an earlier agent has left of one is ended first.
     ///
     /// # Errors
-    /// The password's file cannot be written, or the program not run. That it fails shows at [`Give::next`].
-    pub async fn start(kit: &Kit, order: &ServeRequest, limits: StreamLimits) -> Result<Self, StreamError> {
+    /// The password's file cannot be written, or the program not run. That it fails shows at [`BackupSender::next`].
+    pub async fn start(kit: &BackupTools, order: &ServeRequest, limits: StreamLimits) -> Result<Self, StreamError> {
         let folder = work_folder(&order.parent);
         end_marked(&folder).await?;
         let (parent, server) = (order.parent.clone(), order.defaults_file.clone());
@@ -98,7 +98,7 @@ impl Give {
         Ok(Self { running, stdout, folder, bytes: 0, began, mib_s, limits, _login: login })
     }
 
-    /// The next bytes; `None` when the program has closed its output: then [`Give::finish`] says what they are worth.
+    /// The next bytes; `None` when the program has closed its output: then [`BackupSender::finish`] says what they are worth.
     ///
     /// # Errors
     /// Nothing came for [`StreamLimits::idle`], or all of it takes too long: the program is ended then.
@@ -123,7 +123,7 @@ impl Give {
         }
     }
 
-    /// How far it is ahead of the speed that it may have.
+    /// Returns the delay needed to stay within the bandwidth limit.
     fn ahead(&self) -> Duration {
         if self.mib_s == 0 {
             return Duration::ZERO;
@@ -133,7 +133,7 @@ impl Give {
         due.saturating_sub(self.began.elapsed())
     }
 
-    /// All that was read is a whole backup.
+    /// Confirms that the tool completed the backup, and returns the number of bytes streamed.
     ///
     /// # Errors
     /// The program has ended with an error, does not say that it is done, or does not end.
@@ -146,7 +146,7 @@ impl Give {
     }
 }
 
-/// Below the agent's own folder.
+/// Below the agent's state directory.
 const FOLDER: &str = "stream-give";
 /// The program's `--target-dir` in it.
 const TARGET: &str = "target";
@@ -155,7 +155,7 @@ const TARGET: &str = "target";
 /// the password.
 ///
 /// # Errors
-/// The program does not end, or the folder cannot be removed.
+/// The program does not end, or the directory cannot be removed.
 pub async fn forget_given(parent: &Path) -> Result<(), StreamError> {
     let found = parent.to_owned();
     let Some(work) = blocking(move || Ok(WorkFolder::find(&found, FOLDER))).await? else { return Ok(()) };
@@ -234,7 +234,7 @@ fn xtrabackup_flags(version: &str, has_backup_locks: bool) -> Vec<&'static str> 
     flags
 }
 
-/// The tool's own limit keeps it from reading ahead; the exact speed is that of the stream ([`Give::next`]).
+/// The tool's own limit keeps it from reading ahead; the exact speed is that of the stream ([`BackupSender::next`]).
 fn throttle(tool: Tool, iops: u64, mib_s: u32) -> Option<u64> {
     let by_speed = match (tool, mib_s) {
         (Tool::Xtrabackup, 1..) => Some(u64::from(mib_s.div_ceil(CHUNK_MIB))),

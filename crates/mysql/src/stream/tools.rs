@@ -1,4 +1,4 @@
-//! Which of the programs are on this host, and of which version.
+//! Finds the installed backup tools and their versions.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// More than any says, bytes.
 const ANSWER_MAX: u64 = 64 << 10;
-/// What `backup.xtrabackup-bindir` holds when nobody has set it.
+/// The default value of `backup.xtrabackup-bindir`.
 const NOT_SET: &str = ".";
 
 /// A family of programs that copy by stream.
@@ -53,7 +53,7 @@ impl Tool {
 
 /// The programs of one family on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Kit {
+pub struct BackupTools {
     /// Which family.
     pub tool: Tool,
     /// Copies and prepares.
@@ -69,15 +69,15 @@ pub struct Kit {
 
 /// Where the programs are looked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KitPlaces {
+pub struct BackupToolPaths {
     /// `backup.xtrabackup-bindir`.
     pub bindir: PathBuf,
     /// The server's own program: MariaDB comes with its tool, and a host may have several versions.
     pub mysqld: PathBuf,
 }
 
-impl KitPlaces {
-    /// Folders that come before those of `PATH`.
+impl BackupToolPaths {
+    /// Directories that come before those of `PATH`.
     fn folders(&self, tool: Tool) -> Vec<PathBuf> {
         let named = (self.bindir != Path::new(NOT_SET)).then(|| self.bindir.clone());
         let beside = self.mysqld.parent().filter(|folder| tool == Tool::Mariabackup && folder.is_absolute());
@@ -91,7 +91,7 @@ impl KitPlaces {
 ///
 /// # Errors
 /// What is missing or does not run, and what to install, as a sentence without the host's name.
-pub async fn find_kit(tool: Tool, places: &KitPlaces) -> Result<Kit, String> {
+pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<BackupTools, String> {
     let folders = places.folders(tool);
     let lacks = |name: &str| {
         let beside = if tool == Tool::Mariabackup { "beside the server's program or " } else { "" };
@@ -111,7 +111,7 @@ pub async fn find_kit(tool: Tool, places: &KitPlaces) -> Result<Kit, String> {
     let program = tool.programs().iter().find_map(|name| find(&folders, name));
     let program = program.ok_or_else(|| lacks(tool.programs().first().copied().unwrap_or_default()))?;
     let unpacker = find(&folders, tool.unpacker()).ok_or_else(|| lacks(tool.unpacker()))?;
-    let said = first_words(&program, &["--no-defaults", "--version"]).await?;
+    let said = capture_output(&program, &["--no-defaults", "--version"]).await?;
     let version = version_in(tool, &said).ok_or_else(|| {
         let said: String = said.chars().filter(|c| !c.is_control()).take(200).collect();
         format!("{} says no version of {}: {said}", program.display(), tool.word())
@@ -120,7 +120,7 @@ pub async fn find_kit(tool: Tool, places: &KitPlaces) -> Result<Kit, String> {
         Some(setpriv) if runs(&setpriv).await => Some(setpriv),
         _ => None,
     };
-    Ok(Kit { tool, program, unpacker, version, guard })
+    Ok(BackupTools { tool, program, unpacker, version, guard })
 }
 
 /// Blocking, briefly.
@@ -133,7 +133,7 @@ fn find(first: &[PathBuf], name: &str) -> Option<PathBuf> {
 }
 
 /// Both outputs of a program that ends at once: xtrabackup says its version on standard error.
-async fn first_words(program: &Path, arguments: &[&str]) -> Result<String, String> {
+async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, String> {
     let io = |error: std::io::Error| format!("{} does not run: {error}", program.display());
     let asked = async {
         let mut command = Command::new(program);
@@ -194,19 +194,19 @@ mod tests {
 
     #[test]
     fn mariadbs_tool_is_the_servers_own() {
-        let places = KitPlaces { bindir: NOT_SET.into(), mysqld: "/opt/m/sbin/mariadbd".into() };
+        let places = BackupToolPaths { bindir: NOT_SET.into(), mysqld: "/opt/m/sbin/mariadbd".into() };
         assert!(places.folders(Tool::Xtrabackup).is_empty());
         let beside = ["/opt/m/sbin", "/opt/m/sbin/../bin"].map(PathBuf::from);
         assert_eq!(places.folders(Tool::Mariabackup), beside);
-        let named = KitPlaces { bindir: "/tools".into(), mysqld: "mariadbd".into() };
+        let named = BackupToolPaths { bindir: "/tools".into(), mysqld: "mariadbd".into() };
         assert_eq!(named.folders(Tool::Mariabackup), [PathBuf::from("/tools")]);
     }
 
     #[tokio::test]
     async fn what_is_missing_is_named() {
         let folder = tempfile::tempdir().expect("folder");
-        let places = KitPlaces { bindir: folder.path().to_owned(), mysqld: "mysqld".into() };
-        let why = find_kit(Tool::Xtrabackup, &places).await.expect_err("none");
+        let places = BackupToolPaths { bindir: folder.path().to_owned(), mysqld: "mysqld".into() };
+        let why = find_backup_tools(Tool::Xtrabackup, &places).await.expect_err("none");
         assert!(
             why.contains("xtrabackup is not in backup.xtrabackup-bindir") && why.contains("install"),
             "{why}"
