@@ -75,7 +75,7 @@ pub enum Response {
     /// To [`Request::Doctor`].
     CheckUp(Box<CheckUp>),
     /// To [`Request::DonorFacts`].
-    Donor(DonorFacts),
+    Donor(Box<DonorFacts>),
     /// To [`Request::FormationFacts`].
     Formation(Box<FormationFacts>),
     /// To [`Request::Switchover`] with `dry_run`.

@@ -11,6 +11,7 @@ use xenon_gtid::{GtidSet, Uuid};
 
 /// Everything that can happen to a node, as the core sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[expect(clippy::large_enum_variant, reason = "most events are messages, and each is consumed at once")]
 pub enum Event {
     /// A timer that was armed has run out.
     Timer(Timer),

@@ -69,9 +69,9 @@ mod work;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use backup::{
-    BackupFile, BackupOrigin, BackupPhase, BackupProgress, BackupRequest, BackupDestination, Manifest, ServerKind,
-    abandon_backup, backup_method, check_backup, check_backup_source, check_backup_target, copy_backup,
-    read_backup, take_backup,
+    BackupDestination, BackupFile, BackupOrigin, BackupPhase, BackupProgress, BackupRequest, Manifest,
+    ServerKind, abandon_backup, backup_method, check_backup, check_backup_source, check_backup_target,
+    copy_backup, read_backup, take_backup,
 };
 pub use check_up::{ServerSettings, ServerThread, is_encrypted_at, rights_at, source_at};
 pub use control::{
@@ -112,9 +112,9 @@ pub use quarantine::{
 pub use set_globals::{GlobalFound, GlobalTo, GlobalValue, NOT_KEPT};
 pub use snapshot::Snapshot;
 pub use stream::{
-    CopyPosition, BackupSender, BackupTools, BackupToolPaths, ServeRequest, StreamError, StreamLimits, StreamSettings, BackupReceiver, Tool,
-    end_marked, find_backup_tools, forget_given, give_to_server, finalize_copy, memory_bytes, prepare_copy,
-    read_position, tidy_copy,
+    BackupReceiver, BackupSender, BackupToolPaths, BackupTools, CopyPosition, ServeRequest, StreamError,
+    StreamLimits, StreamSettings, Tool, end_marked, finalize_copy, find_backup_tools, forget_given,
+    give_to_server, memory_bytes, prepare_copy, read_position, tidy_copy,
 };
 pub use touched::Table;
 pub use xenon_binlog::Transaction as TailTransaction;

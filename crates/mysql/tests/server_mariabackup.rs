@@ -12,10 +12,11 @@ use tokio::sync::watch;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_mysql::{
-    BackupOrigin, BackupProgress, BackupRequest, CopyPosition, BackupSender, BackupTools, BackupToolPaths, MysqlClient,
-    MysqlClientOptions, MysqldOptions, ScratchOptions, ServeRequest, ServerKind, StreamLimits,
-    StreamSettings, BackupReceiver, Tool, WorkFolder, check_backup, check_complete, copy_backup, find_backup_tools,
-    keep_settings, finalize_copy, prepare_copy, read_backup, read_position, take_backup, tidy_copy, written_at,
+    BackupOrigin, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,
+    CopyPosition, MysqlClient, MysqlClientOptions, MysqldOptions, ScratchOptions, ServeRequest, ServerKind,
+    StreamLimits, StreamSettings, Tool, WorkFolder, check_backup, check_complete, copy_backup, finalize_copy,
+    find_backup_tools, keep_settings, prepare_copy, read_backup, read_position, take_backup, tidy_copy,
+    written_at,
 };
 
 /// Every character that a wrong quoting in an option file would trip over.
@@ -230,7 +231,8 @@ async fn server_mariadb_goes_on_from_a_copy_and_gets_back_what_it_wrote_itself()
     donor.sql("STOP SLAVE SQL_THREAD");
     old.sql("INSERT INTO app.t (b) VALUES ('its own')");
 
-    let kit = find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("beside the server's program");
+    let kit =
+        find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("beside the server's program");
     assert!(kit.version.contains("MariaDB") && kit.program.starts_with(&base), "{kit:?}");
     let new = folder.path().join("3");
     let mut node = MariaDb::at(&base, &new, 1);
@@ -291,7 +293,8 @@ async fn server_mariadb_says_why_its_tool_has_failed() {
     let donor = MariaDb::new(&base, folder.path(), 1);
     donor.sql("REVOKE ALL PRIVILEGES, GRANT OPTION FROM agent@localhost");
     let kit = find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("the tools");
-    let mut give = BackupSender::start(&kit, &donor.serve_request(), StreamLimits::default()).await.expect("begun");
+    let mut give =
+        BackupSender::start(&kit, &donor.serve_request(), StreamLimits::default()).await.expect("begun");
     let failed = loop {
         match give.next().await {
             Ok(Some(_)) => {}

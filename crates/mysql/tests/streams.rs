@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use xenon_mysql::{
-    BackupSender, BackupTools, BackupToolPaths, MysqlClient, MysqlClientOptions, ServeRequest, StreamError, StreamLimits, BackupReceiver,
-    Tool, end_marked, find_backup_tools, forget_given, prepare_copy,
+    BackupReceiver, BackupSender, BackupToolPaths, BackupTools, MysqlClient, MysqlClientOptions,
+    ServeRequest, StreamError, StreamLimits, Tool, end_marked, find_backup_tools, forget_given, prepare_copy,
 };
 
 const PASSWORD: &str = r#"s3cr"et\word"#;

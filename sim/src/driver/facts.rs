@@ -27,5 +27,5 @@ impl World {
 pub(super) fn donor_facts(known: DonorFacts) -> Reply {
     let tool =
         ToolFacts { method: CopyMethod::Mariabackup, version: Some(String::new()), lacks: String::new() };
-    Reply::Ok(Response::Donor(DonorFacts { data_bytes: 1, tools: vec![tool], ..known }))
+    Reply::Ok(Response::Donor(Box::new(DonorFacts { data_bytes: 1, tools: vec![tool], ..known })))
 }

@@ -124,13 +124,15 @@ impl DoctorRun {
                     judge::definers::check(objects, &mut found);
                 }
                 if settings.is_mariadb() {
-                    let tool =
-                        find_backup_tools(Tool::Mariabackup, &self.context.kit_places()).await.map(|kit| kit.version);
+                    let tool = find_backup_tools(Tool::Mariabackup, &self.context.kit_places())
+                        .await
+                        .map(|kit| kit.version);
                     judge::mariadb::backup_tool(&tool, &mut found);
                 }
                 if judge::mysql57::is_mysql57(settings) {
-                    let tool =
-                        find_backup_tools(Tool::Xtrabackup, &self.context.kit_places()).await.map(|kit| kit.version);
+                    let tool = find_backup_tools(Tool::Xtrabackup, &self.context.kit_places())
+                        .await
+                        .map(|kit| kit.version);
                     judge::mysql57::backup_tool(&tool, &mut found);
                 }
             }

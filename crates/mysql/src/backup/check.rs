@@ -93,7 +93,14 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupDestinati
     // files.
     rustix::fs::access(&parent, rustix::fs::Access::WRITE_OK)
         .map_err(|error| CopyError::io("the agent cannot write to", &parent, error.into()))?;
-    Ok(BackupDestination { incomplete: format!("{name}.incomplete"), to, parent, replaces, data_bytes, free_bytes })
+    Ok(BackupDestination {
+        incomplete: format!("{name}.incomplete"),
+        to,
+        parent,
+        replaces,
+        data_bytes,
+        free_bytes,
+    })
 }
 
 /// Data and index files of non-InnoDB tables, which a streamed backup includes.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use xenon_plan::rebuild::CopyMethod;
 
-use crate::{CopyError, Dialect, BackupToolPaths, MysqlClient, SqlError};
+use crate::{BackupToolPaths, CopyError, Dialect, MysqlClient, SqlError};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const ENCRYPTED_FLAG: u32 = 1 << 13;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use super::{BackupOrigin, BackupDestination, DATA, MANIFEST, MANIFEST_SUM, Manifest};
+use super::{BackupDestination, BackupOrigin, DATA, MANIFEST, MANIFEST_SUM, Manifest};
 use crate::copy::{MARK, sync_folder};
 use crate::{CopyError, WorkFolder};
 

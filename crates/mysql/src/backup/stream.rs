@@ -8,10 +8,10 @@ use super::take::tell;
 use super::{BackupPhase, BackupProgress, BackupRequest};
 use crate::copy::{blocking, own_like};
 use crate::stream::{
-    CopyPosition, BackupSender, BackupTools, ServeRequest, StreamLimits, BackupReceiver, Tool, find_backup_tools, forget_given, memory_bytes,
-    prepare_copy, read_position, tidy_copy,
+    BackupReceiver, BackupSender, BackupTools, CopyPosition, ServeRequest, StreamLimits, Tool,
+    find_backup_tools, forget_given, memory_bytes, prepare_copy, read_position, tidy_copy,
 };
-use crate::{CopyError, Dialect, Export, BackupToolPaths, Load, ScratchOptions, ServerVersion, WorkFolder};
+use crate::{BackupToolPaths, CopyError, Dialect, Export, Load, ScratchOptions, ServerVersion, WorkFolder};
 
 const WHAT: &str = "making a backup";
 /// The subdirectory of the agent's state directory for the tool's temporary files. Donor streams use another one.

@@ -14,7 +14,8 @@ use super::check::check_target;
 use super::files::{digest, list, tidy};
 use super::replace::{may_replace, replace};
 use super::{
-    BackupOrigin, BackupDestination, DATA, MANIFEST, MANIFEST_SUM, Manifest, ServerKind, backup_method, stream,
+    BackupDestination, BackupOrigin, DATA, MANIFEST, MANIFEST_SUM, Manifest, ServerKind, backup_method,
+    stream,
 };
 use crate::copy::{blocking, sync_folder};
 use crate::{

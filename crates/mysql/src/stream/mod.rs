@@ -31,7 +31,7 @@ pub use position::{CopyPosition, read_position};
 pub use prepare::{memory_bytes, prepare_copy};
 pub use receiver::BackupReceiver;
 pub use sender::{BackupSender, ServeRequest, forget_given};
-pub use tools::{BackupTools, BackupToolPaths, Tool, find_backup_tools};
+pub use tools::{BackupToolPaths, BackupTools, Tool, find_backup_tools};
 
 use std::time::Duration;
 

@@ -26,7 +26,12 @@ impl BackupReceiver {
     ///
     /// # Errors
     /// The directory cannot be made or the program not run.
-    pub fn start(kit: &BackupTools, to: &Path, mark: &Path, limits: StreamLimits) -> Result<Self, StreamError> {
+    pub fn start(
+        kit: &BackupTools,
+        to: &Path,
+        mark: &Path,
+        limits: StreamLimits,
+    ) -> Result<Self, StreamError> {
         std::fs::create_dir(to).map_err(|error| StreamError::io("cannot create", to, error))?;
         let start = Start {
             program: &kit.unpacker,

@@ -59,7 +59,11 @@ impl BackupSender {
     ///
     /// # Errors
     /// The password's file cannot be written, or the program not run. That it fails shows at [`BackupSender::next`].
-    pub async fn start(kit: &BackupTools, order: &ServeRequest, limits: StreamLimits) -> Result<Self, StreamError> {
+    pub async fn start(
+        kit: &BackupTools,
+        order: &ServeRequest,
+        limits: StreamLimits,
+    ) -> Result<Self, StreamError> {
         let folder = work_folder(&order.parent);
         end_marked(&folder).await?;
         let (parent, server) = (order.parent.clone(), order.defaults_file.clone());

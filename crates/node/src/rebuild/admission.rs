@@ -220,7 +220,7 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
 
 async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, BlockedRepair> {
     let (detail, hint) = match host.call(donor, Request::DonorFacts { streams: true }, FACTS_TIMEOUT).await {
-        Ok(Reply::Ok(Response::Donor(facts))) => return Ok(facts),
+        Ok(Reply::Ok(Response::Donor(facts))) => return Ok(*facts),
         Ok(Reply::Refused(refusal)) => (format!("{donor}: {}", refusal.what), refusal.hint),
         Ok(_) => (format!("{donor} sends an answer of another kind"), "use agents of one version".to_owned()),
         Err(why) => (format!("{donor} does not answer: {why}"), SEE_STATUS.to_owned()),

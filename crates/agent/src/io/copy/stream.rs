@@ -15,8 +15,8 @@ use xenon_channel::{Bytes, Client, Inflow, Outflow, StreamBounds};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysql::{
-    CopyPosition, BackupSender, BackupTools, BackupToolPaths, Layout, MysqlClient, MysqldOptions, ScratchOptions, StreamLimits,
-    BackupReceiver, Tool, WorkFolder, find_backup_tools, written_at,
+    BackupReceiver, BackupSender, BackupToolPaths, BackupTools, CopyPosition, Layout, MysqlClient,
+    MysqldOptions, ScratchOptions, StreamLimits, Tool, WorkFolder, find_backup_tools, written_at,
 };
 use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, ToolSeen, server_name};
@@ -176,7 +176,8 @@ async fn receive(
     tell: &ProgressSender,
 ) -> Result<(), String> {
     let mut incoming = Incoming::open(stream).await?;
-    let mut take = BackupReceiver::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(text)?;
+    let mut take =
+        BackupReceiver::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(text)?;
     while let Some(piece) = incoming.next(tell).await? {
         take.write(&piece).await.map_err(text)?;
     }

@@ -250,7 +250,7 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
     let answer = match checked {
         Ok(mut facts) => {
             facts.data_bytes += copy::outside_bytes(context.mysqld_options(Some(data_dir))).await;
-            Reply::Ok(Response::Donor(facts))
+            Reply::Ok(Response::Donor(Box::new(facts)))
         }
         Err(why) => Reply::refused(
             why,
