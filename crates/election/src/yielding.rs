@@ -13,8 +13,11 @@ use crate::rules::Rule;
 use std::collections::BTreeMap;
 use xenon_gtid::GtidSet;
 
-/// Heartbeat rounds (a minute) before a leader yields again to a node that did not open the last time.
-const ROUNDS_BEFORE_RETRY: u64 = 300;
+/// Heartbeat rounds (two seconds) before a leader yields again to a node that did not open. A campaign can fail merely
+/// because the restarted server is busy starting its applier threads. The wait doubles with each failure.
+const RETRY_ROUNDS_MIN: u64 = 10;
+/// The longest such wait (a minute).
+const RETRY_ROUNDS_MAX: u64 = 300;
 
 /// The relay logs that delay a promotion.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -36,10 +39,18 @@ impl Backlog {
 /// The attempts that this node has made since it last saw an open primary.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct YieldAttempts {
-    /// The nodes that it has yielded to, each with the data that this node had then.
-    targets: BTreeMap<NodeId, GtidSet>,
+    /// The nodes that it has yielded to, each with the data that this node had then and the rounds before a retry.
+    targets: BTreeMap<NodeId, (GtidSet, u64)>,
     /// Its last fetch from a leader's relay logs.
     fetch: Option<(Term, Ticket)>,
+}
+
+impl YieldAttempts {
+    /// Returns the rounds that must pass before the next attempt, if the last one at `target` has failed.
+    fn retry_rounds(&self, leader: &Leader, target: &NodeId) -> Option<u64> {
+        // New data shows that a primary has served since, even if it crashed before its next heartbeat.
+        self.targets.get(target).filter(|(data, _)| *data == leader.elected_at).map(|(_, rounds)| *rounds)
+    }
 }
 
 impl Leader {
@@ -75,9 +86,8 @@ impl Election {
             return;
         };
         let ready = leader.peers.iter().filter(|(id, _)| {
-            // New data shows that a primary has served since, even if it crashed before its next heartbeat.
-            let has_failed = self.yield_attempts.targets.get(*id) == Some(&leader.elected_at);
-            (!has_failed || leader.round > ROUNDS_BEFORE_RETRY) && self.check_ready(leader, id).is_ok()
+            self.yield_attempts.retry_rounds(leader, id).is_none_or(|rounds| leader.round > rounds)
+                && self.check_ready(leader, id).is_ok()
         });
         if let Some((target, _)) = ready.min_by_key(|(id, peer)| self.place(leader, config, id, &peer.report))
         {
@@ -105,7 +115,9 @@ impl Election {
     /// Steps down at once. If this node led on, a delayed request could depose it after it has opened.
     fn yield_to(&mut self, target: NodeId, out: &mut Out) {
         let Role::Leader(leader) = &self.role else { return };
-        self.yield_attempts.targets.insert(target.clone(), leader.elected_at.clone());
+        let last = self.yield_attempts.retry_rounds(leader, &target);
+        let rounds = last.map_or(RETRY_ROUNDS_MIN, |rounds| (2 * rounds).min(RETRY_ROUNDS_MAX));
+        self.yield_attempts.targets.insert(target.clone(), (leader.elected_at.clone(), rounds));
         let what =
             format!("yielding to {target}, which has executed everything that this node is still applying");
         out.send(&target, Message::TimeoutNow { term: self.record.term, after: None });

@@ -229,7 +229,7 @@ fn repoint(
     }
     // This follows the receiver's start, because the new primary's marker waits for an acknowledgement and disabling
     // the source side takes up to a second.
-    if replication.applier_running {
+    if replication.applier_running || applier_can_wait(server, seen) {
         semi_sync_source_off(server, seen, plan);
     } else {
         start_applier(replication, server, seen, plan);
@@ -307,8 +307,16 @@ fn reset_source(
     // The receiver first, as when re-pointing.
     plan.push(Step::StartReceiver, format!("{source} is the primary"));
     semi_sync_source_off(server, seen, plan);
-    plan.push(Step::StartApplier, format!("{source} is the primary"));
+    if !applier_can_wait(server, seen) {
+        plan.push(Step::StartApplier, format!("{source} is the primary"));
+    }
     true
+}
+
+/// T5: returns whether the applier has no work, and the leader may yield to this node. MySQL can take over a second to
+/// start its applier threads, and a campaign that waits for them times out.
+fn applier_can_wait(server: &ServerState, seen: &Seen) -> bool {
+    seen.leader_is_applying && !server.relay_logs_end_with_source && server.unapplied().is_empty()
 }
 
 /// Plans the applier's start, and returns whether it did. A failed applier is retried only at intervals.

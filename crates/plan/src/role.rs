@@ -92,6 +92,8 @@ pub struct Seen {
     pub term_stands: bool,
     /// Another node leads.
     pub led_by_another: bool,
+    /// T5: that leader still applies its backlog, and would yield.
+    pub leader_is_applying: bool,
     /// T1: a handover has just closed writes. Clients stay connected until the new primary is available.
     pub sessions_may_wait: bool,
     /// A primary has just opened, here or by a handover from here. Steps that are not urgent wait for its first

@@ -26,6 +26,21 @@ fn f1_a_server_that_followed_nobody() {
 }
 
 #[test]
+fn t5_idle_applier_stays_stopped_while_the_leader_may_yield() {
+    let mut restarted = seen(fresh_server());
+    restarted.leader_is_applying = true;
+    let planned = steps(&follow("new"), &restarted);
+    assert!(planned.contains(&Step::StartReceiver) && !planned.contains(&Step::StartApplier));
+
+    let mut following = replica_of("new");
+    following.leader_is_applying = true;
+    server_of(&mut following).replication.as_mut().unwrap().applier_running = false;
+    assert_eq!(steps(&follow("new"), &following), []);
+    server_of(&mut following).replication.as_mut().unwrap().retrieved = set("b:5-12");
+    assert_eq!(steps(&follow("new"), &following), [Step::StartApplier]);
+}
+
+#[test]
 fn f1_a_server_that_has_lost_its_place_in_its_relay_logs_forgets_it_first() {
     let mut seen = replica_of("old");
     let replication = server_of(&mut seen).replication.as_mut().unwrap();

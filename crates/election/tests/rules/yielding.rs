@@ -64,3 +64,23 @@ fn t5_only_an_operator_repeats_a_failed_yield_at_once() {
     node.step(Event::Request(Request::HandOver { target: Some(id("n2")) }));
     assert_eq!(node.core.state(), State::Follower);
 }
+
+#[test]
+fn t5_failed_yields_are_retried_with_a_growing_delay() {
+    let mut node = Node::elected(2, three(), RECEIVED);
+    node.step(backlog(false));
+    assert!(yields_after(&mut node, ready("n2")));
+    for (term, expected) in [(3, 5..=10), (4, 15..=20)] {
+        node.hear("n2", Message::TimeoutNow { term, after: None }).frozen(RECEIVED);
+        node.hear("n3", Message::VoteReply { term: term + 1, refusal: None }).step(backlog(false));
+        let rounds = (1..100).find(|_| {
+            let round = node.fire(xenon_election::Timer::Heartbeat).round();
+            node.hear(
+                "n2",
+                Message::HeartbeatReply { term: term + 1, round, config: three().id, report: ready("n2") },
+            );
+            node.core.state() != State::Leader
+        });
+        assert!(rounds.is_some_and(|rounds| expected.contains(&rounds)), "{rounds:?}");
+    }
+}

@@ -60,6 +60,7 @@ impl Server {
                 || cx.core.leader().is_none()
                     && cx.core.record().config.as_ref().is_some_and(|config| config.id.term == 0),
             led_by_another: cx.core.followed().is_some(),
+            leader_is_applying: cx.core.followed().is_some_and(|(_, leader)| leader.applying.is_some()),
             sessions_may_wait: local.handing_over.is_some_and(|at| now.duration_since(at) < SESSIONS_GRACE),
             clients_first: local.clients_first.is_some_and(|until| until > now),
             drain_timed_out: local.cannot_be_closed(now),

@@ -167,6 +167,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         kept_closed: false,
         term_stands: false,
         led_by_another: false,
+        leader_is_applying: false,
         drain_timed_out: false,
         offline_is_ours: false,
         harmless_elsewhere: GtidSet::new(),
