@@ -118,7 +118,7 @@ async fn export_table(
     let frames = [
         Frame::new(Kind::Name, table.name.clone()),
         Frame::new(Kind::Sql, format!("USE {}", table.schema)),
-        Frame::new(kind, bytes(&definition, 1).unwrap_or_default()),
+        Frame::new(kind, without_archive_counter(bytes(&definition, 1).unwrap_or_default())),
     ];
     output.send(frames).await?;
     if table.access == Access::NoRows {
@@ -140,6 +140,17 @@ async fn export_table(
     }
     let check = serde_json::to_vec(&TableCheck { format, checksum }).map_err(|_| malformed())?;
     output.send([Frame::new(Kind::Check, check)]).await
+}
+
+/// Removes the AUTO_INCREMENT counter from the definition of an ARCHIVE table, which rejects rows below its counter.
+fn without_archive_counter(definition: &[u8]) -> Vec<u8> {
+    const ENGINE: &[u8] = b"\n) ENGINE=ARCHIVE";
+    let stripped = definition.windows(ENGINE.len()).position(|window| window == ENGINE).and_then(|at| {
+        let (head, options) = definition.split_at(at + ENGINE.len());
+        let rest = options.strip_prefix(b" AUTO_INCREMENT=")?.iter().skip_while(|byte| byte.is_ascii_digit());
+        Some(head.iter().chain(rest).copied().collect())
+    });
+    stripped.unwrap_or_else(|| definition.to_vec())
 }
 
 /// Cuts frames into pieces of equal size, and paces them.

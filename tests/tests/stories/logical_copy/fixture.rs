@@ -38,7 +38,7 @@ const QUERIES: [&str; 18] = [
     "SHOW CREATE TABLE large",
     "SHOW CREATE TABLE app.plain",
     "SELECT *, hidden FROM derived",
-    "SELECT * FROM on_z, latin",
+    "SELECT * FROM on_z, latin, archived",
     "SHOW GRANTS FOR 'ré''ader'@'%'",
     "SELECT user, host, plugin, MID(HEX(authentication_string), 20, 9) FROM mysql.user",
     "SELECT SCHEMA_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA",
