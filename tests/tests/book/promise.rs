@@ -37,6 +37,11 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("systemd-analyze ", "needs systemd"),
     ("xenoncli cluster skip-fencing", "tests/tests/stories/failover_commands.rs runs it"),
     ("xenoncli init --from-mha", "crates/cli/tests/commands/init.rs runs it"),
+    ("xenon -c /etc/xenon/xenon.json --stop-mysqld", "tests/tests/stories/host_setup.rs runs it"),
+    (
+        "xenoncli doctor --verbose",
+        "shows TLS findings there, which tests/tests/stories/verified_tls.rs checks",
+    ),
     ("xenon --check", "crates/agent/tests/check.rs runs it"),
     (
         "xenoncli cluster force-majority",

@@ -330,7 +330,8 @@ fn next_steps(path: &Path, port: u16, is_new_cluster: bool) -> String {
     let path = path.display();
     let others = if is_new_cluster {
         "on the other nodes: put server.secret into a file that only its owner can read, and run\n     \
-         xenoncli init --address ITS_ADDRESS --secret-file THAT_FILE, with the same replication account"
+         xenoncli init --address ITS_ADDRESS --secret-file THAT_FILE, with the same replication account\n     \
+         and the same other options, such as --from-mha"
     } else {
         "do the same on every node of the cluster that has no configuration yet"
     };

@@ -24,7 +24,7 @@ use xenon_testkit::{Family, Node, State};
         xenoncli playground --server mariadb        three nodes of MariaDB\n  \
         xenoncli playground status --output json    endpoints, folders, accounts and processes\n  \
         xenoncli playground stop\n\n\
-        It needs a MySQL server 8.0 or later: --basedir, MYSQL_BASEDIR, or mysqld on PATH.\n\
+        It needs a MySQL server 5.7 or later: --basedir, MYSQL_BASEDIR, or mysqld on PATH.\n\
         Of MariaDB 10.6 or later: --basedir, MARIADB_BASEDIR, or mariadbd on PATH."
 )]
 pub(crate) struct PlaygroundArguments {
