@@ -23,6 +23,7 @@ mod observe;
 mod offline;
 mod relay_logs;
 mod replication;
+mod resume;
 pub(crate) mod start;
 mod writes;
 

@@ -18,7 +18,7 @@ use crate::{DiskError, DiskLimits, MysqlClient, SqlError};
 const WHAT: &str = "reading the relay logs of a stopped replica";
 const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(6 * 3600) };
 /// The server cannot read the events either (`ER_ERROR_WHEN_EXECUTING_COMMAND`).
-const LISTING_FAILED: u16 = 1220;
+pub(super) const LISTING_FAILED: u16 = 1220;
 
 /// The contents of the relay logs beyond the applied position.
 #[derive(Clone)]
@@ -149,7 +149,7 @@ impl FileStamp {
 }
 
 /// Within a domain whoever has a transaction has those before it, whichever server wrote them.
-fn is_applied(received: &GtidSet, applied: &GtidSet) -> bool {
+pub(super) fn is_applied(received: &GtidSet, applied: &GtidSet) -> bool {
     let applied = last_of_domains(applied);
     last_of_domains(received)
         .iter()

@@ -66,7 +66,7 @@ pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) ->
 }
 
 /// `None` without a source.
-async fn status(link: &mut Link, what: &str, until: Instant) -> Result<Option<Row>, SqlError> {
+pub(super) async fn status(link: &mut Link, what: &str, until: Instant) -> Result<Option<Row>, SqlError> {
     let sets = link.ask(what, "SHOW SLAVE STATUS FOR CHANNEL ''", until).await?;
     Ok(sets.into_iter().next().and_then(|rows| rows.into_iter().next()))
 }
@@ -123,32 +123,6 @@ async fn remove_torn_event(path: &Path, offset: u64, until: Instant) {
     }
 }
 
-/// Fails if a failed applier would resume in the middle of a transaction.
-///
-/// When a transaction spans relay log files, the parallel applier moves its position to the next file before the commit.
-/// Restarted there, it skips the transaction without an error (seen on 10.11).
-async fn require_transaction_boundary(link: &mut Link, what: &str, until: Instant) -> Result<(), SqlError> {
-    const BETWEEN_TRANSACTIONS: [&str; 6] =
-        ["Format_desc", "Rotate", "Gtid_list", "Binlog_checkpoint", "Start_encryption", "Stop"];
-    let position = status(link, what, until).await?.and_then(|row| {
-        named(&row, &["Last_SQL_Errno"]).filter(|errno| errno != "0")?;
-        Some((named(&row, &["Relay_Log_File"])?, named(&row, &["Relay_Log_Pos"])?.parse::<u64>().ok()?))
-    });
-    let Some((file, offset)) = position else { return Ok(()) };
-    let sets = link
-        .ask(what, format!("SHOW RELAYLOG EVENTS IN {} FROM {offset} LIMIT 8", quoted(&file)), until)
-        .await?;
-    let mut kinds = sets.iter().flatten().filter_map(|row| named(row, &["Event_type"]));
-    match kinds.find(|kind| !BETWEEN_TRANSACTIONS.contains(&kind.as_str())).as_deref() {
-        None | Some("Gtid") => Ok(()),
-        Some(_) => Err(SqlError::unsupported(
-            what,
-            "MariaDB would skip the failed transaction, because it spans relay log files. Rebuild this node, or repair the \
-             cause and run STOP SLAVE, after which the agent replays the transaction",
-        )),
-    }
-}
-
 impl Control {
     /// Repairs what a crash of a MariaDB server has left half done. Call this before anything changes its binary log.
     pub(crate) async fn finish_crash_recovery(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
@@ -192,7 +166,7 @@ impl Control {
         let mut start = "START SLAVE SQL_THREAD".to_owned();
         let threads = self.mariadb_settled_threads(what, until).await?;
         if threads == Some((true, false)) {
-            require_transaction_boundary(self.link()?, what, until).await?;
+            super::resume::require_no_skip(self.link()?, what, until).await?;
         }
         if threads == Some((false, false)) {
             let link = self.link()?;

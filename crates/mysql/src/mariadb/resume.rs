@@ -1,0 +1,106 @@
+//! Checks where a failed applier would resume.
+//!
+//! When a relay log file ends inside or shortly after a failing transaction, the parallel applier can move its position
+//! past the start of that transaction. Restarted there, it skips the transaction without an error (seen on 10.11).
+
+use mysql_async::Row;
+use tokio::time::Instant;
+use xenon_gtid::GtidSet;
+use xenon_gtid::mariadb::{Position, first_number, last_of_domains, set_of, term_of};
+
+use super::observe::Applied;
+use super::relay_logs::{LISTING_FAILED, is_applied};
+use super::replication::status;
+use crate::SqlError;
+use crate::link::{Link, named};
+use crate::literal::quoted;
+
+/// Events that belong to no transaction.
+const HOUSEKEEPING: [&str; 6] =
+    ["Format_desc", "Rotate", "Gtid_list", "Binlog_checkpoint", "Start_encryption", "Stop"];
+const FIRST_EVENT_OFFSET: u64 = 4;
+
+/// Fails if the applier has stopped with an error, and would not resume at the first unapplied transaction.
+pub(super) async fn require_no_skip(link: &mut Link, what: &str, until: Instant) -> Result<(), SqlError> {
+    let failed = status(link, what, until).await?.and_then(|row| {
+        named(&row, &["Last_SQL_Errno"]).filter(|errno| errno != "0")?;
+        let received = named(&row, &["Gtid_IO_Pos"]).and_then(|text| set_of(&text)).unwrap_or_default();
+        Some((named(&row, &["Relay_Log_File"])?, named(&row, &["Relay_Log_Pos"])?.parse().ok()?, received))
+    });
+    let Some((file, offset, received)) = failed else { return Ok(()) };
+    let applied = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?.from_source;
+    let is_safe = match next_event(link, what, file, offset, until).await? {
+        Some(event) => {
+            named(&event, &["Event_type"]).as_deref() == Some("Gtid")
+                && named(&event, &["Info"]).is_some_and(|info| continues(&applied, &info))
+        }
+        None => is_applied(&received, &applied),
+    };
+    if is_safe {
+        return Ok(());
+    }
+    Err(SqlError::unsupported(
+        what,
+        "MariaDB would skip the failed transaction, because it spans relay log files. Rebuild this node, or repair the \
+         cause and run STOP SLAVE, after which the agent replays the transaction",
+    ))
+}
+
+/// Returns the first event of any transaction at or after a position, which may be at the end of its file.
+async fn next_event(
+    link: &mut Link,
+    what: &str,
+    mut file: String,
+    mut offset: u64,
+    until: Instant,
+) -> Result<Option<Row>, SqlError> {
+    let is_data =
+        |row: &Row| named(row, &["Event_type"]).is_some_and(|kind| !HOUSEKEEPING.contains(&kind.as_str()));
+    loop {
+        let sql = format!("SHOW RELAYLOG EVENTS IN {} FROM {offset} LIMIT 16", quoted(&file));
+        let events = match link.ask(what, sql, until).await {
+            Err(error) if error.is_code(LISTING_FAILED) => return Ok(None),
+            events => events?,
+        };
+        match (events.into_iter().flatten().find(is_data), next_file(&file)) {
+            (None, Some(next)) => (file, offset) = (next, FIRST_EVENT_OFFSET),
+            (event, _) => return Ok(event),
+        }
+    }
+}
+
+fn next_file(name: &str) -> Option<String> {
+    let (base, number) = name.rsplit_once('.')?;
+    Some(format!("{base}.{:06}", number.parse::<u32>().ok()?.checked_add(1)?))
+}
+
+/// Returns whether no number lies between `applied` and the GTID in an event's description. Only a term's marker jumps.
+fn continues(applied: &GtidSet, info: &str) -> bool {
+    info.split(' ').find_map(Position::parse).is_some_and(|next| {
+        let last = last_of_domains(applied).into_iter().find(|last| last.domain == next.domain);
+        last.is_none_or(|last| next.number <= last.number.saturating_add(1))
+            || next.number == first_number(term_of(next.number))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resumes_only_at_the_next_number_or_a_marker() {
+        let applied = set_of("0-1-7,3-1-50").unwrap();
+        for info in [
+            "BEGIN GTID 0-1-8 cid=4",
+            "GTID 0-2-7",
+            "XA START X'78',X'',1 GTID 3-1-51",
+            "GTID 0-2-1099511627776",
+        ] {
+            assert!(continues(&applied, info), "{info}");
+        }
+        for info in ["BEGIN GTID 0-1-9", "GTID 0-2-1099511627777", ""] {
+            assert!(!continues(&applied, info), "{info}");
+        }
+        assert_eq!(next_file("db.1-relay.999999").as_deref(), Some("db.1-relay.1000000"));
+    }
+}
