@@ -61,11 +61,16 @@ async fn a_node_is_kept_from_leading_at_run_time() -> Result<()> {
     let never = (leader + 1) % 3;
     let node = story.cluster.node(never)?.id();
     tell(&story, leader, Request::SetPriority { node, priority: Some(0) }).await?;
+    let is_known = async || {
+        story.cluster.status(never).await.ok()?.members.into_iter().find(|member| member.priority == 0)
+    };
+    story.cluster.wait_until(HEALS, "the node knows its priority", is_known).await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
     story.served_again(fault, HEALS).await?;
     story.some_more().await?;
-    let now = story.cluster.wait_for_leader(HEALS).await?.value;
-    assert_ne!(now, never, "it never leads");
+    // V8: if it alone has the last row, it leads until the other replica has that row.
+    let other_leads = async || story.cluster.leader().await.filter(|now| *now != never);
+    story.cluster.wait_until(HEALS, "another node leads", other_leads).await?;
     story.end_with_returned(leader).await?;
     Ok(())
 }
