@@ -34,8 +34,6 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("ssh ", "needs another host"),
     ("xenoncli playground --server mariadb", "tests/tests/stories/mariadb.rs runs one at night"),
     ("systemctl ", "needs systemd: packaging/test-systemd runs the unit below a real one"),
-    ("systemd-analyze ", "needs systemd"),
-    ("xenoncli cluster skip-fencing", "tests/tests/stories/failover_commands.rs runs it"),
     ("xenoncli init --from-mha", "crates/cli/tests/commands/init.rs runs it"),
     ("xenon -c /etc/xenon/xenon.json --stop-mysqld", "tests/tests/stories/host_setup.rs runs it"),
     (
