@@ -41,7 +41,7 @@ impl Backlog {
 pub(crate) struct YieldAttempts {
     /// The nodes that it has yielded to, each with the data that this node had then and the rounds before a retry.
     targets: BTreeMap<NodeId, (GtidSet, u64)>,
-    /// Its last fetch from a leader's relay logs.
+    /// This node's last fetch from a leader's relay logs.
     fetch: Option<(Term, Ticket)>,
 }
 

@@ -13,9 +13,9 @@ use xenon_node::HookCommand;
 /// A command of the config.
 pub(crate) struct Hook {
     pub(crate) command: HookCommand,
-    /// Its environment variables.
+    /// The command's environment variables.
     pub(crate) environment: Vec<(&'static str, String)>,
-    /// It is the start command.
+    /// Whether this is the start command.
     pub(crate) up: bool,
     /// How long it may take.
     pub(crate) bound: Duration,
@@ -23,7 +23,7 @@ pub(crate) struct Hook {
 
 /// A hook that runs.
 pub(crate) struct Running {
-    /// It is the start command.
+    /// Whether this is the start command.
     up: bool,
     kill: oneshot::Sender<()>,
     task: JoinHandle<()>,

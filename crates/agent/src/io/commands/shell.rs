@@ -9,9 +9,9 @@ use tokio::sync::oneshot;
 use xenon_config::Secret;
 use xenon_node::HookFailure;
 
-/// What is kept of a command's output, bytes.
+/// The number of bytes that are kept of a command's output.
 const OUTPUT: usize = 4096;
-/// What was killed has closed its ends of the pipes within this. A process that left the group, and so lives on, never
+/// The time for killed processes to close their pipes. A process that left the group, and so lives on, never
 /// does.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
