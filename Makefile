@@ -70,7 +70,7 @@ help: ## List what can be made
 build: override PROFILE := $(if $(filter file,$(origin PROFILE)),release,$(PROFILE))
 build: ## Build xenon and xenoncli into bin/ (PROFILE=dev: sooner, and slower programs)
 	@scripts/setup build
-	@cargo build --profile $(PROFILE) -p xenon-agent -p xenon-cli
+	@cargo build --profile $(PROFILE) -p xenon
 	@install -d bin
 	@install -m 755 '$(BIN_DIR)/xenon' '$(BIN_DIR)/xenoncli' bin/
 	@echo 'bin/xenon and bin/xenoncli are there; a file bin/config.path with the path of xenon.json leads xenoncli to it'
@@ -80,10 +80,11 @@ install: ## Install what `make build` has built into $(PREFIX)/sbin (PREFIX=/usr
 	install -d '$(DESTDIR)$(PREFIX)/sbin'
 	install -m 755 bin/xenon bin/xenoncli '$(DESTDIR)$(PREFIX)/sbin/'
 
+play: override PROFILE := $(if $(filter file,$(origin PROFILE)),play,$(PROFILE))
 play: ## Start a cluster of three real servers here, to look at and to break
 	@scripts/setup play
 	@$(if $(findstring mariadb,$(ARGS)),$(WITH_MARIADB),$(WITH_MYSQL)) && \
-	cargo build --profile $(PROFILE) -p xenon-agent -p xenon-cli && \
+	cargo build --profile $(PROFILE) -p xenon && \
 	exec '$(BIN_DIR)/xenoncli' playground $(ARGS)
 
 # Some unit tests run `mysqld --print-defaults`, so they need the program, but no running server.
@@ -164,7 +165,7 @@ chaos: ## Break a cluster of real servers in every way, in the order of a seed (
 
 api-fuzz: ## Throw generated requests at the HTTP API of a real agent, and check its answers against openapi.json
 	@scripts/setup network
-	@cargo build --profile $(PROFILE) -p xenon-agent && \
+	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
 	XENON_BIN_DIR='$(BIN_DIR)' scripts/schemathesis $(ARGS)
 
 lint: ## Check format, clippy's findings, the purity of the deciding crates, the scripts, the dashboard and the driver tests
@@ -190,7 +191,7 @@ bench: override PROFILE = release
 bench: ## Measure failover, switchover and running cost on real servers, beside the peers
 	@scripts/setup bench
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && \
-	cargo build --release -p xenon-agent -p xenon-cli && \
+	cargo build --release -p xenon && \
 	previous=$$(XENON_RELEASED_PROFILE=release scripts/released previous) && \
 	cargo run --release -p xenon-benches --bin bench -- --previous "$$previous/xenon" $(ARGS)
 

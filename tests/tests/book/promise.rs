@@ -34,13 +34,13 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("ssh ", "needs another host"),
     ("xenoncli playground --server mariadb", "tests/tests/stories/mariadb.rs runs one at night"),
     ("systemctl ", "needs systemd: packaging/test-systemd runs the unit below a real one"),
-    ("xenoncli init --from-mha", "crates/cli/tests/commands/init.rs runs it"),
+    ("xenoncli init --from-mha", "crates/xenon/tests/commands/init.rs runs it"),
     ("xenon -c /etc/xenon/xenon.json --stop-mysqld", "tests/tests/stories/host_setup.rs runs it"),
     (
         "xenoncli doctor --verbose",
         "shows TLS findings there, which tests/tests/stories/verified_tls.rs checks",
     ),
-    ("xenon --check", "crates/agent/tests/check.rs runs it"),
+    ("xenon --check", "crates/xenon/tests/commands/agent/check.rs runs it"),
     (
         "xenoncli cluster force-majority",
         "is for hosts that are gone for good: tests/tests/stories/majority_lost.rs takes them away",

@@ -3,6 +3,7 @@
 // Outside of test functions too: a failed unwrap in a test is a failed test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod agent;
 mod changes;
 mod contexts;
 mod daily;

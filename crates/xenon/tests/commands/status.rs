@@ -1,6 +1,6 @@
 //! `status`, as the person on call reads it: each file in status/ is what it prints in one state of a cluster.
 //!
-//! To write them again: `XENON_UPDATE=1 cargo nextest run -p xenon-cli status::`. Then read each of them: is what
+//! To write them again: `XENON_UPDATE=1 cargo nextest run -p xenon status::`. Then read each of them: is what
 //! to do the first thing that one sees?
 
 use crate::fixture::{CLUSTER, Stage};

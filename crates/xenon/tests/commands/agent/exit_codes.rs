@@ -4,7 +4,7 @@ use std::process::Command;
 
 #[test]
 fn the_codes_are_those_of_the_reference() {
-    let page = include_str!("../../../docs/reference/http-api.md");
+    let page = include_str!("../../../../../docs/reference/http-api.md");
     let section = page
         .split("\n## ")
         .find(|section| section.starts_with("Exit codes of xenon\n"))

@@ -1,0 +1,5 @@
+//! Tests of the `xenon` executable that need no database server.
+
+mod check;
+mod exit_codes;
+mod supervised;
