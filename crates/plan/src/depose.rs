@@ -1,5 +1,6 @@
 //! D1–D3: the order in which a server stops being the primary.
 
+use crate::OldSessions;
 use crate::faults::LockedOut;
 use crate::health::Verdict;
 use crate::observation::ServerState;
@@ -67,13 +68,12 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     let server = server?;
     let sent_away = close(reason, server, plan);
     // A server that was always a replica keeps its read-only sessions.
-    let may_wait = seen.sessions_may_wait && server.super_read_only;
-    if !may_wait && (!seen.sessions_killed || !server.super_read_only) {
+    let may_wait = seen.sessions == OldSessions::InGracePeriod && server.super_read_only;
+    if !may_wait && (seen.sessions != OldSessions::Gone || !server.super_read_only) {
         plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
     }
     // T1: a server that a handover took offline stays so until clients can find the new primary.
-    let stays_offline = may_wait && !seen.sessions_killed;
-    if server.offline_mode && seen.offline_is_ours && !stays_offline || sent_away {
+    if server.offline_mode && seen.offline_is_ours && !may_wait || sent_away {
         plan.push(Step::GoOnline, "nobody can write here any more, and readers need not be kept out");
     }
     Some(server)
@@ -127,7 +127,7 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
     }
     let Some(server) = &seen.server else { return };
     if server.super_read_only {
-        if !seen.sessions_killed {
+        if seen.sessions != OldSessions::Gone {
             plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
         }
         return;
@@ -159,5 +159,6 @@ fn lockout_reason(seen: &Seen) -> Option<&'static str> {
 /// Returns whether the last known state leaves it possible that clients write here.
 fn may_be_open(seen: &Seen) -> bool {
     // Remaining sessions mean a recent primary, and the observation may predate its opening.
-    !seen.sessions_killed || seen.server.as_ref().map_or(!seen.kept_closed, |server| !server.super_read_only)
+    seen.sessions != OldSessions::Gone
+        || seen.server.as_ref().map_or(!seen.kept_closed, |server| !server.super_read_only)
 }

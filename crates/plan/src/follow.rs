@@ -1,12 +1,12 @@
 //! Plans the steps that make a server a replica without losing received transactions (F1–F3, S3).
 
-use crate::depose;
 use crate::fitness::{broken_applier, cannot_apply};
 use crate::health::Verdict;
 use crate::observation::{ReceiverState, Replication, ServerState, SourceAddress};
 use crate::role::{BinlogReset, Seen, Variables};
 use crate::step::{Plan, Step, brief};
 use crate::warning::{Code, Command, Warning};
+use crate::{OldSessions, OtherLeader, ReplicationTls, depose};
 use xenon_gtid::GtidSet;
 
 pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan: &mut Plan) {
@@ -51,7 +51,7 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
         }
         other => reset_source(source, other.as_ref(), server, seen, plan),
     };
-    if seen.sessions_may_wait && !seen.sessions_killed && !plan.has(&Step::KillSessions) {
+    if seen.sessions == OldSessions::InGracePeriod && !plan.has(&Step::KillSessions) {
         // T1: the old primary followed without ending its sessions, and the new primary is open by now.
         plan.push(Step::KillSessions, format!("clients must look for the new primary: {why}"));
     }
@@ -96,7 +96,7 @@ fn is_running(server: &ServerState) -> bool {
 /// Everything but host and port of the source is configured as it must be.
 fn is_configured(replication: &Replication, seen: &Seen) -> bool {
     replication.auto_position
-        && (replication.ssl == seen.replication_ssl || source_decides_tls(seen))
+        && (replication.ssl == (seen.tls != ReplicationTls::Off) || source_decides_tls(seen))
         && replication.verified_ca == seen.replication_ca
         && replication.user == seen.replication_user
         && replication.connect_retry_s == 1
@@ -105,7 +105,7 @@ fn is_configured(replication: &Replication, seen: &Seen) -> bool {
 /// Returns whether TLS is chosen anew at each change of source, by what that source offers.
 fn source_decides_tls(seen: &Seen) -> bool {
     let is_57 = seen.server.as_ref().is_some_and(|server| server.version.starts_with("5.7."));
-    seen.replication_ssl && seen.ssl_fallback && is_57
+    seen.tls == ReplicationTls::Preferred && is_57
 }
 
 /// Detects a saved position in missing relay logs (error 1872 for clients, 13124 in the status). CHANGE REPLICATION
@@ -316,7 +316,9 @@ fn reset_source(
 /// T5: returns whether the applier has no work, and the leader may yield to this node. MySQL can take over a second to
 /// start its applier threads, and a campaign that waits for them times out.
 fn applier_can_wait(server: &ServerState, seen: &Seen) -> bool {
-    seen.leader_is_applying && !server.relay_logs_end_with_source && server.unapplied().is_empty()
+    seen.other_leader == OtherLeader::Applying
+        && !server.relay_logs_end_with_source
+        && server.unapplied().is_empty()
 }
 
 /// Plans the applier's start, and returns whether it did. A failed applier is retried only at intervals.
@@ -335,7 +337,8 @@ fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, p
 pub(crate) fn retry_applier_without_leader(seen: &Seen, plan: &mut Plan) {
     let Some(server) = seen.server.as_ref().filter(|server| server.super_read_only) else { return };
     let Some(replication) = server.replication.as_ref().filter(|it| !it.applier_running) else { return };
-    let is_idle = !seen.led_by_another && plan.steps.is_empty() && seen.health == Verdict::Serving;
+    let is_idle =
+        seen.other_leader == OtherLeader::None && plan.steps.is_empty() && seen.health == Verdict::Serving;
     // Semi-sync is switched off only to follow a leader (D2).
     let commits_wait = server.semi_sync_source.is_some_and(|source| source.enabled);
     if is_idle
@@ -370,7 +373,7 @@ pub(crate) fn warn_broken_applier(seen: &Seen, plan: &mut Plan) {
 /// waiting commit, including one that passed `read_only`, so the former primary's sessions are ended first (D2).
 fn semi_sync_source_off(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     if !plan.has(&Step::SemiSyncSourceOff) && server.semi_sync_source.is_some_and(|source| source.enabled) {
-        if !seen.sessions_killed && !plan.has(&Step::KillSessions) {
+        if seen.sessions != OldSessions::Gone && !plan.has(&Step::KillSessions) {
             plan.push(Step::KillSessions, "clients must look for the new primary before semi-sync goes off");
         }
         plan.push(Step::SemiSyncSourceOff, "a replica's applier must not wait for acknowledgements");

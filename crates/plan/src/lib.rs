@@ -65,7 +65,10 @@ pub use promote::{NO_TIMEOUT_MS, is_promoted};
 pub use query_results::{BinlogPosition, Committing, Ensured, Judged, LogPaths, Purged, Search, ServerPaths};
 pub use read_only_watch::ClosedWatch;
 pub use restart::{RestartDecision, RestartPolicy};
-pub use role::{Address, BinlogReset, DesiredRole, Process, Seen, Variables};
+pub use role::{
+    Address, BinlogReset, DesiredRole, OldSessions, Opening, OtherLeader, Process, ReplicationTls, Seen,
+    Variables,
+};
 pub use sql_error::SqlError;
 pub use start_command::{AfterFailure, StartCommand};
 pub use startup::{ToPersist, is_switched, startup_names, startup_value, to_persist};
@@ -85,7 +88,8 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
     match role {
         // L5: something else may have started the server writable. Close it before comparing it with the leader's.
         DesiredRole::Hold
-            if seen.led_by_another && seen.server.as_ref().is_some_and(|server| !server.super_read_only) =>
+            if seen.other_leader != OtherLeader::None
+                && seen.server.as_ref().is_some_and(|server| !server.super_read_only) =>
         {
             depose::plan("another node leads", seen, &mut plan);
         }

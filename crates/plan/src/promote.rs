@@ -1,5 +1,6 @@
 //! L2: the order in which a server becomes the primary.
 
+use crate::Opening;
 use crate::commit_groups::keep_clients_away;
 use crate::health::Verdict;
 use crate::observation::{ReceiverState, SemiSyncSource, ServerState};
@@ -76,8 +77,12 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     // together, so it follows the opening.
     let is_caught_up = handover.handed_over && server.super_read_only;
     // T1: the marker's syncs would take as long as all the rest.
-    let marks_later =
-        seen.opens_at_once && !marked && if seen.has_opened { server.is_writable() } else { is_caught_up };
+    let marks_later = !marked
+        && match seen.opening {
+            Opening::AfterMarker => false,
+            Opening::MayPrecedeMarker => is_caught_up,
+            Opening::PrecededMarker => server.is_writable(),
+        };
     if !marked && !marks_later && !is_caught_up && !before_the_marker(term, server, seen, plan) {
         return;
     }

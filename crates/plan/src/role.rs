@@ -69,10 +69,8 @@ pub struct Seen {
     pub address: Address,
     /// The account that replication runs as, exactly.
     pub replication_user: String,
-    /// Replication connects with TLS.
-    pub replication_ssl: bool,
-    /// A MySQL 5.7 replica omits TLS if its source has no certificate.
-    pub ssl_fallback: bool,
+    /// Whether replication uses TLS.
+    pub tls: ReplicationTls,
     /// The CA file against which replication must verify its source.
     pub replication_ca: Option<String>,
     /// The members that log in with the replication account.
@@ -83,26 +81,20 @@ pub struct Seen {
     pub history_applied: bool,
     /// The per-role variables set since the server started.
     pub variables: Option<Variables>,
-    /// No application session is left from when the server was the primary: they were killed, or it never was.
-    pub sessions_killed: bool,
+    /// The client sessions that remain from the server's time as the primary.
+    pub sessions: OldSessions,
     /// L5: an agent started the server or has seen it read-only, so only a later promotion can have opened it.
     pub kept_closed: bool,
     /// The server may be the legitimate primary: it was so in the newest known term, or the cluster has had no leader
     /// yet.
     pub term_stands: bool,
-    /// Another node leads.
-    pub led_by_another: bool,
-    /// T5: that leader still applies its backlog, and would yield.
-    pub leader_is_applying: bool,
-    /// T1: a handover has just closed writes. Clients stay connected until the new primary is available.
-    pub sessions_may_wait: bool,
+    /// The leader, if it is another node.
+    pub other_leader: OtherLeader,
     /// A primary has just opened, here or by a handover from here. Steps that are not urgent wait for its first
     /// clients, because servers often share disks and CPUs.
     pub clients_first: bool,
-    /// T1: the node leads by a handover, and may open before writing its marker.
-    pub opens_at_once: bool,
-    /// This agent has opened it as the primary of this term.
-    pub has_opened: bool,
+    /// Whether the server may accept writes before it has the marker of its term.
+    pub opening: Opening,
     /// Closing writes timed out (D1), so mysqld must be killed (D3).
     pub drain_timed_out: bool,
     /// If `offline_mode` is on, this agent set it (D4), not an operator.
@@ -181,4 +173,48 @@ pub enum Variables {
     Primary,
     /// `slave-sysvars`.
     Replica,
+}
+
+/// The use of TLS for replication.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplicationTls {
+    /// Replication is unencrypted.
+    Off,
+    /// Replication uses TLS, except on a MySQL 5.7 replica whose source has no certificate.
+    Preferred,
+    /// Replication always uses TLS.
+    Required,
+}
+
+/// The client sessions of a current or former primary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OldSessions {
+    /// The sessions were killed, or the server never was the primary.
+    Gone,
+    /// Sessions may remain, and a demotion must kill them.
+    Connected,
+    /// T1: a handover has just closed writes. Clients stay connected until the new primary is available.
+    InGracePeriod,
+}
+
+/// The leadership of another node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OtherLeader {
+    /// No other node is known to lead.
+    None,
+    /// T5: the leader is still applying its backlog, and would yield.
+    Applying,
+    /// The leader reports no such backlog.
+    Present,
+}
+
+/// The order of enabling writes and writing the term's marker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Opening {
+    /// L2: the marker must be acknowledged first.
+    AfterMarker,
+    /// T1: the node leads by a handover, and may enable writes first.
+    MayPrecedeMarker,
+    /// T1: this agent has enabled writes after such a handover.
+    PrecededMarker,
 }

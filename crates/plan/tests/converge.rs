@@ -5,10 +5,9 @@
 
 use crate::model::{Outcome, PATIENCE, World, is_reached};
 use crate::support::*;
-use proptest::prelude::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica, SemiSyncSource, ServerState};
-use xenon_plan::{Address, DesiredRole, Seen, Variables, plan};
+use xenon_plan::{Address, DesiredRole, OldSessions, Seen, Variables, plan};
 
 /// Plans after which the role must be reached: hangs and shutdowns end after [`PATIENCE`] observations, a kill and a
 /// start take three, a broken applier is tried a few times.
@@ -102,7 +101,7 @@ fn any_seen() -> impl Strategy<Value = Seen> {
             variables,
             account_checked,
             history_applied: true,
-            sessions_killed,
+            sessions: if sessions_killed { OldSessions::Gone } else { OldSessions::Connected },
             drain_timed_out,
             retry_due,
             offline_is_ours,

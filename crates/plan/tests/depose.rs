@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use xenon_plan::health::Verdict;
-use xenon_plan::{Address, DesiredRole, Process, Step, plan};
+use xenon_plan::{Address, DesiredRole, OldSessions, Process, Step, plan};
 
 #[test]
 fn d1_address_then_writes_then_sessions() {
@@ -31,7 +31,7 @@ fn d1_only_what_is_still_to_be_done() {
     );
     server_of(&mut seen).super_read_only = true;
     assert_eq!(names(&fenced(), &seen), ["kill-sessions"]);
-    seen.sessions_killed = true;
+    seen.sessions = OldSessions::Gone;
     assert!(plan(&fenced(), &seen).is_empty());
     seen.address = Address::Unknown;
     assert_eq!(names(&fenced(), &seen), ["address-down"]);
@@ -81,7 +81,7 @@ fn d2_a_primary_that_shuts_down_must_not_tell_its_waiting_commits_ok() {
     assert!(why(&plan(&fenced(), &seen), "kill-mysqld").contains("would acknowledge its waiting commits"));
     // One that was handed over, or never was the primary, shuts down in its own time.
     server_of(&mut seen).super_read_only = true;
-    seen.sessions_killed = true;
+    seen.sessions = OldSessions::Gone;
     assert!(plan(&fenced(), &seen).is_empty());
 }
 
@@ -96,7 +96,7 @@ fn d3_a_server_that_hangs_and_may_be_open() {
     seen.address = Address::Away;
     assert_eq!(names(&fenced(), &seen), ["kill-mysqld"]);
     // Never observed.
-    seen.sessions_killed = true;
+    seen.sessions = OldSessions::Gone;
     seen.server = None;
     assert_eq!(names(&fenced(), &seen), ["kill-mysqld"]);
 }

@@ -5,7 +5,8 @@ use xenon_gtid::Gtid;
 use xenon_plan::disk::Disk;
 use xenon_plan::health::Verdict;
 use xenon_plan::{
-    Address, DesiredRole, Faults, Folder, LockedOut, Process, Seen, Standstill, Step, plan, unfit,
+    Address, DesiredRole, Faults, Folder, LockedOut, OldSessions, Process, Seen, Standstill, Step, plan,
+    unfit,
 };
 
 fn moved() -> Folder {
@@ -148,7 +149,7 @@ fn d3_clients_that_have_taken_every_connection_do_not_keep_a_deposed_server_open
     assert!(names(&fenced(), &seen).contains(&"kill-mysqld"));
     // After a restart of the agent nothing is known of it.
     seen.server = None;
-    seen.sessions_killed = true;
+    seen.sessions = OldSessions::Gone;
     assert!(names(&follow("new"), &seen).contains(&"kill-mysqld"));
     // But that it was started read-only, or was a replica all along.
     seen.kept_closed = true;
@@ -179,7 +180,7 @@ fn d3_a_deposed_primary_that_lets_its_agent_in_no_more_is_not_left_open() {
         assert!(warnings(&role, &seen).contains("until another node campaigns"));
     }
     // Killed, and started again read-only: once is enough.
-    (seen.term_stands, seen.sessions_killed, seen.kept_closed) = (false, true, true);
+    (seen.term_stands, seen.sessions, seen.kept_closed) = (false, OldSessions::Gone, true);
     assert!(plan(&fenced(), &seen).is_empty());
 }
 

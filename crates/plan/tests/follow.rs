@@ -2,7 +2,9 @@
 
 use crate::support::*;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica};
-use xenon_plan::{Address, ApplierWatch, DesiredRole, HistoryWatch, Step, Variables, plan};
+use xenon_plan::{
+    Address, ApplierWatch, DesiredRole, HistoryWatch, OldSessions, OtherLeader, Step, Variables, plan,
+};
 
 #[test]
 fn f1_nothing_is_left_to_do_for_a_follower() {
@@ -28,12 +30,12 @@ fn f1_a_server_that_followed_nobody() {
 #[test]
 fn t5_idle_applier_stays_stopped_while_the_leader_may_yield() {
     let mut restarted = seen(fresh_server());
-    restarted.leader_is_applying = true;
+    restarted.other_leader = OtherLeader::Applying;
     let planned = steps(&follow("new"), &restarted);
     assert!(planned.contains(&Step::StartReceiver) && !planned.contains(&Step::StartApplier));
 
     let mut following = replica_of("new");
-    following.leader_is_applying = true;
+    following.other_leader = OtherLeader::Applying;
     server_of(&mut following).replication.as_mut().unwrap().applier_running = false;
     assert_eq!(steps(&follow("new"), &following), []);
     server_of(&mut following).replication.as_mut().unwrap().retrieved = set("b:5-12");
@@ -340,14 +342,14 @@ fn f2_what_stands_in_the_way_of_the_source_is_forgotten() {
 #[test]
 fn d2_a_former_primary_stays_offline_and_keeps_semi_sync_until_its_sessions_are_ended() {
     let mut seen = open_primary();
-    (seen.sessions_may_wait, seen.sessions_killed, seen.offline_is_ours) = (true, false, true);
+    (seen.sessions, seen.offline_is_ours) = (OldSessions::InGracePeriod, true);
     let server = server_of(&mut seen);
     (server.read_only, server.super_read_only, server.offline_mode) = (true, true, true);
     let mut order = steps(&follow("b"), &seen);
     order.retain(|step| matches!(step, Step::KillSessions | Step::SemiSyncSourceOff | Step::GoOnline));
     assert_eq!(order, [Step::KillSessions, Step::SemiSyncSourceOff]);
 
-    seen.sessions_killed = true;
+    seen.sessions = OldSessions::Gone;
     assert!(steps(&follow("b"), &seen).contains(&Step::GoOnline));
 }
 

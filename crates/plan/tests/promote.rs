@@ -3,7 +3,7 @@
 use crate::support::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::{Address, DesiredRole, Process, Seen, Step, Variables, is_promoted, plan, unfit};
+use xenon_plan::{Address, DesiredRole, Opening, Process, Seen, Step, Variables, is_promoted, plan, unfit};
 
 #[test]
 fn l2_a_candidate_with_everything_applied() {
@@ -30,7 +30,7 @@ fn t1_a_target_that_may_write_on_has_its_marker_after_the_first_clients() {
     if let DesiredRole::Primary { handed_over, .. } = &mut role {
         *handed_over = true;
     }
-    let served = || Seen { opens_at_once: true, ..replica_of("old") };
+    let served = || Seen { opening: Opening::MayPrecedeMarker, ..replica_of("old") };
     for seen in [served(), Seen { account_checked: false, ..served() }] {
         assert_eq!(names(&role, &seen), ["semi-sync-source-on", "set-variables", "open", "address-up"]);
     }
@@ -39,15 +39,15 @@ fn t1_a_target_that_may_write_on_has_its_marker_after_the_first_clients() {
         ["semi-sync-source-on", "allow-own-writes", "write-marker"]
     );
 
-    let mut open = Seen { opens_at_once: true, has_opened: true, clients_first: true, ..open_primary() };
+    let mut open = Seen { opening: Opening::PrecededMarker, clients_first: true, ..open_primary() };
     let server = server_of(&mut open);
     (server.executed, server.replication) = (server.executed.subtract(&set("m:5")), Some(replication("old")));
     assert_eq!(names(&role, &open), [""; 0]);
     open.clients_first = false;
     assert_eq!(names(&role, &open), ["write-marker", "stop-replication"]);
     // Somebody else has opened it: what was written then is acknowledged by nobody.
-    assert_eq!(names(&role, &Seen { has_opened: false, ..open.clone() })[0], "close-writes");
-    assert_eq!(names(&role, &Seen { opens_at_once: false, ..open })[0], "close-writes");
+    assert_eq!(names(&role, &Seen { opening: Opening::MayPrecedeMarker, ..open.clone() })[0], "close-writes");
+    assert_eq!(names(&role, &Seen { opening: Opening::AfterMarker, ..open })[0], "close-writes");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica};
-use xenon_plan::{DesiredRole, Step, plan};
+use xenon_plan::{DesiredRole, OtherLeader, Step, plan};
 
 #[test]
 fn l4_a_removed_follower_neither_receives_nor_acknowledges() {
@@ -52,10 +52,10 @@ fn roles_that_leave_mysqld_alone() {
 #[test]
 fn l5_a_server_that_came_up_open_is_closed_before_it_is_compared() {
     let mut seen = replica_of("old");
-    seen.led_by_another = true;
+    seen.other_leader = OtherLeader::Present;
     assert!(plan(&DesiredRole::Hold, &seen).is_empty(), "it is closed");
     let mut seen = open_primary();
-    seen.led_by_another = true;
+    seen.other_leader = OtherLeader::Present;
     assert!(names(&DesiredRole::Hold, &seen).contains(&"close-writes"));
     assert!(plan(&DesiredRole::Unmanaged, &seen).is_empty());
 }

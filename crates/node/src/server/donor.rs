@@ -62,7 +62,7 @@ impl Server {
     /// Restarts a primary whose waiting commits block the copy that they depend on. Called in every turn.
     pub(crate) fn unblock_copy(&mut self, cx: &ServerContext, out: &mut Out) {
         let local = &self.local;
-        let current_pid = local.mysqld.as_ref().map(|mysqld| mysqld.pid);
+        let current_pid = local.pid();
         self.donor = match self.donor {
             _ if !matches!(local.role, DesiredRole::Primary { .. } | DesiredRole::Suspended { .. }) => {
                 DonorState::Idle
@@ -116,7 +116,7 @@ impl Server {
         let is_restarted = self.local.monitor && !cx.config.mysql.monitor_disabled;
         if cx.core.is_paused() || cx.in_maintenance {
             Some("the cluster is paused, or this node is in maintenance")
-        } else if self.local.mysqld.is_none() || !is_restarted {
+        } else if self.local.mysqld().is_none() || !is_restarted {
             Some(
                 "the agent does not start it. Stop all writers, run xenoncli cluster pause, kill -9 and start mysqld, \
                  then run xenoncli cluster resume",

@@ -114,7 +114,7 @@ impl Server {
         disks: Vec<PathBuf>,
         as_root: bool,
     ) {
-        let pid = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid);
+        let pid = self.local.pid();
         let watch = &mut self.watch;
         watch.paths_known = true;
         watch.data.clone_from(&places.data);
@@ -224,7 +224,7 @@ impl Server {
     /// startup.
     fn is_cut_off(&self) -> bool {
         let is_starting = self.local.health.verdict() == Verdict::Starting;
-        is_starting && self.local.mysqld.is_some() && self.history.has_answered()
+        is_starting & self.local.mysqld().is_some() && self.history.has_answered()
     }
 
     fn ask_sessions(&mut self, out: &mut Out) {
@@ -259,7 +259,7 @@ impl Server {
         watch.folder = Folder::Unknown;
         watch.folder_lost = 0;
         let targets: Vec<Target> = watch.disks.iter().map(|disk| disk.target.clone()).collect();
-        let pid = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid);
+        let pid = self.local.pid();
         for target in targets {
             // Monitor from the start: if its directory is deleted during recovery, mysqld neither answers nor exits.
             let worker = pid.filter(|_| target.folder == self.watch.data);

@@ -46,9 +46,7 @@ pub(crate) struct Local {
     /// The time of the last change. Observations that began earlier are outdated.
     pub(super) changed: Instant,
     pub(super) health: Health,
-    pub(super) mysqld: Option<Mysqld>,
-    /// mysqld is starting, being located or exiting, and must not be started now.
-    pub(super) in_transit: bool,
+    pub(super) process: ProcessState,
     /// The ticket of the freeze that was asked for last.
     pub(super) freeze_ticket: Ticket,
     /// The earliest time to search for the process again.
@@ -134,6 +132,16 @@ pub struct Mysqld {
     pub is_child: bool,
 }
 
+/// The agent's knowledge of the mysqld process.
+#[derive(PartialEq, Eq)]
+pub(super) enum ProcessState {
+    /// No process is known. A server that the agent cannot find may still answer.
+    Absent,
+    /// mysqld is starting, being located or exiting, and must not be started now.
+    InTransit,
+    Running(Mysqld),
+}
+
 /// How far a restart of mysqld has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Restart {
@@ -213,8 +221,7 @@ impl Local {
             stuck_since: now,
             changed: now,
             health,
-            mysqld: None,
-            in_transit: false,
+            process: ProcessState::Absent,
             freeze_ticket: Ticket::default(),
             find_again: None,
             started: now,
@@ -292,7 +299,7 @@ impl Local {
 
     /// Returns the next timer deadline.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        let start = self.start_at.filter(|_| self.mysqld.is_none() && !self.in_transit && self.monitor);
+        let start = self.start_at.filter(|_| self.process == ProcessState::Absent && self.monitor);
         let held = self.start_held.filter(|_| start.is_some_and(|at| at <= now) || self.start_at.is_some());
         let needed = self.start_if_needed_at.filter(|_| start.is_some());
         let sessions = self.handing_over.map(|at| at + SESSIONS_GRACE);
@@ -303,9 +310,27 @@ impl Local {
             .min()
     }
 
+    pub(super) fn mysqld(&self) -> Option<&Mysqld> {
+        if let ProcessState::Running(mysqld) = &self.process { Some(mysqld) } else { None }
+    }
+
+    pub(super) fn pid(&self) -> Option<i32> {
+        self.mysqld().map(|mysqld| mysqld.pid)
+    }
+
+    pub(super) fn is_in_transit(&self) -> bool {
+        self.process == ProcessState::InTransit
+    }
+
+    pub(super) fn end_transit(&mut self) {
+        if self.is_in_transit() {
+            self.process = ProcessState::Absent;
+        }
+    }
+
     /// Returns whether work is running or planned.
     pub(super) fn is_busy(&self) -> bool {
-        self.op.is_some() || !self.doing.is_empty() || self.in_transit
+        self.op.is_some() || !self.doing.is_empty() || self.is_in_transit()
     }
 
     pub(super) fn is_promoting(&self) -> bool {
@@ -313,7 +338,7 @@ impl Local {
     }
 
     pub(super) fn is_running(&self) -> bool {
-        self.mysqld.is_some() || self.server.is_some()
+        self.mysqld().is_some() || self.server.is_some()
     }
 
     /// Lists the planned steps in the status, the running step first.

@@ -142,7 +142,7 @@ impl Server {
     }
 
     pub(crate) fn mysqld(&self) -> Option<&Mysqld> {
-        self.local.mysqld.as_ref()
+        self.local.mysqld()
     }
 
     pub(crate) fn health(&self) -> &Health {
@@ -156,7 +156,7 @@ impl Server {
 
     /// Returns whether mysqld is starting, being located or exiting.
     pub(crate) fn is_in_transit(&self) -> bool {
-        self.local.in_transit
+        self.local.is_in_transit()
     }
 
     /// Returns whether an operation is running or its effect has not been observed yet.

@@ -1,6 +1,7 @@
 //! Processes observations of the local server and derives the election core's view from them.
 
 use super::Server;
+use super::local::ProcessState;
 use crate::action::Action;
 use crate::{Out, ServerContext};
 use std::sync::Arc;
@@ -98,7 +99,7 @@ impl Server {
         self.local.observe_error.clear();
         self.local.access_denied = false;
         let due = self.local.find_again.is_none_or(|at| at <= cx.now);
-        if self.local.mysqld.is_none() && !self.local.in_transit && due {
+        if self.local.process == ProcessState::Absent && due {
             self.find_mysqld(out);
         }
     }
@@ -123,7 +124,7 @@ impl Server {
         // leader without a server view would make every follower appear errant (F2).
         let answers = !matches!(error, SqlError::Unreachable { .. } | SqlError::Lost { .. });
         let serves = matches!(self.local.role, DesiredRole::Primary { .. } | DesiredRole::Suspended { .. });
-        serves && (answers || self.local.mysqld.is_some())
+        serves && (answers || self.local.mysqld().is_some())
     }
 
     /// Completes an observation and passes it to the monitors while the previous one is still available.
@@ -236,7 +237,7 @@ impl Server {
             server.cannot_apply = cannot_apply(&seen);
             server.history_pending = !seen.history_applied;
         }
-        if let (Some(server), Some(mysqld)) = (&mut server, &self.local.mysqld) {
+        if let (Some(server), Some(mysqld)) = (&mut server, self.local.mysqld()) {
             server.start = Some(mysqld.start_id.clone());
             // Non-members do not count where members are counted.
             let non_members = self.non_members.extra();

@@ -2,7 +2,7 @@
 
 use super::Server;
 use super::faults::ask_paths;
-use super::local::Mysqld;
+use super::local::{Mysqld, ProcessState};
 use crate::action::Action;
 use crate::report::follow_up::FollowUp;
 use crate::server::tail;
@@ -35,7 +35,7 @@ const CORRUPT_STARTS: u32 = 2;
 
 impl Server {
     pub(crate) fn start_mysqld(&mut self, cx: &ServerContext, out: &mut Out) {
-        self.local.in_transit = true;
+        self.local.process = ProcessState::InTransit;
         self.local.start_at = None;
         self.local.killed_while_stopping = false;
         out.log(EventKind::Mysqld, "starting mysqld, read-only");
@@ -45,7 +45,7 @@ impl Server {
 
     /// A server answers whose process is not known (started by hand, or by systemd).
     pub(super) fn find_mysqld(&mut self, out: &mut Out) {
-        self.local.in_transit = true;
+        self.local.process = ProcessState::InTransit;
         out.act(Action::FindMysqld { data_dir: self.watch.data_dir() });
     }
 
@@ -57,8 +57,7 @@ impl Server {
         self.history.begins(mysqld.start_id.clone(), cx.agent.boot.clone(), mysqld_is_ours);
         self.ask_how_it_ended(out);
         let local = &mut self.local;
-        local.in_transit = false;
-        local.mysqld = Some(mysqld);
+        local.process = ProcessState::Running(mysqld);
         self.logs.expire();
         self.watch_process(out);
         let local = &mut self.local;
@@ -91,14 +90,14 @@ impl Server {
     pub(super) fn watch_process(&self, out: &mut Out) {
         let every =
             if self.local.role_is_primary() { PRIMARY_WATCH_INTERVAL } else { REPLICA_WATCH_INTERVAL };
-        if self.local.mysqld.is_some() {
+        if self.local.mysqld().is_some() {
             out.act(Action::WatchMysqld { every });
         }
     }
 
     /// The process was not found. It is looked for again later; until then only probes notice its death.
     pub(crate) fn on_not_found(&mut self, cx: &ServerContext, out: &mut Out) {
-        self.local.in_transit = false;
+        self.local.end_transit();
         self.local.find_again = Some(cx.now + FIND_INTERVAL);
         // It was seen answering, so probes count from now on.
         self.local.health.on_start();
@@ -111,7 +110,7 @@ impl Server {
     }
 
     pub(crate) fn on_start_failed(&mut self, cx: &ServerContext, out: &mut Out, why: &str) {
-        self.local.in_transit = false;
+        self.local.end_transit();
         out.log(EventKind::Warning, format!("mysqld was not started: {why}"));
         self.local.mysqld_error = why.to_owned();
         self.schedule_start(cx, 0);
@@ -119,7 +118,7 @@ impl Server {
 
     /// Handles a missing data directory. The node warns and retries periodically.
     pub(crate) fn on_no_data(&mut self, cx: &ServerContext, folder: PathBuf) {
-        self.local.in_transit = false;
+        self.local.end_transit();
         self.local.mysqld_error =
             format!("the data folder {} holds no data, or its disk is not mounted", folder.display());
         self.watch.on_no_data(folder);
@@ -129,7 +128,7 @@ impl Server {
     }
 
     pub(crate) fn on_exiting(&mut self, cx: &ServerContext, out: &mut Out, pid: i32) {
-        if self.local.mysqld.as_ref().is_none_or(|mysqld| mysqld.pid != pid) {
+        if self.local.pid() != Some(pid) {
             return;
         }
         if self.local.role_is_primary() {
@@ -145,8 +144,7 @@ impl Server {
             local.monitor = false;
         }
         local.health.on_exit();
-        local.mysqld = None;
-        local.in_transit = true;
+        local.process = ProcessState::InTransit;
         local.server = None;
         local.changed = cx.now;
         local.access_denied = false;
@@ -157,7 +155,7 @@ impl Server {
 
     /// Schedules a restart after mysqld has exited. `text` has the exit status and the last log lines.
     pub(crate) fn on_gone(&mut self, cx: &ServerContext, out: &mut Out, pid: i32, text: String) {
-        self.local.in_transit = false;
+        self.local.end_transit();
         let uptime = cx.now.duration_since(self.local.started);
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) is gone: {text}"));
         if std::mem::take(&mut self.local.primary_died) {
@@ -189,7 +187,7 @@ impl Server {
     pub(crate) fn crash_loop(&self, now: Instant, core: &Election) -> Option<String> {
         let (exits, within_ms) = self.local.crash_loop?;
         let next = match self.next_start(core) {
-            Some(at) if self.local.mysqld.is_none() => {
+            Some(at) if self.local.mysqld().is_none() => {
                 let seconds = at.saturating_duration_since(now).as_secs();
                 format!(
                     "it is started again in {seconds} s, or at once if you run there: xenoncli mysql start. Last words: {}",
@@ -203,7 +201,7 @@ impl Server {
 
     /// Skips the restart delay, because the disk is writable again.
     pub(super) fn start_now(&mut self, cx: &ServerContext) {
-        if self.local.mysqld.is_none() && self.local.start_at.is_some() {
+        if self.local.mysqld().is_none() && self.local.start_at.is_some() {
             self.local.restarts.reset();
             self.local.start_at = Some(cx.now);
         }
@@ -243,7 +241,7 @@ impl Server {
     pub(crate) fn kill_mysqld(&mut self, cx: &ServerContext, out: &mut Out, why: &str) {
         // Allow time for the exit before killing again.
         self.local.retry_at = Some(cx.now + Duration::from_secs(1));
-        let Some(mysqld) = &self.local.mysqld else {
+        let Some(mysqld) = self.local.mysqld() else {
             // Retry making the server read-only instead.
             (self.local.drain_timed_out, self.local.closing_since) = (false, None);
             return out.log(
@@ -274,7 +272,7 @@ impl Server {
         }
         // A killed process closes its port just before its exit is reported. Do not mistake that for a shutdown, which
         // acknowledges waiting commits to clients (D2, W1).
-        let ended = self.local.mysqld.as_ref().filter(|_| ending).map(|mysqld| mysqld.pid);
+        let ended = self.local.pid().filter(|_| ending);
         if let (Probe::Refused, Some(pid)) = (probe, ended) {
             self.on_exiting(cx, out, pid);
             return true;

@@ -1,6 +1,7 @@
 //! `xenoncli mysql start`, `shutdown`, `kill`, `startmonitor` and `stopmonitor`.
 
 use super::Server;
+use super::local::ProcessState;
 use crate::action::Action;
 use crate::out::done;
 use crate::server::local::Restart;
@@ -10,7 +11,7 @@ use xenon_election::{Request as Ask, State};
 
 impl Server {
     pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
-        if let Some(mysqld) = &self.local.mysqld {
+        if let Some(mysqld) = self.local.mysqld() {
             let pid = mysqld.pid;
             // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
             self.local.shutdown_after_handover = false;
@@ -30,7 +31,7 @@ impl Server {
         }
         self.local.restarts.reset();
         self.local.monitor = true;
-        if !self.local.in_transit && !self.local.is_running() {
+        if !self.local.is_in_transit() && !self.local.is_running() {
             // Not left to the plan: a node that takes no part (raft disable) plans nothing.
             self.start_mysqld(cx, out);
         }
@@ -46,7 +47,7 @@ impl Server {
         out: &mut Out,
         caller: Caller,
     ) -> Option<CoreRequest> {
-        let answer = if self.local.mysqld.is_none() {
+        let answer = if self.local.mysqld().is_none() {
             self.local.monitor = false;
             done("mysqld does not run; the monitor is off, so it stays down")
         } else if cx.core.state() == State::Leader {
@@ -72,7 +73,7 @@ impl Server {
                 "restart mysqld with what starts it",
             );
         }
-        let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid) else {
+        let Some(pid) = self.local.pid() else {
             return self.mysql_start(cx, out);
         };
         if cx.rebuild_holds_role {
@@ -89,7 +90,7 @@ impl Server {
         if self.local.restart != Some(Restart::Asked) {
             return;
         }
-        let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid).filter(|_| !cx.leads()) else {
+        let Some(pid) = self.local.pid().filter(|_| !cx.leads()) else {
             self.local.restart = None;
             return out.log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
         };
@@ -121,7 +122,7 @@ impl Server {
     }
 
     fn terminate_mysqld(&mut self, out: &mut Out) -> Reply {
-        let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid) else {
+        let Some(pid) = self.local.pid() else {
             return done("mysqld does not run");
         };
         out.act(Action::TerminateMysqld { pid });
@@ -151,7 +152,7 @@ impl Server {
     }
 
     pub(crate) fn mysql_kill(&self, out: &mut Out) -> Reply {
-        let Some(pid) = self.local.mysqld.as_ref().map(|mysqld| mysqld.pid) else {
+        let Some(pid) = self.local.pid() else {
             return Reply::refused("mysqld does not run", "nothing to kill");
         };
         out.act(Action::KillMysqld { pid });
@@ -163,7 +164,7 @@ impl Server {
         self.local.monitor = on;
         if on {
             self.local.restarts.reset();
-            if self.local.mysqld.is_none() && !self.local.in_transit {
+            if self.local.process == ProcessState::Absent {
                 self.local.start_at = Some(cx.now);
             }
         }

@@ -57,7 +57,7 @@ impl Server {
         if cx.is_cutting {
             return Err("the tail of its binlog is being cut off".to_owned());
         }
-        if self.local.in_transit && !self.local.is_running() {
+        if self.local.is_in_transit() && !self.local.is_running() {
             return Err("its mysqld is being started, or has not ended yet; try again in a moment".to_owned());
         }
         let places = self.logs.places().cloned().ok_or("it is not known where its mysqld keeps its logs")?;

@@ -13,7 +13,10 @@ use xenon_election::{Directive, Election, Event, Ticket};
 use xenon_gtid::Uuid;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::SourceAddress;
-use xenon_plan::{DesiredRole, Plan, Planned, Process, Seen, Step, freezable, looks_like_primary, plan};
+use xenon_plan::{
+    DesiredRole, OldSessions, Opening, OtherLeader, Plan, Planned, Process, ReplicationTls, Seen, Step,
+    freezable, looks_like_primary, plan,
+};
 
 /// How long a promotion may stand still before this node gives leadership away.
 const PROMOTION_STUCK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,7 +34,7 @@ impl Server {
         } else if cx.rebuild_holds_mysqld {
             Process::Down
         } else if self.restarts_mysqld(cx)
-            && !local.in_transit
+            && !local.is_in_transit()
             && self.next_start(cx.core).is_some_and(|at| at <= now)
             && cx.is_recovered
             && !self.start_is_held(now, cx.core)
@@ -47,21 +50,30 @@ impl Server {
             health: local.health.verdict(),
             address: cx.address,
             replication_user: cx.config.replication.user.clone(),
-            replication_ssl: cx.config.replication.ssl,
-            ssl_fallback: cx.config.replication.ssl_fallback,
+            tls: match (cx.config.replication.ssl, cx.config.replication.ssl_fallback) {
+                (false, _) => ReplicationTls::Off,
+                (true, true) => ReplicationTls::Preferred,
+                (true, false) => ReplicationTls::Required,
+            },
             replication_ca: cx.config.replication.ssl_ca.as_ref().map(|ca| ca.display().to_string()),
             account_checked: local.account.is_checked(cx.now_ms(), &members),
             members,
             history_applied: local.leader_history.is_applied(),
             variables: local.variables,
-            sessions_killed: local.sessions_killed,
+            sessions: match local.handing_over {
+                _ if local.sessions_killed => OldSessions::Gone,
+                Some(at) if now.duration_since(at) < SESSIONS_GRACE => OldSessions::InGracePeriod,
+                _ => OldSessions::Connected,
+            },
             kept_closed: self.history.was_kept_closed(),
             term_stands: self.history.primary_in() == Some(cx.core.record().term)
                 || cx.core.leader().is_none()
                     && cx.core.record().config.as_ref().is_some_and(|config| config.id.term == 0),
-            led_by_another: cx.core.followed().is_some(),
-            leader_is_applying: cx.core.followed().is_some_and(|(_, leader)| leader.applying.is_some()),
-            sessions_may_wait: local.handing_over.is_some_and(|at| now.duration_since(at) < SESSIONS_GRACE),
+            other_leader: match cx.core.followed() {
+                None => OtherLeader::None,
+                Some((_, leader)) if leader.applying.is_some() => OtherLeader::Applying,
+                Some(_) => OtherLeader::Present,
+            },
             clients_first: local.clients_first.is_some_and(|until| until > now),
             drain_timed_out: local.cannot_be_closed(now),
             offline_is_ours: local.offline_is_ours,
@@ -70,8 +82,11 @@ impl Server {
             binlog_reset: self.binlog_reset(cx),
             may_repair_data: cx.core.may_repair_data(),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
-            opens_at_once: cx.core.opens_at_once(),
-            has_opened: local.promoted == Some(cx.core.record().term),
+            opening: match cx.core.opens_at_once() {
+                false => Opening::AfterMarker,
+                true if local.promoted == Some(cx.core.record().term) => Opening::PrecededMarker,
+                true => Opening::MayPrecedeMarker,
+            },
             alone: cx.core.has_the_only_data(),
             source_addresses: cx.peers.source_addresses(cx.core, &self.local.role),
             non_members: self.non_members.extra(),
@@ -349,7 +364,7 @@ impl Server {
         warnings.extend(others);
         self.local.warnings = warnings;
         let waits_for_recovery =
-            !self.local.is_running() && !self.local.in_transit && self.local.monitor && !cx.is_recovered;
+            !self.local.is_running() && !self.local.is_in_transit() && self.local.monitor && !cx.is_recovered;
         if !waits_for_recovery || !steps.is_empty() {
             self.local.show_steps(&steps);
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use xenon_gtid::{Gtid, GtidSet};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, Replication, SemiSyncReplica, ServerState};
-use xenon_plan::{Address, DesiredRole, Process, Seen, Step, Variables, is_promoted};
+use xenon_plan::{Address, DesiredRole, OldSessions, Process, Seen, Step, Variables, is_promoted};
 
 /// Observations after which whatever hangs, shuts down or has to be repaired is so no more.
 pub(crate) const PATIENCE: u32 = 4;
@@ -73,7 +73,7 @@ impl World {
     pub(crate) fn crash_agent(&mut self) {
         self.seen.account_checked = false;
         self.seen.variables = None;
-        self.seen.sessions_killed = true;
+        self.seen.sessions = OldSessions::Gone;
         self.seen.drain_timed_out = false;
         self.seen.address = Address::Unknown;
         self.seen.retry_due = true;
@@ -82,7 +82,7 @@ impl World {
     /// A new role: as the agent takes one.
     pub(crate) fn take_role(&mut self, role: &DesiredRole) {
         if matches!(role, DesiredRole::Primary { .. }) {
-            self.seen.sessions_killed = false;
+            self.seen.sessions = OldSessions::Connected;
             self.seen.drain_timed_out = false;
         }
     }
@@ -186,7 +186,7 @@ impl World {
         self.seen.health = Verdict::Serving;
         self.seen.account_checked = false;
         self.seen.variables = None;
-        self.seen.sessions_killed = true;
+        self.seen.sessions = OldSessions::Gone;
         self.seen.drain_timed_out = false;
     }
 
@@ -209,7 +209,7 @@ impl World {
             }
             Step::KillMysqld => {
                 let closed = self.seen.server.as_ref().is_some_and(|server| server.super_read_only);
-                if closed && self.seen.sessions_killed {
+                if closed && self.seen.sessions == OldSessions::Gone {
                     self.broken("D3: killed a server that is known to be closed");
                 }
                 if matches!(self.seen.health, Verdict::Starting | Verdict::Missing(_))
@@ -255,7 +255,7 @@ impl World {
                 server.super_read_only = true;
                 self.found_open = false;
             }
-            Step::KillSessions => self.seen.sessions_killed = true,
+            Step::KillSessions => self.seen.sessions = OldSessions::Gone,
             Step::EnsureAccount { .. } => self.seen.account_checked = true,
             Step::SetVariables { role } => self.seen.variables = Some(*role),
             Step::AllowOwnWrites => {
@@ -501,7 +501,9 @@ pub(crate) fn is_reached(role: &DesiredRole, world: &World) -> bool {
     if world.seen.health != Verdict::Serving {
         return leaves_alone;
     }
-    let closed = server.super_read_only && world.seen.address == Address::Away && world.seen.sessions_killed;
+    let closed = server.super_read_only
+        && world.seen.address == Address::Away
+        && world.seen.sessions == OldSessions::Gone;
     match role {
         DesiredRole::Primary { closed: true, .. } => server.super_read_only,
         DesiredRole::Primary { term, markers, acknowledgements, only_while_connected, .. } => {

@@ -10,7 +10,10 @@ use xenon_plan::observation::{
     CommitSync, ReceiverState, RedoSync, Replication, SemiSyncReplica, SemiSyncSource, ServerState,
     SourceAddress,
 };
-use xenon_plan::{Address, DesiredRole, Faults, Plan, Process, Seen, Step, Variables, plan};
+use xenon_plan::{
+    Address, DesiredRole, Faults, OldSessions, Opening, OtherLeader, Plan, Process, ReplicationTls, Seen,
+    Step, Variables, plan,
+};
 
 pub(crate) const OWN: &str = "00000000-0000-0000-0000-00000000000a";
 pub(crate) const OTHER: &str = "00000000-0000-0000-0000-00000000000b";
@@ -141,7 +144,7 @@ pub(crate) fn open_primary() -> Seen {
     });
     seen.variables = Some(Variables::Primary);
     seen.address = Address::Here;
-    seen.sessions_killed = false;
+    seen.sessions = OldSessions::Connected;
     seen
 }
 
@@ -151,23 +154,19 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         server: Some(server.into()),
         health: Verdict::Serving,
         address: Address::Away,
-        sessions_may_wait: false,
-        opens_at_once: false,
-        has_opened: false,
+        opening: Opening::AfterMarker,
         clients_first: false,
         replication_user: "repl".to_owned(),
-        replication_ssl: true,
-        ssl_fallback: false,
+        tls: ReplicationTls::Required,
         replication_ca: None,
         members: Members::default(),
         account_checked: true,
         history_applied: true,
         variables: None,
-        sessions_killed: true,
+        sessions: OldSessions::Gone,
         kept_closed: false,
         term_stands: false,
-        led_by_another: false,
-        leader_is_applying: false,
+        other_leader: OtherLeader::None,
         drain_timed_out: false,
         offline_is_ours: false,
         harmless_elsewhere: GtidSet::new(),
