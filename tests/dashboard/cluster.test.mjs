@@ -82,6 +82,7 @@ async function story() {
     .getByRole('button')
     .first()
     .click(PATIENCE);
+  await page.getByText('Step timings and votes').click(PATIENCE);
   await page.locator('#sheet .timeline .bar').first().waitFor(PATIENCE);
   await page.locator('#sheet').getByRole('heading', { name: 'Votes' }).waitFor();
   await picture('report');

@@ -126,6 +126,7 @@ const all = {
       full: false,
       then: async (page) => {
         await page.locator('#reports button').first().click();
+        await page.getByText('Step timings and votes').click();
         await page.locator('.timeline').waitFor();
       },
     }),

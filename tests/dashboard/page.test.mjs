@@ -140,6 +140,7 @@ story('whatever servers say is shown, and none of it is run', async (t) => {
     await page.keyboard.press('Escape');
   }
   await page.locator('#reports button').first().click();
+  await page.getByText('Step timings and votes').click();
   await page.locator('#sheet .timeline').waitFor();
   assert.ok((await page.locator('#sheet').textContent()).includes(text));
   await page.keyboard.press('Escape');
@@ -288,6 +289,7 @@ story('on a phone every button is whole', async (t) => {
   await page.locator('#topology .past button').first().waitFor();
   assert.deepEqual(await broken(page), []);
   await page.locator('#topology .past button').first().click();
+  await page.getByText('Step timings and votes').click();
   await page.locator('#sheet .timeline').waitFor();
   assert.deepEqual(await broken(page), [], 'a report');
   await page.keyboard.press('Escape');
@@ -693,6 +695,8 @@ story('a report is a timeline, with votes, positions, and what to do; its addres
   await page.locator('#reports button').first().click();
   const sheet = page.locator('#sheet');
   await sheet.getByText('What to do now').waitFor();
+  assert.equal(await sheet.locator('.timeline').isVisible(), false, 'the summary comes first');
+  await sheet.getByText('Step timings and votes').click();
   assert.equal(await sheet.locator('.timeline tbody tr').count(), 7);
   const widths = await sheet
     .locator('.timeline .bar')
@@ -781,6 +785,7 @@ story('no barriers in light, dark, on a phone, in dialogs, or when all is lost',
     await page.keyboard.press('Escape');
     await page.keyboard.press('Escape');
     await page.locator('#reports button').first().click();
+    await page.getByText('Step timings and votes').click();
     await page.locator('#sheet .timeline').waitFor();
     await look(`${name}, report`, page);
     await page.keyboard.press('Escape');

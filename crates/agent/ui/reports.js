@@ -180,11 +180,6 @@ export function reportBody(report, parts) {
     ),
     earlier(parts),
     lines('Afterwards', report.aftermath ?? []),
-    h('h3', null, 'Phases'),
-    timeline(report.phases, report.took_ms),
-    lines('Evidence', report.evidence),
-    h('h3', null, 'Votes'),
-    votes(report.votes),
     h('h3', null, 'Data'),
     h(
       'dl',
@@ -193,11 +188,21 @@ export function reportBody(report, parts) {
       report.rescue_failed && pair('Rescue failed', report.rescue_failed),
       pair('Quarantined', transactions(report.quarantined, 'none')),
     ),
+    h(
+      'details',
+      { key: 'steps' },
+      h('summary', null, 'Step timings and votes'),
+      h('h3', null, 'Phases'),
+      timeline(report.phases, report.took_ms),
+      lines('Evidence', report.evidence),
+      h('h3', null, 'Votes'),
+      votes(report.votes),
+    ),
     report.events.length > 0 &&
       h(
         'details',
         null,
-        h('summary', null, `Its events (${number(report.events.length)})`),
+        h('summary', null, `Events (${number(report.events.length)})`),
         h(
           'ol',
           { class: 'events' },

@@ -93,7 +93,7 @@ async fn told_alike(story: &Story) -> Result<()> {
     let mut heads = listed["reports"].as_array().context("reports")?.iter();
     let head = heads.find(|head| head["kind"] == "failover" && head["outcome"] == "promoted");
     let id = head.and_then(|head| head["id"].as_str()).context("the failover's report")?;
-    let printed = story.xenoncli(0, &["failover", "show", id]).await?;
+    let printed = story.xenoncli(0, &["failover", "show", id, "--verbose"]).await?;
     let printed = String::from_utf8(printed.stdout)?;
     let output = story.xenoncli(0, &["failover", "show", id, "-o", "json"]).await?;
     let by_command: Report = serde_json::from_slice(&output.stdout)?;

@@ -17,25 +17,29 @@ mod report_text;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FailoverCommand {
-    /// Failovers and switchovers that the nodes have reported, newest first.
+    /// List failovers and switchovers, newest first.
     #[command(
         after_help = "Examples:\n  xenoncli failover list\n  xenoncli failover list --limit 5 --output json"
     )]
     List {
-        /// Only the newest N.
+        /// Maximum number of reports to list.
         #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
     },
-    /// One report: cause, votes, duration of each phase, and what to do.
+    /// Summarize one failover or switchover: its cause, the outage, and what to do now.
     #[command(after_help = "Examples:\n  \
-        xenoncli failover show               the last one\n  \
-        xenoncli failover show --mha         with MHA's names for the phases\n  \
-        xenoncli failover show 20261128T0943 the beginning of an ID, if no other begins so")]
+        xenoncli failover show                 the latest report\n  \
+        xenoncli failover show --verbose       with votes, step timings and events\n  \
+        xenoncli failover show 20261128T0943   the report whose ID has this prefix\n\n\
+        --output json always prints the complete report.")]
     Show {
-        /// ID of the report, the beginning of one, or `last`.
+        /// Report ID, a unique prefix of it, or `last`.
         #[arg(value_name = "ID", default_value = "last")]
         id: String,
-        /// Show MHA's name beside each phase.
+        /// Also show the evidence, votes, step timings and events.
+        #[arg(long, short)]
+        verbose: bool,
+        /// Show MHA's name beside each phase. Implies --verbose.
         #[arg(long)]
         mha: bool,
     },
@@ -62,7 +66,7 @@ pub(crate) async fn run(command: FailoverCommand, access: &Access, output: Outpu
                 }
             }
         }
-        FailoverCommand::Show { id, mha } => {
+        FailoverCommand::Show { id, verbose, mha } => {
             let (node, id) = chosen(&heads, &id)?;
             let request = Request::Report { id };
             let Response::Report(report) = session.ask(&node, request, REQUEST_TIMEOUT).await? else {
@@ -71,7 +75,10 @@ pub(crate) async fn run(command: FailoverCommand, access: &Access, output: Outpu
             let parts: Vec<_> =
                 heads.iter().map(|(_, head)| head).filter(|head| is_part(head, &report)).collect();
             match output {
-                Output::Table => show(&session, &nodes, &names, *report, &parts, mha).await,
+                Output::Table if verbose || mha => {
+                    show_details(&session, &nodes, &names, *report, &parts, mha).await
+                }
+                Output::Table => output::print(&report_text::summary(&names.substitute_all(*report), &parts)),
                 Output::Json => output::print(&serde_json::to_string(&report)?),
             }
         }
@@ -163,7 +170,7 @@ fn table(heads: &[ReportHead], limit: usize) -> Table {
 }
 
 /// Shows a report with the events of all nodes around it, as far as they answer.
-async fn show(
+async fn show_details(
     session: &Session,
     nodes: &[String],
     names: &Names,
@@ -184,7 +191,7 @@ async fn show(
         report.events = events;
     }
     output::print(
-        &(report_text::render(&names.substitute_all(report), parts, mha) + &report_text::legend(names)),
+        &(report_text::details(&names.substitute_all(report), parts, mha) + &report_text::legend(names)),
     )
 }
 

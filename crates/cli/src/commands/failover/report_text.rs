@@ -17,20 +17,33 @@ const LABEL_WIDTH: usize = 13;
 /// Columns of a GTID set before it is cut.
 const GTID_WIDTH_MAX: usize = 60;
 
-/// Renders the report. `parts` holds earlier reports of this outage, newest first. `mha` adds MHA's phase names.
-pub(super) fn render(report: &Report, parts: &[&ReportHead], mha: bool) -> String {
+/// Renders the summary. `parts` holds earlier reports of this outage, newest first.
+pub(super) fn summary(report: &Report, parts: &[&ReportHead]) -> String {
+    let id = &report.head.id;
+    format!(
+        "{}\nVotes, step timings and events: xenoncli failover show {id} --verbose\n",
+        overview(report, parts)
+    )
+}
+
+/// Renders the whole report. `mha` adds MHA's phase names.
+pub(super) fn details(report: &Report, parts: &[&ReportHead], mha: bool) -> String {
+    let mut text = overview(report, parts);
+    list("Evidence", report.evidence.iter().map(String::as_str), &mut text);
+    votes(report, &mut text);
+    phases(report, mha, &mut text);
+    events(report, &mut text);
+    text
+}
+
+fn overview(report: &Report, parts: &[&ReportHead]) -> String {
     let mut text = String::new();
     title(report, &mut text);
     todo(report, &mut text);
     let earlier: Vec<String> = parts.iter().rev().map(|part| campaign(part)).collect();
     list("Earlier in this outage", earlier.iter().map(String::as_str), &mut text);
-    let evidence = report.evidence.iter().map(String::as_str);
-    list("Evidence", evidence, &mut text);
-    votes(report, &mut text);
-    phases(report, mha, &mut text);
     transactions(report, &mut text);
     list("Afterwards", report.follow_up.iter().map(String::as_str), &mut text);
-    events(report, &mut text);
     text
 }
 
