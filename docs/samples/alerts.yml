@@ -153,7 +153,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} transactions that the leader does not have"
-          description: "xenoncli cluster gtid names them; docs/node-not-back.md says what to do."
+          description: "xenoncli cluster gtid names them; docs/errant-transactions.md says what to do."
 
       - alert: XenonTroubles
         expr: xenon_troubles > 0

@@ -4,25 +4,25 @@ use clap::{Arg, Command};
 
 /// Commands whose notes `--help` prints and the manual has in a section of its own: the page links there instead.
 const GUIDES: &[(&str, &str)] = &[
-    ("status", "../operate.md#status"),
-    ("switchover", "../operate.md#switch-over"),
-    ("backup", "../operate.md#back-up-and-restore"),
-    ("restore", "../operate.md#restore"),
-    ("rebuild", "../node-not-back.md#rebuild"),
-    ("rolling restart", "../operate.md#all-servers-in-turn"),
-    ("rolling set", "../operate.md#all-servers-in-turn"),
-    ("maintenance", "../operate.md#maintenance"),
+    ("status", "../status.md"),
+    ("switchover", "../switchover.md"),
+    ("backup", "../backup.md"),
+    ("restore", "../restore.md"),
+    ("rebuild", "../rebuild.md"),
+    ("rolling restart", "../rolling.md"),
+    ("rolling set", "../rolling.md"),
+    ("maintenance", "../maintenance.md"),
     ("cluster add", "../install.md#servers-that-have-data"),
-    ("cluster force-majority", "../troubleshooting.md#a-majority-is-gone-for-good"),
-    ("cluster pause", "../operate.md#pause-elections"),
-    ("cluster resume", "../operate.md#pause-elections"),
-    ("raft trytoleader", "../operate.md#switch-over"),
-    ("mysql createuser", "../operate.md#accounts-and-variables"),
-    ("mysql createsuperuser", "../operate.md#accounts-and-variables"),
-    ("raft enablepurgebinlog", "../operate.md#binary-logs"),
+    ("cluster force-majority", "../quorum-loss.md"),
+    ("cluster pause", "../pause.md"),
+    ("cluster resume", "../pause.md"),
+    ("raft trytoleader", "../switchover.md"),
+    ("mysql createuser", "../accounts.md"),
+    ("mysql createsuperuser", "../accounts.md"),
+    ("raft enablepurgebinlog", "../binary-logs.md"),
     ("cluster log", "http-api.md#storage"),
-    ("context add", "../operate.md#names-and-other-clusters"),
-    ("context export", "../operate.md#names-and-other-clusters"),
+    ("context add", "../contexts.md"),
+    ("context export", "../contexts.md"),
 ];
 
 /// Aliases and their documented commands. A test compares their arguments.
@@ -55,7 +55,7 @@ const INTRODUCTION: &str = "\
 Made by `xenoncli reference`; change the program, not this page. Each command's `--help` has examples.
 
 Every command takes `-c FILE` (the configuration), `--context CONTEXT` and `--on NODE` \
-([another cluster or node](../operate.md#names-and-other-clusters)), and `-o table|json`. \
+([another cluster or node](../contexts.md)), and `-o table|json`. \
 Arguments in brackets may be left out. One that several commands share is described at the first of them.
 
 Every user of the host can read a password on the command line: give it by a file or standard input, or leave it out to be asked. \

@@ -129,7 +129,7 @@ fn a_warning_from_a_newer_agent_counts_by_its_severity() {
 fn the_manual_explains_every_code_and_state() {
     let page =
         |name| std::fs::read_to_string(format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let (troubleshooting, operate) = (page("troubleshooting.md"), page("operate.md"));
+    let (troubleshooting, status) = (page("troubleshooting.md"), page("status.md"));
     for code in Code::ALL.iter().map(|code| code.name()) {
         assert!(
             troubleshooting.contains(&format!("\n| `{code}` |")),
@@ -137,7 +137,7 @@ fn the_manual_explains_every_code_and_state() {
         );
     }
     for word in State::ALL.map(State::word) {
-        assert!(operate.contains(&format!("\n| {word} |")), "operate.md has no row for {word}");
+        assert!(status.contains(&format!("\n| {word} |")), "status.md has no row for {word}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the manual says of settings and habits, at the end of docs/operate.md, is made of the tables.
+//! What the manual says of settings and habits, at the end of docs/pitfalls.md, is made of the tables.
 
 use crate::Case;
 use anyhow::{Context, Result, ensure};
@@ -37,7 +37,7 @@ fn manual_is_made_of_the_tables() -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
         .context("the workspace's folder")?
-        .join("docs/operate.md");
+        .join("docs/pitfalls.md");
     let there = std::fs::read_to_string(&path)?;
     let (by_hand, _) = there.split_once(MARK).with_context(|| format!("{} lacks {MARK}", path.display()))?;
     let page = format!("{by_hand}{MARK}{}", tables()?);

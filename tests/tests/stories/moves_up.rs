@@ -1,4 +1,4 @@
-//! A cluster goes from one series to the next under its agents, as docs/operate.md says: replicas first, the primary last.
+//! A cluster goes from one series to the next under its agents, as docs/upgrade-server.md says: replicas first, the primary last.
 
 use anyhow::{Context, Result, bail, ensure};
 use assert_cmd::Command;

@@ -1,4 +1,4 @@
-//! Every secret of a running cluster is exchanged, as `docs/operate.md` says it, while clients write.
+//! Every secret of a running cluster is exchanged, as `docs/secrets.md` says it, while clients write.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;

@@ -209,7 +209,7 @@ fn nightly_two_nodes() -> Result<()> {
     })
 }
 
-/// As docs/clients.md has it.
+/// As docs/service-address.md has it.
 #[test]
 fn nightly_hooks_beside_it_are_told_what_happens() -> Result<()> {
     let both = |options: &mut xenon_testkit::Options| {
