@@ -129,6 +129,14 @@ What to do now
   1. nothing urgent: 2 transaction(s) that nobody had acknowledged are quarantined in
      /var/lib/xenon/quarantine/rewind-1 on 10.0.0.1:8801; summary.txt there says what they changed
 
+Transactions
+  - rescued from the old primary's binary log: 3 (4e11fa47-71ca-11e1-9e33-c80aa9429562:1201-1203)
+  - quarantined, and no longer in the cluster: 2 (4e11fa47-71ca-11e1-9e33-c80aa9429562:1204-1205)
+
+Afterwards
+  - +0.3 s: mysqld of 10.0.0.1:8801 had ended: killed by signal 9
+  - +2.9 s: 10.0.0.1:8801 follows this node again
+
 Evidence
   - 10.0.0.1:8801 reported that its server does not serve; it had answered last 92 ms before
 
@@ -144,14 +152,6 @@ Phases
   apply-all     ·····██████···················       17.6 ms  at      31.0
   write-marker  ···········██████████████████·       49.2 ms  at      80.2
   open          ·····························█        4.0 ms  at      84.2
-
-Transactions
-  - rescued from the old primary's binary log: 3 (4e11fa47-71ca-11e1-9e33-c80aa9429562:1201-1203)
-  - quarantined, and no longer in the cluster: 2 (4e11fa47-71ca-11e1-9e33-c80aa9429562:1204-1205)
-
-Afterwards
-  - +0.3 s: mysqld of 10.0.0.1:8801 had ended: killed by signal 9
-  - +2.9 s: 10.0.0.1:8801 follows this node again
 
 Events
   08:43:12.348  10.0.0.2:8801  election  campaign in term 5
@@ -191,7 +191,11 @@ fn the_morning_after() {
     let stage = stage_with_reports();
     let outcome = told(&stage, 2, "failover show");
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    assert_eq!(outcome.out, TOLD);
+    let (summary, _) = TOLD.split_once("Evidence\n").unwrap();
+    let more =
+        "Votes, step timings and events: xenoncli failover show 20261128T084312-5-10-0-0-2-8801 --verbose";
+    assert_eq!(outcome.out, format!("{summary}{more}\n"));
+    assert_eq!(told(&stage, 2, "failover show --verbose").out, TOLD);
     // The same from any node, by its ID or the beginning of it.
     for word in ["last", "20261128T084312-5-10-0-0-2-8801", "20261128"] {
         assert_eq!(told(&stage, 0, &format!("failover show {word}")).out, outcome.out);
