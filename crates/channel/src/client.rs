@@ -297,6 +297,7 @@ impl Call<'_> {
             Stage::Resolving | Stage::Connecting => ChannelError::Unreachable {
                 peer: self.pool.endpoint.clone(),
                 reason: format!("timed out after {} ms while {}", after.as_millis(), stage.text()),
+                host_silent: true,
             },
             Stage::Queued | Stage::Handshake | Stage::Answer => {
                 if stage == Stage::Answer {

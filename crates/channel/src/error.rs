@@ -19,6 +19,8 @@ pub enum ChannelError {
         peer: String,
         /// The operating system's error.
         reason: String,
+        /// The host neither accepted nor refused the connection, so the fault is not the agent's.
+        host_silent: bool,
     },
     /// No answer within the deadline. The request may have been handled, or may still be.
     #[error("{peer} did not answer {path} within {} ms (while {stage}); it may be hung or overloaded", after.as_millis())]
@@ -99,6 +101,8 @@ pub enum ChannelError {
         bytes: u64,
         /// The operating system's error.
         reason: String,
+        /// The host neither accepted nor refused the connection, so the fault is not the agent's.
+        host_silent: bool,
     },
     /// The sender aborted the stream, so the data is incomplete.
     #[error("{peer} could not send all of {path}: {reason}")]
@@ -144,7 +148,7 @@ impl ChannelError {
         let peer = peer.to_owned();
         match tls_error(error) {
             Some(tls) => Self::from_tls(peer, naming, tls),
-            None => Self::Unreachable { peer, reason: describe(error) },
+            None => Self::Unreachable { peer, reason: describe(error), host_silent: false },
         }
     }
 
@@ -156,7 +160,7 @@ impl ChannelError {
         let peer = peer.to_owned();
         if error.is_closed() || error.is_canceled() || error.is_incomplete_message() {
             let reason = "it closed the connection before it answered".to_owned();
-            return Self::Unreachable { peer, reason };
+            return Self::Unreachable { peer, reason, host_silent: false };
         }
         Self::Protocol { peer, reason: error.to_string() }
     }

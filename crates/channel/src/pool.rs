@@ -143,23 +143,28 @@ impl Pool {
     async fn connect_tcp(&self, addresses: &[SocketAddr]) -> Result<TcpStream, ChannelError> {
         let until = deadline_after(Instant::now(), self.connect_timeout);
         let mut last = "it has no address".to_owned();
+        let mut host_silent = true;
         for (tried, address) in addresses.iter().enumerate() {
             let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
             let share = until.saturating_duration_since(Instant::now()) / left;
             match timeout(share, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                    last = format!("connection refused by {address}");
+                    host_silent = false;
+                    last = match address.to_string() == self.endpoint {
+                        true => "connection refused".to_owned(),
+                        false => format!("connection refused by {address}"),
+                    };
                 }
                 Ok(Err(error)) => last = format!("{address}: {error}"),
                 Err(_) => last = format!("{address} did not answer within {} ms", share.as_millis()),
             }
         }
-        Err(self.unreachable(last))
+        Err(ChannelError::Unreachable { peer: self.endpoint.clone(), reason: last, host_silent })
     }
 
     pub(crate) fn unreachable(&self, reason: String) -> ChannelError {
-        ChannelError::Unreachable { peer: self.endpoint.clone(), reason }
+        ChannelError::Unreachable { peer: self.endpoint.clone(), reason, host_silent: true }
     }
 }
 

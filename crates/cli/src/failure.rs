@@ -100,6 +100,9 @@ impl Failure {
     /// The request has not reached the agent, or its answer has not come back.
     pub(crate) fn call(error: &ChannelError) -> Self {
         let cause = match error {
+            ChannelError::Unreachable { reason, host_silent: true, .. } => {
+                Some(Silence::HostUnreachable(reason.clone()))
+            }
             ChannelError::Unreachable { reason, .. } => Some(Silence::Unreachable(reason.clone())),
             ChannelError::Timeout { after, .. } => Some(Silence::Timeout(*after)),
             _ => None,

@@ -6,7 +6,9 @@ use xenon_election::{NodeId, Standing};
 /// The reason why an agent gave no status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Silence {
-    /// The connection failed with this error.
+    /// The host did not respond to the connection attempt.
+    HostUnreachable(String),
+    /// The host refused or closed the connection.
     Unreachable(String),
     /// No answer came within this time.
     Timeout(std::time::Duration),

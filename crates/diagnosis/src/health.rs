@@ -66,15 +66,15 @@ impl Cluster<'_> {
         let (failover, explained) = self.failover();
         findings.extend(explained);
         let findings = merged(findings);
-        let worst = findings.first().map_or(State::Healthy, |finding| finding.state);
         let ((state, text), remedy) = match no_primary {
             Some(NoPrimary { text, remedy }) => ((State::NoPrimary, text), remedy),
-            None => (self.headline(worst), None),
+            None => (self.headline(&findings), None),
         };
         Health { ok: state.is_ok(), state, level: state.level(), text, remedy, failover, findings }
     }
 
-    fn headline(&self, worst: State) -> (State, String) {
+    fn headline(&self, findings: &[Finding]) -> (State, String) {
+        let worst = findings.first().map_or(State::Healthy, |finding| finding.state);
         if self.statuses().next().is_none() {
             return (State::NoAnswer, "no agent answers, so nothing is known of the servers".to_owned());
         }
@@ -104,10 +104,20 @@ impl Cluster<'_> {
         if primary.warns_of(&[Code::Degraded]) {
             return (State::Degraded, format!("{text}, and commits wait for no replica"));
         }
-        match commits_blocked(primary) {
-            Some(why) => (worst.min(State::Weakened), format!("{text}, and no commit ends: {why}")),
-            None => (worst, text),
+        if let Some(why) = commits_blocked(primary) {
+            return (worst.min(State::Weakened), format!("{text}, and no commit ends: {why}"));
         }
+        if !matches!(worst, State::NodeDown | State::ServerDown | State::AgentDown | State::Invalid) {
+            return (worst, text);
+        }
+        // Name the affected nodes, or "SERVER DOWN: db1 has been the primary" reads as if db1 were down.
+        let nodes = findings.iter().filter(|it| it.state == worst).flat_map(|it| &it.nodes);
+        let mut affected: Vec<&str> = nodes.map(String::as_str).collect();
+        affected.sort_unstable();
+        affected.dedup();
+        let verb = if affected.len() == 1 { "is" } else { "are" };
+        let writes = if primary.warnings.is_empty() { "Writes work: " } else { "" };
+        (worst, format!("{} {verb} affected. {writes}{text}", affected.join(", ")))
     }
 
     /// Adds up the members' failures: a cause that follows the primary role is no crash loop on any single node.

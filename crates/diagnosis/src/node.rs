@@ -49,9 +49,9 @@ impl Cluster<'_> {
         let has_moved = self.own().is_some_and(|own| own.warns_of(&[Code::EndpointChanged]));
         let warning = match silence {
             _ if has_moved => Code::NodeDown.warning("no answer at this endpoint from the member list"),
+            Silence::HostUnreachable(reason) => Code::NodeDown
+                .warning(format!("host unreachable ({reason}); check its power, network and firewall")),
             Silence::Unreachable(reason) => {
-                // Without the endpoint, several nodes share one line.
-                let reason = reason.replace(&format!(" by {id}"), "");
                 Code::NodeDown.warning(format!("no answer ({reason})")).with_command(Command::StartAgent)
             }
             Silence::Timeout(after) => Code::NodeDown.warning(format!(

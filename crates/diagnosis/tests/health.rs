@@ -6,7 +6,7 @@ use xenon_api::{
     BackupStatus, Code, Command, Counters, JobStatus, MysqlStatus, MysqldStatus, NodeStatus,
     ReplicationStatus,
 };
-use xenon_diagnosis::{Cluster, Failover, Health, Node, State};
+use xenon_diagnosis::{Cluster, Failover, Health, Node, Silence, State};
 
 const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 
@@ -149,4 +149,20 @@ fn failures_of_primaries_add_up_across_nodes() {
     statuses[0].mysqld.primary_failures = 1;
     let health = health(&statuses);
     assert_eq!((health.state, codes(&health)), (State::Attention, vec![Code::PrimariesFailing]));
+}
+
+#[test]
+fn advises_starting_an_agent_only_on_a_reachable_host() {
+    let statuses = cluster(3);
+    for (silence, advice) in [
+        (Silence::Unreachable("refused".to_owned()), "systemctl start xenon"),
+        (Silence::HostUnreachable("timed out".to_owned()), "network and firewall"),
+    ] {
+        let mut nodes: Vec<_> =
+            statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();
+        nodes[2].status = Err(silence);
+        let health = Cluster::new("n0:1", nodes).health();
+        assert!(health.text.starts_with("n2:1 is affected. Writes work: n0:1 "), "{health:?}");
+        assert!(health.findings[0].text.ends_with(advice), "{health:?}");
+    }
 }

@@ -70,6 +70,9 @@ impl AgentClient {
         let answer = self.client.call(node.as_str(), PATH_CALL, &call, deadline).await;
         answer.map_err(|error| {
             let silence = match &error {
+                ChannelError::Unreachable { reason, host_silent: true, .. } => {
+                    Some(Silence::HostUnreachable(reason.clone()))
+                }
                 ChannelError::Unreachable { reason, .. } => Some(Silence::Unreachable(reason.clone())),
                 ChannelError::Timeout { after, .. } => Some(Silence::Timeout(*after)),
                 _ => None,

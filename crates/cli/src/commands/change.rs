@@ -263,7 +263,7 @@ fn pending_summary(silent: &[(&NodeId, &str)], answers: &[Answer]) -> String {
     let described = silent.iter().map(|(node, why)| {
         // The reason names the node, too.
         let why = why.strip_prefix(node.as_str()).unwrap_or(why).trim_start();
-        format!("{node} ({})", why.strip_suffix(&format!(" by {node}")).unwrap_or(why))
+        format!("{node} ({why})")
     });
     let described = described.collect::<Vec<_>>().join(", ");
     let (are, join, name) = match nodes.len() {

@@ -90,7 +90,11 @@ mod tests {
         };
         let name = peer.to_string();
         assert_eq!(
-            told(ChannelError::Unreachable { peer: name.clone(), reason: "connection refused".to_owned() }),
+            told(ChannelError::Unreachable {
+                peer: name.clone(),
+                reason: "connection refused".to_owned(),
+                host_silent: false
+            }),
             "10.0.0.1:8801 does not reach the agent of 10.0.0.2:8802: connection refused | if other nodes reach it, \
              let the host of 10.0.0.1:8801 through the firewalls to 10.0.0.2:8802; if none does, start xenon there"
         );
