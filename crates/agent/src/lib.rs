@@ -127,7 +127,7 @@ fn check(loaded: &Loaded) -> ExitCode {
     match told.len() {
         0 => println!("{file} is in order"),
         count if !starts_mysqld => {
-            println!("{file} is in order, with {count} remark(s), but the agent could not start mysqld")
+            println!("{file}: {count} warning(s); the agent would start, but could not start mysqld")
         }
         count => println!("{file} is in order, with {count} remark(s)"),
     }

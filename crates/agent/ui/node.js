@@ -86,7 +86,7 @@ function lead(node, explained) {
       'ul',
       { class: 'lines' },
       items(why),
-      explained?.leads && explained.next && h('li', { key: 'next' }, `If it died now: ${explained.next}`),
+      explained?.leads && explained.next && h('li', { key: 'next' }, `Failover: ${explained.next}`),
       explained?.leads && (explained.cluster ?? []).map((text, at) => h('li', { key: `cluster-${at}` }, text)),
       isNumber(heard) && h('li', { key: 'heard' }, `heard ${number(heard)} ms ago by the agent that this page asks`),
     ),

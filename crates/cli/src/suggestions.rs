@@ -57,6 +57,7 @@ mod tests {
         for (line, tip) in [
             (&["xenoncli", "gtid"][..], "'cluster gtid'"),
             (&["xenoncli", "rebuildme"], "'mysql rebuildme'"),
+            (&["xenoncli", "maintenance", "db2"], "--for <TIME>|--until <TIME>|--end"),
             (&["xenoncli", "nodes"], "'raft nodes'"),
             (&["xenoncli", "mysql", "explain"], "'explain'"),
             (&["xenoncli", "cluster", "stauts"], "'status'"),

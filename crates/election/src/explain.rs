@@ -289,34 +289,21 @@ impl Election {
             return "if the primary died now, nobody could be elected: no other voter is heard that may lead"
                 .to_owned();
         };
-        let has = match (
-            leader.peers.get(&next).and_then(|peer| peer.report.position.as_ref()),
-            self.position_hint(),
-        ) {
-            (Some(theirs), Some(mine)) if theirs.at_least_as_recent_as(&mine) => {
-                "it has all that the primary has"
-            }
-            _ => "it has the most of those that may lead",
-        };
         let order = self.succession(leader);
-        let than = match order.iter().find(|id| **id != next) {
-            None => "and no other may lead".to_owned(),
-            Some(_) if order.first() == Some(&next) => {
-                "and comes first by priority and by what is left to apply".to_owned()
-            }
-            Some(other) => format!("and had received more than {other} when observed last"),
+        let reason = match order.iter().find(|id| **id != next) {
+            None => "it is the only candidate".to_owned(),
+            Some(_) if order.first() == Some(&next) => "it ranks first by data, priority and lag".to_owned(),
+            Some(other) => format!("it has received more transactions than {other}"),
         };
         let (heard, majority) = (self.heard_voters(config, leader).len(), config.majority());
         let host = match heard >= majority {
-            true => format!(
-                "also with the whole host lost: {heard} other voters are heard, {majority} are needed"
-            ),
+            true => "The same holds if the whole host dies".to_owned(),
             false => format!(
-                "with the whole host lost nobody could be elected: {heard} other voter(s) are heard, {majority} are \
-                 needed"
+                "If the whole host dies, no node can be elected: {heard} other voter(s) answer, and {majority} are \
+                 needed. Bring the missing voters back, or add one"
             ),
         };
-        format!("if the primary died now, {next} would be elected: {has}, {than}; {host}")
+        format!("if the primary's mysqld dies, {next} would be elected: {reason}. {host}")
     }
 
     fn no_voter(&self, config: &GroupConfig, id: &NodeId) -> Option<String> {

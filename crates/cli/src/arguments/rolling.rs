@@ -2,7 +2,7 @@
 
 use super::Confirmed;
 use crate::start_time::When;
-use clap::{Args, Subcommand, ValueHint};
+use clap::{ArgGroup, Args, Subcommand, ValueHint};
 use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
@@ -59,6 +59,7 @@ pub(crate) struct PaceArguments {
 }
 
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("window").required(true).args(["duration", "until", "ends"]))]
 pub(crate) struct MaintenanceArguments {
     /// The node: its name, its host, or the endpoint of its agent; without it this host's.
     #[arg(value_name = "NODE", value_hint = ValueHint::Other)]
@@ -66,7 +67,7 @@ pub(crate) struct MaintenanceArguments {
     #[command(flatten)]
     pub(crate) time: EndArguments,
     /// End it now.
-    #[arg(long = "end", required_unless_present_any = ["duration", "until"], conflicts_with_all = ["duration", "until", "wait"])]
+    #[arg(long = "end", conflicts_with = "wait")]
     pub(crate) ends: bool,
     /// Wait up to this long for what blocks the switchover, if the node leads.
     #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3600))]

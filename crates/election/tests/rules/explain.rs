@@ -27,7 +27,10 @@ fn a_leader_tells_of_everybody() {
     says(&explained, "n4", "it is idle");
     assert_eq!(explained.cluster[0], "term 2; 3 voters, 2 votes elect a leader");
     let next = explained.next.unwrap();
-    assert!(next.contains("n2 would be elected") && next.contains("also with the whole host lost"), "{next}");
+    assert!(
+        next.contains("n2 would be elected") && next.contains("The same holds if the whole host dies"),
+        "{next}"
+    );
 }
 
 /// L4: MariaDB.
