@@ -125,15 +125,9 @@ pub const SETTINGS: &[Setting] = &[
         risk: "after a crash a replica may not know what it has applied",
         ..setting("replication-positions", "relay_log_info_repository", "TABLE", Error)
     },
+    Setting { in_file: ALL, risk: POWER_LOSS, ..setting("sync-binlog", "sync_binlog", "1", ErrorOnPrimary) },
     Setting {
         in_file: ALL,
-        fix: Fix::Other("sync_binlog = 1 in the option file, and in mysql.master-sysvars"),
-        risk: POWER_LOSS,
-        ..setting("sync-binlog", "sync_binlog", "1", ErrorOnPrimary)
-    },
-    Setting {
-        in_file: ALL,
-        fix: Fix::Other("innodb_flush_log_at_trx_commit = 1 in the option file, and in mysql.master-sysvars"),
         risk: POWER_LOSS,
         ..setting("flush-at-commit", "innodb_flush_log_at_trx_commit", "1", ErrorOnPrimary)
     },

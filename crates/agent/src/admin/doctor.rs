@@ -112,6 +112,7 @@ impl DoctorRun {
                 };
                 found.ok("server", format!("mysqld answers: {family} {version}"));
                 judge::server(settings, host.as_ref().ok(), &beside, &mut found);
+                judge::variables::blame_role_variables(&self.context.config, &mut found);
                 judge::encryption::check(settings, &mut found);
                 judge::slow_replicas::event_size(settings, &mut found);
                 if beside.leads {

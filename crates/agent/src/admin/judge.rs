@@ -12,7 +12,7 @@ mod series;
 pub(super) mod slow_replicas;
 #[cfg(test)]
 mod tests;
-mod variables;
+pub(super) mod variables;
 
 pub(super) use machine::{host, network_security};
 

@@ -23,6 +23,28 @@ pub(super) fn check(server: &ServerSettings, beside: &CheckContext, found: &mut 
     }
 }
 
+/// Points a finding's hint at xenon.json if the bad value is set there, because that overrides the option file.
+pub(in crate::admin) fn blame_role_variables(config: &xenon_config::Config, found: &mut Findings) {
+    let roles =
+        [("master-sysvars", &config.mysql.master_sysvars), ("slave-sysvars", &config.mysql.slave_sysvars)];
+    for (check, _, _, hint) in found.0.iter_mut().filter(|(_, level, ..)| *level != Level::Ok) {
+        let Some(setting) = SETTINGS.iter().find(|setting| setting.check == check.as_str()) else { continue };
+        let culprits: Vec<String> = roles
+            .iter()
+            .flat_map(|(key, list)| list.iter().map(move |it| (key, it)))
+            .filter(|(_, it)| setting.names().any(|name| name.eq_ignore_ascii_case(&it.name)))
+            .filter(|(_, it)| !it.value.eq_ignore_ascii_case("default") && !setting.accepts(&it.value))
+            .map(|(key, it)| format!("{it} from mysql.{key}"))
+            .collect();
+        if !culprits.is_empty() {
+            *hint = format!(
+                "remove {} in xenon.json and restart the agent; then: {hint}",
+                culprits.join(" and ")
+            );
+        }
+    }
+}
+
 fn check_one(setting: &Setting, server: &ServerSettings, flavor: Flavor, leads: bool, found: &mut Findings) {
     let Some((name, value)) = setting.names().find_map(|name| Some((name, server.variables.get(name)?)))
     else {
