@@ -3,7 +3,7 @@
 use crate::{Story, strike};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
-use xenon_mysql::Dialect;
+use xenon_mysqld::Dialect;
 use xenon_testkit::{Fault, Signal, Sql, Whom};
 
 const STATEMENT: Duration = Duration::from_secs(5);

@@ -27,7 +27,8 @@ use xenon_api::EventKind;
 use xenon_channel::{Client, ClientOptions, Identity};
 use xenon_config::{Config, Endpoint};
 use xenon_election::{NodeId, Record, Rules};
-use xenon_mysql::{Defaults, MysqlClient, MysqlClientOptions, Mysqld, Rewind};
+use xenon_mysql::{MysqlClient, MysqlClientOptions};
+use xenon_mysqld::{Defaults, Mysqld, Rewind};
 use xenon_node::{LeftRebuild, Node, NoteFile, Start, is_primary_of};
 
 /// Inputs that may wait for the node.
@@ -129,7 +130,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let (found, server) = if witness {
         (None, None)
     } else {
-        let found = Mysqld::find(&process::options(&config), &mysql_client, FIRST_OBSERVATION_TIMEOUT).await;
+        let found =
+            Mysqld::find(&process::options(&config), mysql_client.observe(FIRST_OBSERVATION_TIMEOUT)).await;
         (found, mysql_client.observe(FIRST_OBSERVATION_TIMEOUT).await.ok())
     };
     let resumes = is_primary_of(server.as_ref(), &record);

@@ -6,7 +6,7 @@ use std::time::Instant;
 use tokio::sync::oneshot;
 use xenon_api::{Call, Reply, StreamRequest};
 use xenon_channel::StreamedAnswer;
-use xenon_mysql::Mysqld;
+use xenon_mysqld::Mysqld;
 use xenon_plan::health::Probe;
 
 /// A message to the event loop.

@@ -7,7 +7,9 @@ use anyhow::{bail, ensure};
 use std::path::Path;
 use std::time::Duration;
 use xenon_config::Config;
-use xenon_mysql::{MysqlClient, Mysqld, ReadOnlyOutcome, SqlError};
+use xenon_mysql::{MysqlClient, ReadOnlyOutcome};
+use xenon_mysqld::Mysqld;
+use xenon_plan::SqlError;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for running statements and commits to finish on a server that is still the primary.
@@ -28,7 +30,7 @@ pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
         );
     }
     let client = mysql_client(config);
-    let Some(mysqld) = Mysqld::find(&process::options(config), &client, QUERY_TIMEOUT).await else {
+    let Some(mysqld) = Mysqld::find(&process::options(config), client.observe(QUERY_TIMEOUT)).await else {
         tracing::info!("mysqld is not running");
         return Ok(());
     };
@@ -36,7 +38,7 @@ pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
     match drain_commits(&client, Path::new(&format!("/proc/{pid}/fd"))).await {
         Ok(()) => {
             tracing::info!("shutting down mysqld (process {pid})");
-            mysqld.terminate(&client)?;
+            client.terminate(mysqld)?;
         }
         Err(why) => {
             tracing::warn!(

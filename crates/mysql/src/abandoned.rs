@@ -10,8 +10,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use xenon_plan::SqlError;
 
-use crate::SqlError;
 use crate::link::{Link, MYSQL_CLIENT_ATTRIBUTE, PROGRAM, PROGRAM_ATTRIBUTE, Purpose, Rows, named, text};
 use crate::literal::quoted;
 use crate::mariadb::NOTHING;

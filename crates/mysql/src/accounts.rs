@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use mysql_async::Row;
 use tokio::time::Instant;
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
 
 use crate::link::{Link, Purpose, named, text, until};
 use crate::literal::quoted_line;
-use crate::{Dialect, MysqlClient, Secret, SqlError};
+use crate::{MysqlClient, Secret};
 
 const LISTED: usize = 10_000;
 /// `ER_PARSE_ERROR`.

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use xenon_gtid::GtidSet;
-use xenon_plan::{AcknowledgingList, AcknowledgingReplica};
+use xenon_mysqld::Dialect;
+use xenon_plan::{AcknowledgingList, AcknowledgingReplica, SqlError};
 
+use crate::MysqlClient;
 use crate::link::{Rows, text};
-use crate::mariadb::log_readers::{self, LogReader};
-use crate::{Dialect, MysqlClient, SqlError};
+use crate::mariadb::log_readers;
+use crate::mariadb::log_readers::LogReader;
 
 const WHAT: &str = "asking who acknowledges";
 

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
+
+use crate::MysqlClient;
 use crate::link::text;
-use crate::{Dialect, MysqlClient, SqlError};
 
 /// An applier holds a metadata lock on every table of its transaction. `#sql` names are the copies that ALTER makes.
 const LOCKED_ON_MYSQL: &str = "SELECT DISTINCT CONCAT(m.OBJECT_SCHEMA, '.', m.OBJECT_NAME) \

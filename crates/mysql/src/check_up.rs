@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use xenon_gtid::Uuid;
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 use crate::greeting::Greeting;
 use crate::link::{Link, Login, Over, Purpose, Rows, text, until};
 use crate::observe::{FILTERS, leaves_out, replication_of};
-use crate::{Dialect, MysqlClient, MysqlClientOptions, PeerTls, Secret, SqlError};
+use crate::{MysqlClient, MysqlClientOptions, PeerTls, Secret};
 
 const WHAT: &str = "checking mysqld's settings";
 const THREADS: usize = 4096;
@@ -216,7 +218,7 @@ pub async fn source_at(
     Ok(replication.filter(runs).and_then(|replication| replication.source_uuid))
 }
 
-pub(crate) async fn log_in(
+pub async fn log_in(
     host: &str,
     port: u16,
     user: &str,

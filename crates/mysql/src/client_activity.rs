@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mysql_async::{Row, Value};
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
 use xenon_plan::xa::xid_literal;
 
+use crate::MysqlClient;
 use crate::link::text;
-use crate::{Dialect, MysqlClient, SqlError};
 
 /// pt-online-schema-change copies the table `t` to `_t_new`, and gh-ost copies it to `_t_gho`.
 const SHADOW_TABLES: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use xenon_plan::Committing;
+use xenon_mysqld::Dialect;
+use xenon_plan::{Committing, SqlError};
 
+use crate::MysqlClient;
 use crate::link::text;
-use crate::{Dialect, MysqlClient, SqlError};
 
 const WHAT: &str = "looking for commits under way";
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use xenon_plan::Connections;
+use xenon_plan::{Connections, SqlError};
 
+use crate::MysqlClient;
 use crate::link::text;
-use crate::{MysqlClient, SqlError};
 
 const WHAT: &str = "asking for free connections";
 

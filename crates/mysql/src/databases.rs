@@ -4,8 +4,10 @@
 
 use std::time::Duration;
 
+use xenon_plan::SqlError;
+
+use crate::MysqlClient;
 use crate::link::{Purpose, text, until};
-use crate::{MysqlClient, SqlError};
 
 /// The databases of the server itself and of MySQL Shell, for `IN`.
 const SYSTEM: &str = "'mysql', 'sys', 'information_schema', 'performance_schema', 'ndbinfo', \

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use mysql_async::Row;
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
 use xenon_plan::duties::{Channel, EVENTS_MAX, EventState, ScheduledEvent, ServerActivity};
 use xenon_plan::readers::{LogSession, Reader};
 
+use crate::MysqlClient;
 use crate::link::{Purpose, named, text, until};
 use crate::literal::quoted;
-use crate::mariadb::log_readers::{self, LogReader};
-use crate::{Dialect, MysqlClient, SqlError};
+use crate::mariadb::log_readers;
+use crate::mariadb::log_readers::LogReader;
 
 const WHAT: &str = "reading scheduled events and channels";
 

@@ -12,7 +12,7 @@ const TOO_MANY: [u16; 3] = [1040, 1203, 1226];
 const GOODBYE: [u16; 4] = [1053, 1927, 3169, 4031];
 
 /// Translates an error of the driver.
-pub(crate) trait FromDriver {
+pub trait FromDriver {
     /// An error while connecting to `address`.
     fn from_connect(what: &str, address: &str, error: Error) -> Self;
     /// An error while a statement ran.

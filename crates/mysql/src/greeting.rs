@@ -5,8 +5,7 @@ use std::time::Duration;
 use mysql_async::consts::CapabilityFlags;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-
-use crate::{Dialect, ServerVersion};
+use xenon_mysqld::{Dialect, ServerVersion};
 
 /// Community builds before this release use yaSSL, which ends at TLS 1.1. The agent needs TLS 1.2.
 const OPENSSL_SINCE: ServerVersion = ServerVersion::new(5, 7, 28);

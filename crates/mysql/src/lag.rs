@@ -6,10 +6,11 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
+use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, ServerState};
 
 use crate::link::{Link, Rows, text};
-use crate::{SqlError, mysql57};
+use crate::mysql57;
 
 const WHAT: &str = "measuring how far replication is behind";
 

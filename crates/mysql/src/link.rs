@@ -11,12 +11,14 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row, SslOpts, Value};
 use tokio::time::{Instant, timeout_at};
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
 
 use crate::abandoned::{Abandoned, Opened};
+use crate::client::WeakClient;
 use crate::error::FromDriver;
 use crate::mariadb::Notes;
-use crate::mysql_client::WeakClient;
-use crate::{Dialect, MysqlClientOptions, Secret, SqlError};
+use crate::{MysqlClientOptions, Secret};
 
 /// Set first on every link. `sql_mode` fixes how literals are read (no NO_BACKSLASH_ESCAPES, no ANSI_QUOTES); the
 /// others keep a server's own defaults from changing what the agent's statements mean, or from closing an idle link.
@@ -32,13 +34,13 @@ const NO_LIMIT_MARIADB: &str = "max_statement_time = 0";
 const MAX_PACKET_BYTES: usize = 1 << 30;
 
 /// The connection attributes that identify the agent's sessions in the server.
-pub(crate) const PROGRAM_ATTRIBUTE: &str = "program_name";
+pub const PROGRAM_ATTRIBUTE: &str = "program_name";
 pub(crate) const PROGRAM: &str = "xenon";
 pub(crate) const MYSQL_CLIENT_ATTRIBUTE: &str = "xenon_door";
 
 /// Determines how urgently the server thread of an abandoned call is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// The thread only reads, and is killed when convenient.
     Reading,
     /// The thread changes the server, and must be gone before the next change.
@@ -67,9 +69,10 @@ pub(crate) enum Over {
 }
 
 /// The rows of one statement.
-pub(crate) type Rows = Vec<Row>;
+pub type Rows = Vec<Row>;
 
-pub(crate) struct Link {
+/// A connection whose statements all have deadlines.
+pub struct Link {
     /// `None` once it must not be used any more.
     conn: Option<Conn>,
     opened: Opened,
@@ -146,16 +149,18 @@ impl Link {
         Ok(link)
     }
 
-    pub(crate) fn id(&self) -> u32 {
+    /// Returns the server's connection ID.
+    pub fn id(&self) -> u32 {
         self.opened.id
     }
 
-    pub(crate) fn dialect(&self) -> Dialect {
+    /// Returns the server's dialect.
+    pub fn dialect(&self) -> Dialect {
         self.dialect
     }
 
     /// Returns the options with which the login succeeded.
-    pub(crate) fn options(&self) -> Option<mysql_async::Opts> {
+    pub fn options(&self) -> Option<mysql_async::Opts> {
         self.conn.as_ref().map(|conn| conn.opts().clone())
     }
 
@@ -165,7 +170,7 @@ impl Link {
     }
 
     /// Returns whether the connection may be reused.
-    pub(crate) fn is_usable(&self) -> bool {
+    pub fn is_usable(&self) -> bool {
         self.conn.is_some()
     }
 
@@ -173,7 +178,7 @@ impl Link {
     ///
     /// The text is never logged, since it may hold a password. After a timeout, a lost connection, or when this future
     /// is dropped, the link is unusable and its server thread is on the list of abandoned ones.
-    pub(crate) async fn ask(
+    pub async fn ask(
         &mut self,
         what: &str,
         sql: impl Into<String>,
@@ -211,12 +216,7 @@ impl Link {
     }
 
     /// As [`Link::ask`] where only success counts.
-    pub(crate) async fn run(
-        &mut self,
-        what: &str,
-        sql: impl Into<String>,
-        until: Instant,
-    ) -> Result<(), SqlError> {
+    pub async fn run(&mut self, what: &str, sql: impl Into<String>, until: Instant) -> Result<(), SqlError> {
         self.ask(what, sql, until).await.map(drop)
     }
 
@@ -281,7 +281,7 @@ fn timeout(what: &str, started: Instant, until: Instant) -> SqlError {
 }
 
 /// `now + deadline`.
-pub(crate) fn until(deadline: Duration) -> Instant {
+pub fn until(deadline: Duration) -> Instant {
     let now = Instant::now();
     now.checked_add(deadline).unwrap_or(now + Duration::from_secs(86_400 * 365))
 }
@@ -352,12 +352,12 @@ impl<T: Send + 'static> Drop for OffRuntime<T> {
 }
 
 /// Column `index` as text; `None` when NULL or absent.
-pub(crate) fn text(row: &Row, index: usize) -> Option<String> {
+pub fn text(row: &Row, index: usize) -> Option<String> {
     as_text(row.as_ref(index)?)
 }
 
 /// The first of these columns that exists, as text; `None` when NULL or absent. Names are compared without case.
-pub(crate) fn named(row: &Row, names: &[&str]) -> Option<String> {
+pub fn named(row: &Row, names: &[&str]) -> Option<String> {
     let index = names.iter().find_map(|name| {
         row.columns_ref().iter().position(|column| column.name_str().eq_ignore_ascii_case(name))
     })?;

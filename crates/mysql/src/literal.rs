@@ -1,9 +1,9 @@
 //! Text as SQL literals. Every link sets its own `sql_mode` (see `link.rs`), so that a backslash always escapes.
 
-use crate::SqlError;
+use xenon_plan::SqlError;
 
 /// `'…'` with quotes and backslashes escaped.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('\'');
     for c in text.chars() {
@@ -19,12 +19,12 @@ pub(crate) fn quoted(text: &str) -> String {
 }
 
 /// Quotes the name of a schema, table or column.
-pub(crate) fn identifier(name: &str) -> String {
+pub fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
 /// As [`quoted`], for the places whose grammar takes no line break (hosts, accounts, passwords of replication).
-pub(crate) fn quoted_line(what: &str, text: &str) -> Result<String, SqlError> {
+pub fn quoted_line(what: &str, text: &str) -> Result<String, SqlError> {
     if text.chars().any(|c| matches!(c, '\n' | '\r' | '\0')) {
         return Err(SqlError::unsupported(
             what,

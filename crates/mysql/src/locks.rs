@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use xenon_plan::LockWait;
+use xenon_mysqld::Dialect;
+use xenon_plan::{LockWait, SqlError};
 
 use crate::abandoned::kill;
 use crate::link::{Purpose, text, until};
-use crate::{Dialect, Ended, MysqlClient, SqlError, mariadb};
+use crate::{Ended, MysqlClient, mariadb};
 
 const WHAT: &str = "looking for locks that are waited for";
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use xenon_plan::Logins;
+use xenon_plan::{Logins, SqlError};
 
+use crate::MysqlClient;
 use crate::link::{named, text};
-use crate::{MysqlClient, SqlError};
 
 const WHAT: &str = "reading who is logging in";
 /// The user of a session that is connected and not logged in yet.

@@ -5,15 +5,16 @@ use std::str::FromStr;
 
 use mysql_async::Row;
 use tokio::time::Instant;
+use xenon_mysqld::{Dialect, semi_sync_in_new_words};
+use xenon_plan::SqlError;
 use xenon_plan::observation::{
     CommitSync, ReceiverState, RedoSync, Replication, SemiSyncReplica, SemiSyncSource, ServerState,
     SourceAddress,
 };
 
-use crate::dialect::semi_sync_in_new_words;
 use crate::link::{Link, Rows, named, text};
 use crate::redact::without_credentials;
-use crate::{Dialect, SqlError, lag, mariadb};
+use crate::{lag, mariadb};
 
 pub(crate) const WHAT: &str = "observing mysqld";
 

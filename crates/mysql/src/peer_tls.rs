@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::SqlError;
+use xenon_plan::SqlError;
+
 use crate::greeting::Greeting;
 use crate::link::Over;
 use crate::literal::quoted_line;
@@ -35,11 +36,13 @@ impl PeerTls {
         }
     }
 
-    pub(crate) fn is_on(&self) -> bool {
+    /// Returns whether TLS is requested.
+    pub fn is_on(&self) -> bool {
         *self != Self::Off
     }
 
-    pub(crate) fn ca(&self) -> Option<&Path> {
+    /// Returns the CA file that verifies the server's certificate.
+    pub fn ca(&self) -> Option<&Path> {
         match self {
             Self::Verified(ca) => Some(ca),
             Self::Off | Self::Preferred | Self::Unverified => None,

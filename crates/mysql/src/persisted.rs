@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use xenon_plan::{ToPersist, is_switched, startup_names, to_persist};
+use xenon_plan::{SqlError, ToPersist, startup_names, to_persist};
 
+use crate::MysqlClient;
 use crate::link::{Purpose, text, until};
 use crate::literal::quoted;
-use crate::process::Defaults;
-use crate::{MysqlClient, MysqldOptions, SqlError};
 
 const WHAT: &str = "persisting that the server starts read-only";
 
@@ -49,52 +48,5 @@ impl MysqlClient {
             link.run(WHAT, format!("SET {}", assignments.join(", ")), until).await?;
         }
         Ok(missing)
-    }
-}
-
-/// Returns the lines that a MariaDB option file lacks for a safe start by another program: read-only, replication
-/// stopped, and relay logs kept. MariaDB has no `SET PERSIST`. Blocking.
-pub fn open_start(options: &MysqldOptions) -> Vec<&'static str> {
-    // mysqld would not start with an unreadable option file either.
-    let Ok(defaults) = Defaults::of(options) else { return Vec::new() };
-    let is_on =
-        |name: &str| defaults.has(name) && defaults.value(name).is_none_or(|value| is_switched(value, "ON"));
-    [
-        (is_on("read_only"), "read_only = ON"),
-        (is_on("skip_slave_start"), "skip_slave_start = ON"),
-        (!is_on("relay_log_recovery"), "relay_log_recovery = OFF"),
-    ]
-    .into_iter()
-    .filter_map(|(is_so, line)| (!is_so).then_some(line))
-    .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_option_file_that_opens_the_server_is_told() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let options = MysqldOptions {
-            mysqld: crate::process::test_mysqld(),
-            defaults_file: folder.path().join("my.cnf"),
-            extra_args: Vec::new(),
-            data_dir: None,
-            user: None,
-            meta_dir: folder.path().to_owned(),
-        };
-        assert!(open_start(&options).is_empty(), "there is no such file");
-        for (text, lacks) in [
-            ("", &["read_only = ON", "skip_slave_start = ON"][..]),
-            ("read-only\nskip-slave-start=1", &[]),
-            (
-                "read_only=0\nskip_slave_start\nrelay-log-recovery=ON",
-                &["read_only = ON", "relay_log_recovery = OFF"],
-            ),
-        ] {
-            std::fs::write(&options.defaults_file, format!("[mysqld]\n{text}\n")).expect("written");
-            assert_eq!(open_start(&options), lacks, "{text}");
-        }
     }
 }

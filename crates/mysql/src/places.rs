@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use xenon_plan::ServerPaths;
+use xenon_plan::{ServerPaths, SqlError};
 
+use crate::MysqlClient;
 use crate::link::{Purpose, text, until};
 use crate::mariadb::locks;
-use crate::{MysqlClient, SqlError};
 
 const WHAT: &str = "asking where mysqld keeps its files";
 

@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 use xenon_gtid::GtidSet;
-use xenon_plan::Purged;
+use xenon_mysqld::{DiskError, LogFile, before_file, log_files};
 use xenon_plan::purge::FileSearch;
+use xenon_plan::{Purged, SqlError};
 
-use crate::disk::{LogFile, before_file, listed_event, log_files};
+use crate::MysqlClient;
 use crate::link::{Link, Purpose, Rows, text, until};
 use crate::literal::quoted;
-use crate::{DiskError, MysqlClient, SqlError};
+use crate::log_events::listed_event;
 
 const WHAT: &str = "purging binary logs";
 /// The server keeps its list of files locked while it removes some, and a commit that begins a new file waits for
@@ -48,7 +49,7 @@ impl MysqlClient {
     ///
     /// `within`: `None` removes nothing. A `binlog_expire_logs_seconds` that somebody has set is a wish for files of
     /// that age (backups are brought up to date from them), and younger ones stay. Where the age is the only switch, it is
-    /// `configured_age_s` that counts: see [`crate::MysqldOptions::binlog_age_s`].
+    /// `configured_age_s` that counts: see [`xenon_mysqld::MysqldOptions::binlog_age_s`].
     ///
     /// # Errors
     /// As [`MysqlClient::control`]. Files that went before an error stay gone, which is as safe.

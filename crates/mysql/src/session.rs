@@ -1,7 +1,9 @@
 //! A session that does nothing but notice when the server ends its sessions.
 
+use xenon_plan::SqlError;
+
+use crate::MysqlClient;
 use crate::link::{Purpose, until};
-use crate::{MysqlClient, SqlError};
 use std::time::Duration;
 
 /// How long one statement of it sleeps in the server.

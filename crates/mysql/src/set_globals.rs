@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use xenon_plan::startup_names;
+use xenon_mysqld::{Dialect, semi_sync_in_new_words, semi_sync_in_old_words};
+use xenon_plan::{SqlError, startup_names};
 
+use crate::MysqlClient;
 use crate::control::OURS;
-use crate::dialect::{semi_sync_in_new_words, semi_sync_in_old_words};
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
-use crate::{Dialect, MysqlClient, SqlError};
 
 /// One variable.
 #[derive(Debug, Clone, PartialEq, Eq)]

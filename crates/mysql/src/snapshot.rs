@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use xenon_gtid::GtidSet;
+use xenon_mysqld::Table;
+use xenon_plan::SqlError;
 
+use crate::MysqlClient;
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::{identifier, quoted};
-use crate::{MysqlClient, SqlError, Table};
 
 const OPENING: &str = "opening a snapshot of the tables";
 const SUMMING: &str = "making a table's checksum";

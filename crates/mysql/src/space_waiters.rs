@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use xenon_plan::SqlError;
+
+use crate::MysqlClient;
 use crate::abandoned::kill;
 use crate::link::{Purpose, text, until};
-use crate::{MysqlClient, SqlError};
 
 const WHAT: &str = "waking replication threads that found no disk space";
 

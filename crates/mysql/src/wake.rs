@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
+use xenon_plan::SqlError;
 
+use crate::MysqlClient;
 use crate::link::{Purpose, until};
-use crate::{MysqlClient, SqlError};
 
 /// Pauses before the connections; the first one is enough unless the server is very slow to hear the signal.
 const WAKE_INTERVALS: [Duration; 4] =
@@ -13,6 +14,11 @@ const WAKE_INTERVALS: [Duration; 4] =
 const WAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl MysqlClient {
+    /// Sends SIGTERM to this server's process, and wakes the server so that it shuts down.
+    pub fn terminate(&self, mysqld: &xenon_mysqld::Mysqld) -> std::io::Result<()> {
+        mysqld.terminate().map(|()| self.wake_to_stop())
+    }
+
     /// mysqld looks whether it is to stop, and then waits for a connection, for ever. A signal between the two is
     /// lost, and it serves its clients until the next connection. So the agent connects, and again until the server
     /// stops listening.

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use xenon_plan::Work;
+use xenon_mysqld::Dialect;
+use xenon_plan::{SqlError, Work};
 
+use crate::MysqlClient;
 use crate::link::text;
-use crate::{Dialect, MysqlClient, SqlError};
 
 const WHAT: &str = "reading what clients do";
 /// Sessions that are listed at most.

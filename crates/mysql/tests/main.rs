@@ -2,19 +2,10 @@
 
 mod server_account;
 mod server_changes;
-mod server_copy;
-mod server_disk;
 mod server_look;
-mod server_mariabackup;
 mod server_mariadb;
-mod server_mariadb_disk;
-mod server_mariadb_process;
 mod server_mariadb_questions;
 mod server_own_transactions;
-mod server_process;
 mod server_purge;
 mod server_replication;
-mod server_rewind;
-mod server_streams;
-mod streams;
 mod support;

@@ -3,7 +3,8 @@
 
 use crate::support::*;
 use mysql_async::prelude::Queryable;
-use xenon_mysql::{Control, Ensured, MysqlClient, MysqlClientOptions, Secret};
+use xenon_mysql::{Control, MysqlClient, MysqlClientOptions, Secret};
+use xenon_plan::Ensured;
 use xenon_plan::account::{Privilege, Repair};
 
 /// Every character that a wrong quoting would trip over.

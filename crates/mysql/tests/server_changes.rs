@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use crate::support::*;
 use mysql_async::prelude::Queryable;
 use xenon_gtid::Uuid;
-use xenon_mysql::{GlobalTo, GlobalValue, MarkerWritten, ReadOnlyOutcome, SqlError};
+use xenon_mysql::{GlobalTo, GlobalValue, MarkerWritten, ReadOnlyOutcome};
+use xenon_plan::SqlError;
 
 const CLUSTER: &str = "aaaaaaaa-0000-4000-8000-000000000001";
 

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use crate::support::*;
-use xenon_mysql::{MysqlClient, SqlError};
+use xenon_mysql::MysqlClient;
+use xenon_plan::SqlError;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_look_shows_the_server() {

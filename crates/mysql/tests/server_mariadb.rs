@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use xenon_gtid::Uuid;
 use xenon_gtid::mariadb::{first_number, uuid_of};
-use xenon_mysql::{Applied, MarkerWritten, MysqlClient, MysqlClientOptions, PeerTls, SqlError};
+use xenon_mysql::{Applied, MarkerWritten, MysqlClient, MysqlClientOptions, PeerTls};
+use xenon_plan::SqlError;
 use xenon_plan::account::Members;
 use xenon_plan::observation::{ReceiverState, ServerState, SourceAddress};
 

@@ -8,9 +8,8 @@ use crate::support::*;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use xenon_gtid::mariadb::{set_of, uuid_of};
-use xenon_mysql::{
-    AccountError, AccountRights, GlobalTo, GlobalValue, PeerTls, SqlError, rights_at, source_at,
-};
+use xenon_mysql::{AccountError, AccountRights, GlobalTo, GlobalValue, PeerTls, rights_at, source_at};
+use xenon_plan::SqlError;
 use xenon_plan::duties::EventState;
 
 /// Less than the agent gives a question.

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use crate::support::*;
-use xenon_mysql::{Applied, Mysqld, PeerTls, Secret};
+use xenon_mysql::{Applied, PeerTls, Secret};
+use xenon_mysqld::Mysqld;
 use xenon_plan::observation::SourceAddress;
 
 /// Adopts the server under the same server_id, with fresh data: what a node is that was built from one that had nothing of

@@ -4,7 +4,7 @@
 use crate::support::*;
 use mysql_async::prelude::Queryable;
 use xenon_gtid::GtidSet;
-use xenon_mysql::ServerVersion;
+use xenon_mysqld::ServerVersion;
 
 /// The first with `binlog_expire_logs_auto_purge`.
 const HAS_SWITCH: ServerVersion = ServerVersion { major: 8, minor: 0, patch: 29 };

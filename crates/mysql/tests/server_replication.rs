@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use crate::support::*;
 use mysql_async::prelude::Queryable;
 use xenon_gtid::Uuid;
-use xenon_mysql::{Applied, MarkerWritten, PeerTls, Secret, SqlError, Stopped};
+use xenon_mysql::{Applied, MarkerWritten, PeerTls, Secret, Stopped};
+use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
 const MILLISECOND: Duration = Duration::from_millis(1);

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use xenon_api::{JobKind, JobState, Request};
+use xenon_backup::Manifest;
 use xenon_election::Standing;
-use xenon_mysql::Manifest;
 use xenon_tests::{HEALS, Story};
 
 const STATEMENT: Duration = Duration::from_secs(10);

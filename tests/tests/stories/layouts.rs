@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 use xenon_api::{Finding, Level};
+use xenon_backup::Manifest;
 use xenon_election::Rejoin;
-use xenon_mysql::Manifest;
 use xenon_testkit::{Base, Family, LocalCluster, Node};
 use xenon_tests::{HEALS, REBUILT, Story, options_of, options_of_release};
 

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use std::cell::Cell;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
-use xenon_mysql::Manifest;
+use xenon_backup::Manifest;
 use xenon_testkit::{Base, Family, Options};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of, options_of_release};
 

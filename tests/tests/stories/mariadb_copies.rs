@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use xenon_mysql::{Manifest, ServerKind};
+use xenon_backup::{Manifest, ServerKind};
 use xenon_testkit::{Base, Bins, Family, Fault, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, strike};
 

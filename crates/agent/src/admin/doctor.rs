@@ -17,11 +17,14 @@ use xenon_api::{
     Call, CheckUp, Finding, Level, NodeFacts, NodeStatus, PATH_CALL, PROTOCOL_VERSION, Reply, Request,
     Response,
 };
+use xenon_backup::{Tool, find_backup_tools};
 use xenon_channel::ChannelError;
 use xenon_config::{Config, Endpoint};
 use xenon_election::NodeId;
-use xenon_mysql::{MysqldOptions, Secret, ServerSettings, SqlError, Tool, find_backup_tools, rights_at};
+use xenon_mysql::{Secret, ServerSettings, rights_at};
+use xenon_mysqld::MysqldOptions;
 use xenon_node::Snapshot;
+use xenon_plan::SqlError;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for listing the definers of stored objects.
@@ -92,7 +95,7 @@ impl DoctorRun {
             leads: self.leads,
             agent_purges: !self.context.config.raft.purge_binlog_disabled,
             agent_starts: self.mysqld.is_some(),
-            has_applier_memory: xenon_mysql::has_memory_for_appliers(),
+            has_applier_memory: xenon_mysqld::has_memory_for_appliers(),
             now_s: i64::try_from(unix_ms() / 1000).unwrap_or(i64::MAX),
         };
         let mut found = Findings::default();

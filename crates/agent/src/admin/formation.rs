@@ -4,11 +4,10 @@ use super::{doctor, judge};
 use crate::io::Context;
 use std::time::Duration;
 use xenon_api::{DataSummary, FormationFacts, Reply, Response, ServerData};
-use xenon_mysql::SqlError;
 use xenon_node::{Snapshot, wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
-use xenon_plan::{Faults, Process, Seen, logs_statements, never_follows, unfit};
+use xenon_plan::{Faults, Process, Seen, SqlError, logs_statements, never_follows, unfit};
 
 /// Shorter than the requesting agent's timeout.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(1300);

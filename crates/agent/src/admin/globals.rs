@@ -4,7 +4,8 @@ use super::QUERY_TIMEOUT;
 use crate::io::Context;
 use xenon_api::{Assignment, CheckedGlobal, Reply, Response, Value};
 use xenon_config::{Config, SysVars};
-use xenon_mysql::{GlobalTo, GlobalValue, NOT_KEPT, SqlError};
+use xenon_mysql::{GlobalTo, GlobalValue, NOT_KEPT};
+use xenon_plan::SqlError;
 
 /// Errors whose message does not quote the value: unknown variable, wrong kind of variable, missing privilege, or
 /// prevented by an option.

@@ -4,7 +4,7 @@ use super::apparmor;
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use xenon_mysql::{MysqldOptions, left_to_mysqld_safe, open_start};
+use xenon_mysqld::{MysqldOptions, left_to_mysqld_safe, open_start};
 
 /// Disk usage of one directory.
 #[derive(Debug, Clone)]

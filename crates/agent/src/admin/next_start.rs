@@ -5,7 +5,7 @@ use crate::io::process;
 use std::path::Path;
 use xenon_api::Level;
 use xenon_config::Config;
-use xenon_mysql::Defaults;
+use xenon_mysqld::Defaults;
 
 /// The scripts that restart a crashed server.
 const WRAPPERS: [&str; 2] = ["mysqld_safe", "mariadbd-safe"];

@@ -7,8 +7,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::timeout;
 use xenon_api::{BlockCause, Level};
+use xenon_backup::{CopyError, check_backup_source};
 use xenon_election::NodeId;
-use xenon_mysql::{CopyError, ServerSettings, check_backup_source};
+use xenon_mysql::ServerSettings;
 use xenon_node::{Host, admission};
 use xenon_plan::rebuild::Recipient;
 

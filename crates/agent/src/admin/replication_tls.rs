@@ -4,7 +4,8 @@ use super::QUERY_TIMEOUT;
 use super::judge::Findings;
 use crate::io::Context;
 use xenon_api::Level;
-use xenon_mysql::{PeerTls, ServerSettings, SqlError, is_encrypted_at};
+use xenon_mysql::{PeerTls, ServerSettings, is_encrypted_at};
+use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 const CHECK: &str = "replication-tls";

@@ -6,7 +6,7 @@ use super::copy::{self, BackupEnd, BackupProgressReport};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
-use xenon_mysql::{BackupOrigin, StreamSettings};
+use xenon_backup::{BackupOrigin, StreamSettings};
 use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 
 /// The state file in `raft.meta-datadir`.
@@ -38,7 +38,7 @@ impl Backup {
 async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watch::Receiver<bool>) {
     let BackupRequest { number, to, throttle_mib_per_s, data_dir, cluster, possible_loss } = order;
     let report = |what| context.report(Input::Backup(Box::new(BackupEvent { number, what })));
-    let order = xenon_mysql::BackupRequest {
+    let order = xenon_backup::BackupRequest {
         mysqld: context.mysqld_options(data_dir),
         mysql_client: context.mysql_client.clone(),
         to,

@@ -4,15 +4,16 @@ use super::Context;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use xenon_binlog::Transaction;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_mysql::{
-    BinlogTail, DiskError, DiskLimits, Dropped, LogPaths, Rewind, RewindError, TailTransaction,
-    binlog_tail_outside, ended_cleanly, judge_transactions, keep_tail, kept_bytes, kind_in_words,
-    position_on_disk, rename_server, shutdown_had_begun,
+use xenon_mysqld::{
+    BinlogTail, DiskError, DiskLimits, Dropped, Rewind, RewindError, binlog_tail_outside, ended_cleanly,
+    judge_transactions, keep_tail, kept_bytes, kind_in_words, position_on_disk, rename_server,
+    shutdown_had_begun,
 };
 use xenon_node::{Input, NotCut, NumbersOutcome, Reading, RewindOutcome, TailFound};
-use xenon_plan::Search;
 use xenon_plan::rewind::{Named, Tail};
+use xenon_plan::{LogPaths, Search};
 
 /// Limits for reading a position. A voter that misses the current election answers in the next one.
 pub(super) const POSITION_LIMITS: DiskLimits =
@@ -183,7 +184,7 @@ pub(super) async fn judge(
         Reading::Thorough => THOROUGH_LIMITS,
     };
     let judged =
-        judge_transactions(&places, &wanted, search, limits, Some(context.mysql_client.clone())).await;
+        judge_transactions(&places, &wanted, search, limits, Some(context.mysql_client.event_lister())).await;
     context.report(Input::Judged { reading, judged: judged.map_err(|error| error.to_string()) }).await;
 }
 

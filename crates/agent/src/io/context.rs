@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use xenon_api::{Call, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
+use xenon_backup::BackupToolPaths;
 use xenon_channel::{ChannelError, Client};
 use xenon_config::{Config, SysVars};
 use xenon_election::NodeId;
-use xenon_mysql::{BackupToolPaths, MysqlClient, MysqldOptions, PeerTls, Secret};
+use xenon_mysql::{MysqlClient, PeerTls, Secret};
+use xenon_mysqld::MysqldOptions;
 use xenon_node::Caller;
 
 /// Limit on concurrent name lookups, which cannot be cancelled if they hang.

@@ -15,7 +15,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
-use xenon_mysql::folder_of;
+use xenon_mysqld::folder_of;
 use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskAttempt, Input, Target};
 use xenon_plan::Folder;
 use xenon_plan::disk::{DiskReport, Written};

@@ -11,8 +11,10 @@ use xenon_api::{Call, DonorFacts, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
 use xenon_channel::ChannelError;
 use xenon_election::NodeId;
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
-use xenon_mysql::{MysqldOptions, SqlError, rights_at};
+use xenon_mysql::rights_at;
+use xenon_mysqld::MysqldOptions;
 use xenon_node::{CallError, CallResult, DiskSpace, Host, KnownCluster, Newcomers};
+use xenon_plan::SqlError;
 use xenon_plan::rebuild::ToolSeen;
 
 const SQL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -71,7 +73,7 @@ impl Host for RealHost<'_> {
 
     async fn missing_mount(&self) -> Option<PathBuf> {
         let options = self.mysqld.clone();
-        tokio::task::spawn_blocking(move || xenon_mysql::disk_missing(&options)).await.ok()?
+        tokio::task::spawn_blocking(move || xenon_mysqld::disk_missing(&options)).await.ok()?
     }
 
     async fn disk_space(&self) -> Result<DiskSpace, String> {

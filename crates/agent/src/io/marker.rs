@@ -7,8 +7,9 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use xenon_gtid::Uuid;
-use xenon_mysql::{Control, MarkerWritten, SqlError};
+use xenon_mysql::{Control, MarkerWritten};
 use xenon_node::{Input, Surroundings};
+use xenon_plan::SqlError;
 use xenon_plan::observation::SourceAddress;
 
 /// Timeout for a name lookup when a fallback address is known.

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
 use xenon_config::Timers;
-use xenon_mysql::{MysqlClient, SqlError};
+use xenon_mysql::MysqlClient;
+use xenon_plan::SqlError;
 use xenon_plan::health::Probe;
 
 /// Time between two observations when none is asked for sooner.

@@ -9,12 +9,12 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
-use xenon_mysql::{Applied, Control, Ended, Ensured, ReadOnlyOutcome, SqlError, Stopped};
+use xenon_mysql::{Applied, Control, Ended, ReadOnlyOutcome, Stopped};
 use xenon_node::{
     Done, Freeze, FreezeError, FreezeStep, Input, Op, OperationOutcome, StepOutcome, StepReport, Surroundings,
 };
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Planned, Step, Variables};
+use xenon_plan::{Ensured, Planned, SqlError, Step, Variables};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Waits for the applier are split into slices of this length, with an observation between them.

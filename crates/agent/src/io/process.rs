@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use xenon_config::Config;
-use xenon_mysql::{ExitRecord, Mysqld, MysqldOptions, StartError};
+use xenon_mysqld::{ExitRecord, Mysqld, MysqldOptions, StartError};
 use xenon_node::Input as NodeInput;
 
 const FIND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -67,7 +67,7 @@ impl Process {
     /// Sends SIGKILL if `at_once`, and otherwise SIGTERM.
     pub(super) fn end(&self, pid: i32, context: &Arc<Context>, at_once: bool) {
         let Some(mysqld) = self.mysqld.as_ref().filter(|mysqld| mysqld.pid() == pid) else { return };
-        let ended = if at_once { mysqld.kill() } else { mysqld.terminate(&context.mysql_client) };
+        let ended = if at_once { mysqld.kill() } else { context.mysql_client.terminate(mysqld) };
         if let Err(error) = ended {
             let context = Arc::clone(context);
             tokio::spawn(async move {
@@ -90,7 +90,7 @@ pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agen
     let input = match Mysqld::start(&options).await {
         Ok(mysqld) => Input::Mysqld(Box::new(mysqld)),
         Err(error @ StartError::Running { .. }) => {
-            match Mysqld::find(&options, &context.mysql_client, FIND_TIMEOUT).await {
+            match Mysqld::find(&options, context.mysql_client.observe(FIND_TIMEOUT)).await {
                 Some(mysqld) => Input::Mysqld(Box::new(mysqld)),
                 None => NodeInput::StartFailed(error.to_string()).into(),
             }
@@ -105,7 +105,7 @@ pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agen
 
 pub(super) async fn find(context: Arc<Context>, data_dir: Option<PathBuf>) {
     let options = context.mysqld_options(data_dir);
-    let input = match Mysqld::find(&options, &context.mysql_client, FIND_TIMEOUT).await {
+    let input = match Mysqld::find(&options, context.mysql_client.observe(FIND_TIMEOUT)).await {
         Some(mysqld) => Input::Mysqld(Box::new(mysqld)),
         None => NodeInput::NotFound.into(),
     };

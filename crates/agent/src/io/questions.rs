@@ -8,8 +8,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
-use xenon_mysql::{ServerPaths, has_shut_down};
+use xenon_mysqld::has_shut_down;
 use xenon_node::{Input, Question};
+use xenon_plan::ServerPaths;
 
 /// How long a small query may take.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);

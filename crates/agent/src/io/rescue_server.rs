@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use xenon_api::BinlogTailHead;
 use xenon_channel::{Bytes, Outflow};
 use xenon_gtid::GtidSet;
-use xenon_mysql::{FileRange, binlog_tail_outside, relay_ranges, replica_tail};
+use xenon_mysqld::{FileRange, binlog_tail_outside, relay_ranges, replica_tail};
 use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailOrder, TailSource};
 
 const CHUNK_BYTES: usize = 64 << 10;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use mysql_async::Row;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
-use xenon_plan::Ensured;
 use xenon_plan::account::{ANY_HOST, Account, Members, Privilege, Refused, Repair, repairs, warnings};
+use xenon_plan::{Ensured, SqlError};
 
 use super::{Control, password};
+use crate::Secret;
 use crate::link::{Rows, named, text, until};
 use crate::literal::{quoted, quoted_line};
-use crate::{Secret, SqlError};
 
 const READING: &str = "reading the replication account";
 /// The server is read-only.

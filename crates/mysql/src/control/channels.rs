@@ -4,9 +4,9 @@
 use std::sync::{Mutex, PoisonError};
 
 use tokio::time::Instant;
+use xenon_plan::SqlError;
 
 use super::Control;
-use crate::SqlError;
 use crate::link::named;
 use crate::literal::quoted;
 

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use xenon_gtid::GtidSet;
+use xenon_plan::SqlError;
 
 use super::{Control, ReadOnlyOutcome};
 use crate::abandoned::sessions;
 use crate::link::{Rows, text, until};
-use crate::{SqlError, mariadb};
+use crate::mariadb;
 
 const WHAT: &str = "closing writes for a switchover";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use xenon_gtid::Uuid;
+use xenon_plan::SqlError;
 
 use super::Control;
 use super::release::write_empty;
-use crate::SqlError;
 use crate::link::{text, until};
 use crate::literal::quoted;
 

@@ -21,9 +21,11 @@ mod xa_recovery;
 use std::time::Duration;
 
 use tokio::sync::OwnedSemaphorePermit;
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
 
+use crate::MysqlClient;
 use crate::link::{Link, until};
-use crate::{Dialect, MysqlClient, SqlError};
 
 pub(crate) use variables::OURS;
 pub(crate) use xa_recovery::XaRecovery;

@@ -1,9 +1,12 @@
 //! Loading a plugin into a server that runs.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
+use xenon_plan::SqlError;
 
 use super::Control;
-use crate::SqlError;
+use crate::link::{text, until};
 
 /// INSTALL PLUGIN: it is there already.
 const PLUGIN_EXISTS: u16 = 1968;
@@ -47,5 +50,37 @@ impl Control {
             Err(error) if error.is_code(PLUGIN_EXISTS) || error.is_code(FUNCTION_EXISTS) => Ok(false),
             Err(error) => Err(error),
         }
+    }
+}
+
+impl Control {
+    /// Loads the clone plugin where it is missing. Returns whether it was loaded.
+    ///
+    /// Only for a server that the agent did not start: its own loads it itself. It writes to `mysql.plugin`, which
+    /// `super_read_only` forbids, so that is lifted for the moment (`read_only` stays on, and nothing goes to the
+    /// binlog).
+    ///
+    /// # Errors
+    /// See [`SqlError`]; among them that the server has no such library.
+    pub async fn load_clone_plugin(&mut self, deadline: Duration) -> Result<bool, SqlError> {
+        let what = "loading the clone plugin";
+        let until = until(deadline);
+        let link = self.link()?;
+        if !link.dialect().has_clone() {
+            return Err(SqlError::unsupported(
+                what,
+                format!("MySQL {} has no CLONE", link.dialect().version),
+            ));
+        }
+        let sql = "SELECT @@global.super_read_only, (SELECT COUNT(*) FROM information_schema.PLUGINS \
+                   WHERE PLUGIN_NAME = 'clone' AND PLUGIN_STATUS = 'ACTIVE')";
+        let sets = link.ask(what, sql, until).await?;
+        let row = sets.first().and_then(|rows| rows.first());
+        let column = |index| row.and_then(|row| text(row, index)).unwrap_or_default();
+        if column(1) == "1" {
+            return Ok(false);
+        }
+        let names = ["clone".to_owned()];
+        self.install_plugin(what, ("clone", "mysql_clone"), &names, column(0) == "1", until).await
     }
 }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
+use xenon_plan::SqlError;
 
 use super::Control;
+use crate::MysqlClient;
 use crate::link::{Link, Purpose, Rows, text, until};
-use crate::{MysqlClient, SqlError};
 
 /// "Query execution was interrupted": KILL QUERY worked.
 const INTERRUPTED: u16 = 1317;

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
+use xenon_plan::SqlError;
 
 use super::Control;
-use crate::SqlError;
 use crate::link::{Link, Rows, until};
 use crate::literal::quoted;
 use crate::mariadb::write_nothing;

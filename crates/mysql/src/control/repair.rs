@@ -8,12 +8,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use xenon_binlog::rows::Rows;
 use xenon_gtid::GtidSet;
+use xenon_mysqld::{DiskLimits, first_unapplied};
+use xenon_plan::SqlError;
 
 use super::xa_recovery::binlog_statement;
 use super::{Applied, Control};
-use crate::disk::{DiskLimits, first_unapplied};
 use crate::link::{Purpose, until};
-use crate::{SqlError, observe};
+use crate::observe;
 
 const WHAT: &str = "repairing rows that conflict with the relay log";
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);

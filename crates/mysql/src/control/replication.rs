@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState, SourceAddress};
 
 use super::Control;
 use crate::link::{named, text, until};
 use crate::literal::{quoted, quoted_line};
-use crate::{PeerTls, Secret, SqlError, mariadb, mysql57, observe};
+use crate::{PeerTls, Secret, mariadb, mysql57, observe};
 
 /// The server gave up waiting for its receiver to stop; it stops later.
 const STOP_TIMED_OUT: u16 = 1876;

@@ -7,8 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use xenon_plan::SqlError;
+
 use super::{Control, Stopped};
-use crate::SqlError;
 use crate::link::{named, text, until};
 use crate::literal::quoted;
 use crate::mariadb::replay_options;

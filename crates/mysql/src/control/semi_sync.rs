@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use xenon_mysqld::{semi_sync_in_new_words, semi_sync_in_old_words};
+use xenon_plan::SqlError;
 
 use super::{Control, ReadOnlyOutcome};
-use crate::dialect::{semi_sync_in_new_words, semi_sync_in_old_words};
 use crate::link::{Link, Rows, text, until};
-use crate::{SqlError, observe};
+use crate::observe;
 
 /// How long a commit waits for its acknowledgements, milliseconds: for ever.
 ///

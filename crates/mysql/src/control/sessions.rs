@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use xenon_plan::SqlError;
 
 use super::Control;
-use crate::SqlError;
 use crate::abandoned::{Owners, kill, sessions};
 use crate::link::{Link, text, until};
 

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
+use xenon_plan::SqlError;
 use xenon_plan::flow::{GroupCommit, Override};
 
+use crate::MysqlClient;
 use crate::link::{Purpose, text, until};
 use crate::mariadb::locks::FLOW_CONTROL_LOCK;
-use crate::{MysqlClient, SqlError};
 
 const DELAY: &str = "@@global.binlog_group_commit_sync_delay";
 const COUNT: &str = "@@global.binlog_group_commit_sync_no_delay_count";

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use xenon_plan::SqlError;
+
 use super::Control;
-use crate::SqlError;
 use crate::link::until;
 use crate::literal::quoted;
 
@@ -52,7 +53,7 @@ impl Control {
         }
         let dialect = self.dialect()?;
         let name = dialect.variable(name);
-        let in_new_words = crate::dialect::semi_sync_in_new_words(&name);
+        let in_new_words = xenon_mysqld::semi_sync_in_new_words(&name);
         if let Some((_, why)) = OURS.iter().find(|(ours, _)| *ours == name || *ours == in_new_words) {
             return Err(SqlError::unsupported(what, format!("{why}; remove it from the config")));
         }

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 use xenon_binlog::rows::{Rows, TableName};
+use xenon_mysqld::{LoggedPrepare, XaState};
+use xenon_plan::SqlError;
 
 use super::Control;
 use super::xa_recovery::{WHAT, binlog_statement, blocking, prepare_statements};
-use crate::SqlError;
-use crate::disk::{LoggedPrepare, XaState};
 use crate::link::{Link, Purpose};
 use crate::literal::quoted;
 

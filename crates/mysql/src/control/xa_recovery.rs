@@ -10,11 +10,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use tokio::sync::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
+use xenon_mysqld::{DiskError, LoggedPrepare, XaRepair, XaRepairs, XaState};
+use xenon_plan::SqlError;
 
 use super::Control;
-use crate::SqlError;
 use crate::client_activity::xid_of;
-use crate::disk::{DiskError, LoggedPrepare, XaRepair, XaRepairs, XaState};
 use crate::link::{Link, Purpose, text};
 
 pub(super) const WHAT: &str =

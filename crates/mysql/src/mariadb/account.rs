@@ -2,12 +2,13 @@
 
 use serde_json::Value;
 use tokio::time::Instant;
+use xenon_plan::SqlError;
 use xenon_plan::account::{Account, Privilege};
 
+use crate::Secret;
 use crate::control::{Control, Found, Kept, require_certificate};
 use crate::link::{Rows, text};
 use crate::literal::quoted_line;
-use crate::{Secret, SqlError};
 
 /// Accounts of that name that are read at most.
 const ACCOUNTS: usize = 100;

@@ -9,19 +9,14 @@ use std::time::Duration;
 
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{Position, insert, last_of_domains, server_of, set_of};
+use xenon_plan::SqlError;
 
+use crate::MysqlClient;
 use crate::control::Control;
 use crate::link::{Purpose, text, until};
 use crate::literal::quoted;
-use crate::process::Defaults;
-use crate::{MysqlClient, SqlError};
 
 const CONTINUING: &str = "giving the copy the log that it goes on with";
-
-/// Options that decide whether a server can read the data, or would write all of it anew.
-const PASSED_ON: [&str; 2] = ["innodb_log_file_size", "innodb_undo_tablespaces"];
-/// In the name of every plugin that has the keys of encrypted tables, and of its options.
-const KEYS: &str = "key_management";
 
 /// Reconstructs each server's last GTID at the time of the copy. `position` has the copy's last GTID per domain; `seen`
 /// has binlog states from other times, including one after the copy.
@@ -64,18 +59,8 @@ fn listed(positions: &[Position]) -> String {
 }
 
 /// The statement by which a server's data says that it has these.
-pub(crate) fn note_applied(position: &GtidSet) -> String {
+pub fn note_applied(position: &GtidSet) -> String {
     format!("SET GLOBAL gtid_slave_pos = {}", listed(&last_of_domains(position)))
-}
-
-/// Further arguments of a scratch server, from the node's own options. Networking is off, and a certificate for it would
-/// be made at each start.
-pub(crate) fn scratch_arguments(defaults: &Defaults) -> Vec<String> {
-    let mut arguments = defaults.arguments(&PASSED_ON);
-    let plugins = defaults.arguments(&["plugin_load", "plugin_load_add"]);
-    arguments.extend(plugins.into_iter().filter(|argument| argument.contains(KEYS)));
-    arguments.push("--skip-ssl".to_owned());
-    arguments
 }
 
 impl MysqlClient {

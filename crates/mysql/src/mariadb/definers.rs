@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use xenon_plan::SqlError;
+
+use crate::MysqlClient;
 use crate::link::text;
-use crate::{MysqlClient, SqlError};
 
 /// `USER_PRIVILEGES` does not list roles, so a definer counts as privileged unless it is listed without the privilege.
 const PRIVILEGED_OBJECTS: &str = "SELECT kind, CONCAT(db, '.', name), definer FROM ( \

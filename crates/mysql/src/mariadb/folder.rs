@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use xenon_gtid::Uuid;
+use xenon_host::replace_file;
+use xenon_plan::SqlError;
 
 use super::forget::on_disk;
-use crate::SqlError;
-use crate::replace::replace_file;
 
 const MARK: &str = "xenon-folder-id";
 /// Bytes of it that are read.

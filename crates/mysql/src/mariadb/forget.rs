@@ -10,15 +10,15 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{Position, last_of_domains, uuid_of};
+use xenon_host::replace_file;
+use xenon_plan::SqlError;
 
 use super::copies;
 use super::observe::Applied;
-use crate::SqlError;
 use crate::abandoned::kill;
 use crate::control::Control;
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
-use crate::replace::replace_file;
 
 const NOTE: &str = "xenon-binlog-state";
 /// Bytes of it that are read. It has a line for each server that ever wrote.

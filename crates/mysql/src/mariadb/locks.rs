@@ -9,10 +9,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use xenon_plan::LockWait;
+use xenon_plan::{LockWait, SqlError};
 
+use crate::MysqlClient;
 use crate::link::{Link, Rows, text};
-use crate::{MysqlClient, SqlError};
 
 const WHAT: &str = "looking for locks that are waited for";
 

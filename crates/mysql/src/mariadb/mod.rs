@@ -24,7 +24,6 @@ mod offline;
 mod relay_logs;
 mod replication;
 mod resume;
-pub(crate) mod start;
 mod writes;
 
 pub(crate) use cache::Notes;

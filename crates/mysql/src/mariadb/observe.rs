@@ -8,18 +8,19 @@ use mysql_async::Row;
 use tokio::time::Instant;
 use xenon_gtid::mariadb::{last_of_domains, set_of, term_of, uuid_of};
 use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 
 use super::forget::noted;
 use super::offline::is_offline;
 use super::relay_logs::{Backlog, ScanFor, backlog};
 use crate::control::XaRecovery;
+use crate::lag;
 use crate::link::{Link, Rows, named, text};
 use crate::observe::{
     UNLOGGED, WHAT, commit_sync, is_on, leaves_out, pairs, parse, passes_over, replication_of,
     semi_sync_replica, semi_sync_source,
 };
-use crate::{SqlError, lag};
 
 /// The order matters: what was received comes before what is applied, so that a transaction that is applied in between is
 /// in both.

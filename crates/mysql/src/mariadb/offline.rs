@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-use crate::SqlError;
+use xenon_plan::SqlError;
+
 use crate::control::Control;
 use crate::link::until;
 use crate::literal::quoted;

@@ -10,10 +10,11 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::last_of_domains;
+use xenon_mysqld::{DiskError, DiskLimits, RelayRest, relay_rest};
+use xenon_plan::SqlError;
 
-use crate::disk::{RelayRest, relay_rest};
+use crate::MysqlClient;
 use crate::link::Link;
-use crate::{DiskError, DiskLimits, MysqlClient, SqlError};
 
 const WHAT: &str = "reading the relay logs of a stopped replica";
 const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(6 * 3600) };
@@ -99,7 +100,12 @@ impl Request {
         if let Some(backlog) = latest.as_ref().and_then(|latest| self.reuse(latest, &files)) {
             return Ok(backlog);
         }
-        let backlog = match relay_rest(&self.index, &self.applied, LIMITS, self.server.clone()) {
+        let backlog = match relay_rest(
+            &self.index,
+            &self.applied,
+            LIMITS,
+            self.server.as_ref().map(MysqlClient::event_lister),
+        ) {
             Ok(rest) => rest.map_or(Backlog::Empty, Backlog::Unapplied),
             Err(DiskError::NotListed { source, .. }) if !source.is_code(LISTING_FAILED) => {
                 return Err(*source);

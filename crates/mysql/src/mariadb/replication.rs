@@ -11,6 +11,7 @@ use mysql_async::Row;
 use tokio::time::{Instant, timeout_at};
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{last_of_domains, uuid_of};
+use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
 use super::observe::Applied as Position;
@@ -18,7 +19,7 @@ use super::relay_logs::{Backlog, ScanFor, backlog};
 use crate::control::{Applied, Control};
 use crate::link::{Link, named, text, until};
 use crate::literal::{quoted, quoted_line};
-use crate::{PeerTls, Secret, SqlError, observe};
+use crate::{PeerTls, Secret, observe};
 
 const LEFT: &str = "received transactions are not applied yet, and would be lost";
 

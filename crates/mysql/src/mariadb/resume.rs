@@ -7,11 +7,11 @@ use mysql_async::Row;
 use tokio::time::Instant;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{Position, first_number, last_of_domains, set_of, term_of};
+use xenon_plan::SqlError;
 
 use super::observe::Applied;
 use super::relay_logs::{LISTING_FAILED, is_applied};
 use super::replication::status;
-use crate::SqlError;
 use crate::link::{Link, named};
 use crate::literal::quoted;
 

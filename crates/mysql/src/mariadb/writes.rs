@@ -5,11 +5,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{first_number, last_of_domains, term_of};
+use xenon_plan::SqlError;
 
 use super::observe::Applied as Position;
 use crate::control::{Control, MarkerWritten};
 use crate::link::{Link, Rows, until};
-use crate::{SqlError, observe};
+use crate::observe;
 
 /// How the statements of an agent begin that leave something in the binary log and change nothing.
 pub(crate) const NOTHING: &str = "DROP VIEW IF EXISTS mysql.`xenon ";

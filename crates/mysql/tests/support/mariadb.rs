@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use xenon_mysql::{MysqlClient, Mysqld, MysqldOptions, find_mysqld};
+use xenon_mysql::MysqlClient;
+use xenon_mysqld::{Mysqld, MysqldOptions, find_mysqld};
 
 use super::{ADMIN, LONG, PASSWORD, Server, client, free_port, mysql_client_options, scratch};
 

@@ -1,10 +1,9 @@
 //! A logical copy waits or fails rather than being wrong or blocking the primary.
 
 use anyhow::{Context, Result, ensure};
-use xenon_mysql::{
-    CopyError, Export, Load, MysqlClient, MysqlClientOptions, MysqldOptions, Scratch, ScratchOptions,
-    WorkFolder,
-};
+use xenon_backup::{CopyError, Export, Load, Scratch, ScratchOptions, WorkFolder};
+use xenon_mysql::{MysqlClient, MysqlClientOptions};
+use xenon_mysqld::MysqldOptions;
 use xenon_testkit::{Family, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, options_of};
 

@@ -5,7 +5,7 @@ use xenon_api::Level;
 use xenon_channel::ChannelError;
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
-use xenon_mysql::SqlError;
+use xenon_plan::SqlError;
 
 /// `me` got no answer from the agent of `peer`.
 pub(in crate::admin) fn no_agent(me: &NodeId, peer: &NodeId, error: &ChannelError, found: &mut Findings) {

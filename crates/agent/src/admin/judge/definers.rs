@@ -2,7 +2,8 @@
 
 use super::Findings;
 use xenon_api::Level;
-use xenon_mysql::{PrivilegedObject, SqlError};
+use xenon_mysql::PrivilegedObject;
+use xenon_plan::SqlError;
 
 const CHECK: &str = "privileged-definers";
 const NAMED_MAX: usize = 20;

@@ -2,7 +2,8 @@
 
 use super::Findings;
 use xenon_api::Level;
-use xenon_mysql::{ServerSettings, ServerVersion};
+use xenon_mysql::ServerSettings;
+use xenon_mysqld::ServerVersion;
 
 const FINAL_RELEASE: &str = "5.7.44";
 

@@ -2,7 +2,8 @@
 
 use super::{Findings, mysql57};
 use xenon_api::Level;
-use xenon_mysql::{ServerSettings, ServerVersion};
+use xenon_mysql::ServerSettings;
+use xenon_mysqld::ServerVersion;
 
 /// Privileges that the agent's account must have on `*.*`.
 const NEEDED: [&str; 15] = [

@@ -2,7 +2,8 @@
 
 use super::Findings;
 use xenon_api::Level;
-use xenon_mysql::{ServerSettings, SqlError};
+use xenon_mysql::ServerSettings;
+use xenon_plan::SqlError;
 
 /// The time for updating a whole table without a key grows with the square of its rows. Smaller tables are ignored.
 pub(in crate::admin) const KEYLESS_ROWS_MIN: u64 = 10_000;

@@ -2,7 +2,8 @@
 
 use super::{CheckContext, Findings, mysql57};
 use xenon_api::Level;
-use xenon_mysql::{ServerSettings, ServerVersion};
+use xenon_mysql::ServerSettings;
+use xenon_mysqld::ServerVersion;
 use xenon_options::{Condition, Flavor, SETTINGS, Setting, Severity};
 
 pub(super) fn check(server: &ServerSettings, beside: &CheckContext, found: &mut Findings) {

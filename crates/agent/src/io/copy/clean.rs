@@ -3,8 +3,9 @@
 use super::{CopyRequest, blocking, work};
 use std::path::PathBuf;
 use std::time::Duration;
+use xenon_backup::{OldData, Swap};
 use xenon_gtid::GtidSet;
-use xenon_mysql::{DiskLimits, OldData, Swap};
+use xenon_mysqld::DiskLimits;
 
 /// If the quarantine would be larger, the whole old data directory is kept instead.
 const QUARANTINE_BYTES_MAX: u64 = 1 << 30;
@@ -29,7 +30,7 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
     let Some(swap) = order.places.swap.clone() else { return Ok(None) };
     let of = swap.clone();
     let aside = blocking(move || {
-        xenon_mysql::sync_made_at_start(of.data())?;
+        xenon_backup::sync_made_at_start(of.data())?;
         Ok(of.aside())
     })
     .await?;
@@ -73,5 +74,5 @@ async fn quarantine(order: &CopyRequest, dropped: &Dropped, swap: &Swap) -> Resu
         reason: dropped.reason.clone(),
         why: dropped.why.clone(),
     };
-    xenon_mysql::keep_dropped(&data, QUARANTINE_BYTES_MAX, QUARANTINE_LIMITS).await
+    xenon_backup::keep_dropped(&data, QUARANTINE_BYTES_MAX, QUARANTINE_LIMITS).await
 }

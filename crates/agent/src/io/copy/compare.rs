@@ -11,8 +11,10 @@ use xenon_api::{ChecksumsHead, PATH_STREAM, PROTOCOL_VERSION, StreamRequest, Tab
 use xenon_channel::{Bytes, Inflow, Outflow, StreamBounds};
 use xenon_election::NodeId;
 use xenon_gtid::Uuid;
-use xenon_mysql::{Applied, Control, MysqlClient, Snapshot, SqlError, Table, read_summary};
+use xenon_mysql::{Applied, Control, MysqlClient, Snapshot};
+use xenon_mysqld::{Table, read_summary};
 use xenon_node::Comparison;
+use xenon_plan::SqlError;
 
 /// How long the applier may pause: a vote for a candidate waits for it.
 const APPLIER_PAUSE_MAX: Duration = Duration::from_secs(1);

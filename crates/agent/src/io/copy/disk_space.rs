@@ -2,8 +2,9 @@
 
 use super::{CopyPaths, blocking, work};
 use std::path::Path;
+use xenon_backup::{CopyError, Layout};
 use xenon_gtid::GtidSet;
-use xenon_mysql::{CopyError, Layout, MysqldOptions};
+use xenon_mysqld::MysqldOptions;
 use xenon_node::DiskSpace;
 
 impl CopyPaths {
@@ -14,7 +15,7 @@ impl CopyPaths {
 
     /// Returns the location of the replaced data, if there was any.
     pub(crate) fn old_data(&self) -> Option<&Path> {
-        self.swap.as_ref().filter(|_| self.had_data).map(xenon_mysql::Swap::old)
+        self.swap.as_ref().filter(|_| self.had_data).map(xenon_backup::Swap::old)
     }
 }
 
@@ -44,7 +45,7 @@ pub(crate) async fn outside_bytes(options: MysqldOptions) -> u64 {
 
 /// Records which disk holds the data directory. Called while the server is running, which proves the disk right.
 pub(crate) async fn note_disk(options: MysqldOptions) {
-    let noted = tokio::task::spawn_blocking(move || xenon_mysql::note_disk(&options)).await;
+    let noted = tokio::task::spawn_blocking(move || xenon_mysqld::note_disk(&options)).await;
     if let Ok(Err(error)) = noted {
         tracing::warn!(%error, "the disk of the data folder could not be noted");
     }
@@ -65,7 +66,7 @@ mod tests {
         let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
         let meta_dir = beside.to_owned();
         MysqldOptions {
-            mysqld: xenon_mysql::find_mysqld(Path::new(&basedir)).expect("a server in MYSQL_BASEDIR"),
+            mysqld: xenon_mysqld::find_mysqld(Path::new(&basedir)).expect("a server in MYSQL_BASEDIR"),
             defaults_file,
             extra_args: vec![],
             data_dir: None,

@@ -2,8 +2,9 @@
 
 use super::stream::{Incoming, text};
 use super::{COPY_DIR, ProgressSender, ServeRequest, StreamCopyRequest};
+use xenon_backup::{Export, Load, ScratchOptions, WorkFolder};
 use xenon_channel::{Bytes, Outflow};
-use xenon_mysql::{Export, Load, MysqldOptions, ScratchOptions, WorkFolder};
+use xenon_mysqld::MysqldOptions;
 use xenon_node::Told;
 
 /// The buffer pool of the server that loads the rows, MiB.

@@ -18,11 +18,13 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use xenon_gtid::GtidSet;
-use xenon_mysql::{
-    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout, MysqlClient,
-    MysqldOptions, PeerTls, Scratch, ScratchOptions, Secret, Swap, SwapState, while_kept_down,
+use xenon_backup::{
+    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout, Scratch,
+    ScratchOptions, Swap, SwapState, clone_data, physical_copy_obstacle, while_kept_down,
 };
+use xenon_gtid::GtidSet;
+use xenon_mysql::{MysqlClient, PeerTls, Secret};
+use xenon_mysqld::MysqldOptions;
 use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, OnDisk};
 
@@ -164,7 +166,7 @@ async fn clone(
     };
     let (progress, mut seen) = watch::channel(CopyProgress::default());
     let mut cloning =
-        std::pin::pin!(mysql_client.clone_data(&order, &progress, std::future::pending::<()>()));
+        std::pin::pin!(clone_data(mysql_client, &order, &progress, std::future::pending::<()>()));
     loop {
         tokio::select! {
             cloned = &mut cloning => {
@@ -201,14 +203,14 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result
         let layout = Layout::of(&options)?;
         let (like, had_data) = ownership_source(&layout);
         let copy = work::open(&layout)?.path().join(COPY_DIR);
-        xenon_mysql::check_complete(&copy)?;
-        xenon_mysql::strip_identity(&copy)?;
-        xenon_mysql::keep_settings(&layout.data, &copy)?;
-        xenon_mysql::Keyring::of(&options)?.keep_key_files(&copy)?;
+        xenon_backup::check_complete(&copy)?;
+        xenon_backup::strip_identity(&copy)?;
+        xenon_backup::keep_settings(&layout.data, &copy)?;
+        xenon_backup::Keyring::of(&options)?.keep_key_files(&copy)?;
         if had_data {
-            xenon_mysql::own_like(&copy, &like)?;
+            xenon_backup::own_like(&copy, &like)?;
         }
-        xenon_mysql::sync_all(&copy)?;
+        xenon_backup::sync_all(&copy)?;
         let (external, others) = ExternalFiles::find(&options, &layout.data, &stamp)?;
         if let Some(file) = others.first() {
             let line = format!(
@@ -235,25 +237,25 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
         let work = work::open(&layout)?;
         let copy = work.path().join(COPY_DIR);
         if layout.data.exists() {
-            xenon_mysql::own_like(&copy, &layout.data)?;
+            xenon_backup::own_like(&copy, &layout.data)?;
         }
         Ok((ScratchOptions { mysqld, work, buffer_pool_mib: SCRATCH_MIB }, copy))
     })
     .await?;
-    xenon_mysql::check_keys(&scratch, &copy).await.map_err(|error| error.to_string())
+    xenon_backup::check_keys(&scratch, &copy).await.map_err(|error| error.to_string())
 }
 
 /// Moves the old data aside and the copy into its place.
 pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     let Some(swap) = order.places.swap.clone() else { return Err("no swap was planned".to_owned()) };
-    let renewed = xenon_mysql::renew_server_id(&order.mysqld, rand::random()).await;
+    let renewed = xenon_mysqld::renew_server_id(&order.mysqld, rand::random()).await;
     renewed.map_err(|error| error.to_string())?;
     let order = order.clone();
     blocking(move || {
         let options = &order.mysqld;
         // An operator has forced the use of another disk, which is recorded once a server runs on it.
-        if xenon_mysql::disk_missing(options).is_some()
-            && let Err(error) = xenon_mysql::forget_disk(options)
+        if xenon_mysqld::disk_missing(options).is_some()
+            && let Err(error) = xenon_mysqld::forget_disk(options)
         {
             tracing::warn!(%error, "the note of the old data's disk could not be removed");
         }
@@ -303,7 +305,7 @@ pub(crate) async fn abort_copy(order: &CopyRequest) -> Result<(), String> {
 pub(crate) async fn data_bytes(data: &Path) -> Result<u64, String> {
     let data = data.to_owned();
     let sum = blocking(move || {
-        let all = xenon_mysql::folder_facts(&data)?.bytes_on_disk;
+        let all = xenon_backup::folder_facts(&data)?.bytes_on_disk;
         Ok(all.saturating_sub(log_bytes(&data)))
     });
     tokio::time::timeout(MEASURE_TIMEOUT, sum).await.unwrap_or_else(|_| {
@@ -329,7 +331,7 @@ pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64
     if mysql_client.is_mariadb(QUERY_TIMEOUT).await.map_err(|error| error.to_string())? {
         return Err("its server is MariaDB, which has no CLONE".to_owned());
     }
-    let obstacle = mysql_client.physical_copy_obstacle(CopyMethod::Clone, QUERY_TIMEOUT).await;
+    let obstacle = physical_copy_obstacle(mysql_client, CopyMethod::Clone, QUERY_TIMEOUT).await;
     obstacle.map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
     let loaded = async { mysql_client.control(QUERY_TIMEOUT).await?.load_clone_plugin(QUERY_TIMEOUT).await };
     loaded.await.map_err(|error| format!("its server cannot be a donor: {error}"))?;
@@ -350,7 +352,7 @@ pub(crate) struct BackupFacts {
 }
 
 pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<BackupFacts, String> {
-    let manifest = xenon_mysql::read_backup(backup).await.map_err(|error| error.to_string())?;
+    let manifest = xenon_backup::read_backup(backup).await.map_err(|error| error.to_string())?;
     manifest.suits(&order.mysqld.mysqld).await?;
     let room = room(&order.mysqld).await?;
     if backup.starts_with(&room.data) {
@@ -412,13 +414,13 @@ pub(crate) async fn copy_backup(
     tell: &ProgressSender,
 ) -> Result<(), String> {
     let (_, work) = work::open_empty(&order.mysqld).await?;
-    let manifest = xenon_mysql::read_backup(backup).await.map_err(|error| error.to_string())?;
+    let manifest = xenon_backup::read_backup(backup).await.map_err(|error| error.to_string())?;
     let (to, total) = (work.path().join(COPY_DIR), manifest.bytes);
     // Dropping this future drops the sender, which cancels the copy.
     let (_hold, cancel) = watch::channel(false);
     let (count, mut counted) = watch::channel(0_u64);
     let each = move |bytes| count.send_modify(|done| *done += bytes);
-    let mut copying = std::pin::pin!(xenon_mysql::copy_backup(backup, &manifest, &to, cancel, each));
+    let mut copying = std::pin::pin!(xenon_backup::copy_backup(backup, &manifest, &to, cancel, each));
     let mut told = tokio::time::Instant::now();
     loop {
         tokio::select! {
@@ -427,7 +429,7 @@ pub(crate) async fn copy_backup(
                 let _ = tell.send(Told::Bytes { done: total, total }).await;
                 let (backup, to) = (backup.join("data"), to.clone());
                 // If the data directory is lost, only the backup shows the right owner.
-                return blocking(move || xenon_mysql::own_like(&to, &backup)).await;
+                return blocking(move || xenon_backup::own_like(&to, &backup)).await;
             }
             Ok(()) = counted.changed() => {
                 let done = *counted.borrow_and_update();
@@ -440,11 +442,11 @@ pub(crate) async fn copy_backup(
     }
 }
 
-pub(crate) type BackupRequest = xenon_mysql::BackupRequest;
+pub(crate) type BackupRequest = xenon_backup::BackupRequest;
 
 /// Checks the preconditions of a backup and returns the data size.
 pub(crate) async fn check_backup(order: &BackupRequest) -> Result<u64, String> {
-    let room = xenon_mysql::check_backup_target(order).await.map_err(|error| error.to_string())?;
+    let room = xenon_backup::check_backup_target(order).await.map_err(|error| error.to_string())?;
     Ok(room.data_bytes)
 }
 
@@ -470,8 +472,8 @@ pub(crate) async fn take_backup(
     cancel: watch::Receiver<bool>,
     tell: mpsc::Sender<BackupProgressReport>,
 ) -> BackupEnd {
-    let (progress, mut seen) = watch::channel(xenon_mysql::BackupProgress::default());
-    let mut taking = std::pin::pin!(xenon_mysql::take_backup(order, &progress, cancel));
+    let (progress, mut seen) = watch::channel(xenon_backup::BackupProgress::default());
+    let mut taking = std::pin::pin!(xenon_backup::take_backup(order, &progress, cancel));
     let mut told = (tokio::time::Instant::now(), "");
     loop {
         tokio::select! {
@@ -506,5 +508,5 @@ pub(crate) async fn clean_up_backup(
     if let Err(error) = mysql_client.control(FACTS_TIMEOUT).await {
         tracing::debug!(%error, "statements of an earlier agent were not looked for");
     }
-    xenon_mysql::abandon_backup(to, meta).await.map_err(|error| error.to_string())
+    xenon_backup::abandon_backup(to, meta).await.map_err(|error| error.to_string())
 }

@@ -11,13 +11,15 @@ use xenon_api::{
     Call, DonorFacts, PATH_CALL, PATH_STREAM, PROTOCOL_VERSION, Reply, Request, Response, StreamRequest,
     ToolFacts,
 };
+use xenon_backup::{
+    BackupReceiver, BackupSender, BackupToolPaths, BackupTools, CopyPosition, Layout, ScratchOptions,
+    StreamLimits, Tool, WorkFolder, find_backup_tools, logical_copy_obstacle, physical_copy_obstacle,
+};
 use xenon_channel::{Bytes, Client, Inflow, Outflow, StreamBounds};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, mariadb};
-use xenon_mysql::{
-    BackupReceiver, BackupSender, BackupToolPaths, BackupTools, CopyPosition, Layout, MysqlClient,
-    MysqldOptions, ScratchOptions, StreamLimits, Tool, WorkFolder, find_backup_tools, written_at,
-};
+use xenon_mysql::{MysqlClient, written_at};
+use xenon_mysqld::MysqldOptions;
 use xenon_node::Told;
 use xenon_plan::rebuild::{CopyMethod, ToolSeen, server_name};
 
@@ -53,7 +55,7 @@ pub(crate) struct StreamCopyRequest {
 }
 
 /// The donor's parameters for a streamed copy.
-pub(crate) type ServeRequest = xenon_mysql::ServeRequest;
+pub(crate) type ServeRequest = xenon_backup::ServeRequest;
 
 pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
@@ -82,7 +84,7 @@ pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<ToolSeen> {
 
 /// Returns why the local MySQL installation cannot receive a CLONE.
 pub(crate) async fn no_clone_here(options: &MysqldOptions) -> Option<String> {
-    xenon_mysql::clone_missing(options).await
+    xenon_backup::clone_missing(options).await
 }
 
 /// Completes a donor's facts with its size, and with the obstacle of each copy method.
@@ -93,14 +95,14 @@ pub(crate) async fn describe_for_streams(
     facts: DonorFacts,
 ) -> Result<DonorFacts, String> {
     let no_tool =
-        mysql_client.physical_copy_obstacle(CopyMethod::Xtrabackup, QUERY_TIMEOUT).await.map_err(text)?;
+        physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, QUERY_TIMEOUT).await.map_err(text)?;
     let describe = |seen: ToolSeen| match no_tool.clone().map_or(seen.found, Err) {
         Ok(version) => ToolFacts { method: seen.way, version: Some(version), lacks: String::new() },
         Err(lacks) => ToolFacts { method: seen.way, version: None, lacks },
     };
     let tools = tools(places).await.into_iter().map(describe).collect();
     let no_logical =
-        mysql_client.logical_copy_obstacle(QUERY_TIMEOUT).await.unwrap_or_else(|error| Some(text(error)));
+        logical_copy_obstacle(mysql_client, QUERY_TIMEOUT).await.unwrap_or_else(|error| Some(text(error)));
     let (data_bytes, no_clone) = match super::donor(mysql_client, data).await {
         Ok(bytes) => (bytes, None),
         Err(why) => (super::data_bytes(data).await?, Some(why)),
@@ -195,11 +197,11 @@ async fn prepare(
     let line =
         format!("S10  the stream is whole and unpacked; {} {} prepares it", kit.tool.word(), kit.version);
     let _ = tell.send(Told::Line(line)).await;
-    let memory = xenon_mysql::memory_bytes(&stream.memory).map_err(text)?;
+    let memory = xenon_backup::memory_bytes(&stream.memory).map_err(text)?;
     let copy = work.path().join(COPY_DIR);
     let (mysqld, directory) = (mysqld.clone(), copy.clone());
-    blocking(move || xenon_mysql::Keyring::of(&mysqld)?.configure_prepare(&directory)).await?;
-    xenon_mysql::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(text)
+    blocking(move || xenon_backup::Keyring::of(&mysqld)?.configure_prepare(&directory)).await?;
+    xenon_backup::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(text)
 }
 
 /// Turns the prepared copy into a data directory, and starts a server on it to verify the position that the tool
@@ -217,11 +219,11 @@ pub(super) async fn finalize_copy(
         let copy = work.path().join(COPY_DIR);
         let position = match method {
             CopyMethod::Logical => Ok(CopyPosition::of_logical_copy(&copy)),
-            _ => xenon_mysql::read_position(&copy),
+            _ => xenon_backup::read_position(&copy),
         };
         let position = position.and_then(|position| {
-            xenon_mysql::tidy_copy(&copy)?;
-            xenon_mysql::give_to_server(&options, &copy, &like, had_data)?;
+            xenon_backup::tidy_copy(&copy)?;
+            xenon_backup::give_to_server(&options, &copy, &like, had_data)?;
             Ok(position)
         });
         Ok((work, copy, position))
@@ -229,7 +231,7 @@ pub(super) async fn finalize_copy(
     .await?;
     let position = position.map_err(text)?;
     let scratch = ScratchOptions { mysqld: order.mysqld.clone(), work, buffer_pool_mib: SCRATCH_MIB };
-    let facts = xenon_mysql::finalize_copy(&scratch, &copy, &position).await.map_err(text)?;
+    let facts = xenon_backup::finalize_copy(&scratch, &copy, &position).await.map_err(text)?;
     let line = format!(
         "S10  a server starts on the copy: {}, {} table(s), {}",
         server_name(&facts.version),
@@ -271,7 +273,7 @@ async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Resul
 /// Removes the temporary files of a served copy, such as those of a donor agent that was killed.
 pub(crate) async fn forget_given(meta: &Path) {
     // The next served copy retries the cleanup.
-    if let Err(error) = xenon_mysql::forget_given(meta).await {
+    if let Err(error) = xenon_backup::forget_given(meta).await {
         tracing::warn!(%error, "temporary files of a served copy could not be removed");
     }
 }

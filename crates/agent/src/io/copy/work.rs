@@ -1,7 +1,8 @@
 //! W4: manages a rebuild's work directory, and removes the leftovers of failed copies and interrupted deletions.
 
 use super::{blocking, ownership_source};
-use xenon_mysql::{CopyError, Layout, MysqldOptions, Scratch, WorkFolder, end_marked};
+use xenon_backup::{CopyError, Layout, Scratch, WorkFolder, end_marked};
+use xenon_mysqld::MysqldOptions;
 
 /// Part of the work directory's name.
 const WORK: &str = "xenon-rebuild";

@@ -17,11 +17,12 @@ use xenon_api::{CopyMethod, DonorFacts, PROTOCOL_VERSION, Reply, Response, Strea
 use xenon_channel::Outflow;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
-use xenon_mysql::{MysqlClient, SqlError};
+use xenon_mysql::MysqlClient;
 use xenon_node::{
     Caller, CheckRequest, Checked, DonorRequest, Input, PhaseEvent, PhaseOutcome, PhaseRequest, Work,
     admission, refuse_while_importing,
 };
+use xenon_plan::SqlError;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::Phase;
 

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::net::UdpSocket;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use xenon_mysql::{Defaults, find_mysqld};
+use xenon_mysqld::{Defaults, find_mysqld};
 
 /// Where distributions put the server's option file.
 const OPTION_FILES: [&str; 6] = [

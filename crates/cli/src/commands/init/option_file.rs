@@ -5,7 +5,7 @@ use super::mariadb;
 use std::net::IpAddr;
 use std::path::Path;
 use xenon_config::InitOptions;
-use xenon_mysql::Defaults;
+use xenon_mysqld::Defaults;
 use xenon_options::Flavor;
 
 /// Returns the missing lines as text for a terminal, or `None` if the file has them all.

@@ -57,7 +57,7 @@ fn a_file_that_is_in_order_gives_one_line_and_its_warnings() {
     );
     std::fs::create_dir(base.path().join("bin")).unwrap();
     let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
-    let mysqld = xenon_mysql::find_mysqld(Path::new(&basedir)).expect("a server in MYSQL_BASEDIR");
+    let mysqld = xenon_mysqld::find_mysqld(Path::new(&basedir)).expect("a server in MYSQL_BASEDIR");
     std::os::unix::fs::symlink(mysqld, base.path().join("bin/mysqld")).unwrap();
     std::fs::write(base.path().join("my.cnf"), "\u{feff}[mysqld]\n").unwrap();
     let (_, _, rejected) = with("");

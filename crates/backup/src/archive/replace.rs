@@ -1,0 +1,178 @@
+//! Replaces an existing backup, so that a nightly job can always use the same directory.
+//!
+//! The old backup stays until the new one is verified and synced. Only Xenon's own backups are ever removed.
+
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+use super::{DATA, MANIFEST, MANIFEST_SUM};
+use crate::work_dir::{MARK, sync_folder};
+use crate::{BackupDestination, BackupOrigin, CopyError, Manifest, WorkFolder};
+
+const WHAT: &str = "making a backup";
+
+/// Returns the origin of the backup in the directory. Fails if the directory contains anything else. Blocking.
+pub(super) fn replaceable(folder: &Path) -> Result<BackupOrigin, CopyError> {
+    let entries = std::fs::read_dir(folder).map_err(|error| CopyError::io("cannot read", folder, error))?;
+    for entry in entries {
+        let name = entry.map_err(|error| CopyError::io("cannot read", folder, error))?.file_name();
+        if ![DATA, MANIFEST, MANIFEST_SUM, MARK].iter().any(|ours| name == *ours) {
+            let why = format!(
+                "{} is a backup already, and {} lies beside it, which would be lost; name another folder",
+                folder.display(),
+                name.display()
+            );
+            return Err(CopyError::impossible(WHAT, why));
+        }
+    }
+    Ok(Manifest::read(folder)?.origin)
+}
+
+/// A worse backup must not take the place of a better one.
+pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> Result<(), CopyError> {
+    let shown = to.display();
+    if old.cluster != new.cluster {
+        let why = format!("{shown} is a backup of another cluster; name another folder");
+        return Err(CopyError::impossible(WHAT, why));
+    }
+    match &new.possible_loss {
+        Some(possible_loss) => {
+            let why = format!(
+                "{shown} is a backup already, and {possible_loss}; take it from another node, or name another folder"
+            );
+            Err(CopyError::impossible(WHAT, why))
+        }
+        None => Ok(()),
+    }
+}
+
+/// `made` gets the name of the old one, which is then removed. Blocking.
+pub(super) fn replace(made: &Path, room: &BackupDestination) -> Result<(), CopyError> {
+    let to = &room.to;
+    // Mark the old backup, so that cleanup after a power loss may remove it.
+    WorkFolder::adopt(to)?;
+    let old = match renameat_with(CWD, made, CWD, to, RenameFlags::EXCHANGE) {
+        Ok(()) => made.to_owned(),
+        // Some file systems, such as NFS, lack RENAME_EXCHANGE.
+        Err(_) => in_two_steps(made, to)?,
+    };
+    sync_folder(&room.parent)?;
+    let name = old.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    if let Some(old) = WorkFolder::find(&room.parent, name)
+        && let Err(error) = old.remove()
+    {
+        tracing::warn!(%error, "the new backup is in its place, and the old one was not removed");
+    }
+    Ok(())
+}
+
+/// Swaps with two renames, between which `to` does not exist. Restores the old backup if the second rename fails.
+fn in_two_steps(made: &Path, to: &Path) -> Result<PathBuf, CopyError> {
+    let mut name = to.file_name().unwrap_or_default().to_owned();
+    name.push(".previous");
+    let old = to.with_file_name(name);
+    // A power loss may have left this directory next to a newer, verified backup.
+    if let (Some(parent), Some(name)) = (old.parent(), old.file_name().and_then(|name| name.to_str()))
+        && let Some(stale) = WorkFolder::find(parent, name)
+    {
+        stale.remove()?;
+    }
+    std::fs::rename(to, &old).map_err(|error| CopyError::io("cannot rename", to, error))?;
+    if let Err(error) = std::fs::rename(made, to) {
+        if let Err(error) = std::fs::rename(&old, to) {
+            tracing::error!(%error, "the backup that was in {} is in {} now: it could not be put back", to.display(), old.display());
+        }
+        return Err(CopyError::io("cannot rename", made, error));
+    }
+    Ok(old)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use xenon_gtid::GtidSet;
+
+    fn origin(possible_loss: Option<&str>) -> BackupOrigin {
+        BackupOrigin {
+            node: "a:1".to_owned(),
+            cluster: None,
+            tool: "xenon".to_owned(),
+            possible_loss: possible_loss.map(str::to_owned),
+        }
+    }
+
+    fn backup(folder: &Path, text: &str) {
+        std::fs::create_dir_all(folder.join(DATA)).expect("create");
+        std::fs::write(folder.join(DATA).join("t"), text).expect("write");
+        let manifest = Manifest {
+            format: Manifest::FORMAT,
+            origin: origin(None),
+            method: "clone".to_owned(),
+            server: crate::ServerKind::Mysql,
+            server_version: "9.7.4".to_owned(),
+            server_uuid: "3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a UUID"),
+            gtid_executed: GtidSet::default(),
+            page_bytes: 16384,
+            tables: 0,
+            keys: vec![],
+            started_unix_ms: 0,
+            ended_unix_ms: 0,
+            bytes: 0,
+            files: Vec::new(),
+        };
+        manifest.write(folder).expect("written");
+    }
+
+    fn holds(folder: &Path) -> String {
+        std::fs::read_to_string(folder.join(DATA).join("t")).unwrap_or_default()
+    }
+
+    #[test]
+    fn the_new_one_takes_the_place_of_the_old_one_and_of_nothing_else() {
+        let parent = tempfile::tempdir().expect("folder");
+        let (to, made) = (parent.path().join("nightly"), parent.path().join("nightly.incomplete"));
+        let room = BackupDestination {
+            to: to.clone(),
+            parent: parent.path().to_owned(),
+            incomplete: "nightly.incomplete".to_owned(),
+            replaces: Some(origin(None)),
+            data_bytes: 0,
+            free_bytes: 0,
+        };
+        backup(&to, "old");
+        for night in ["first", "second"] {
+            backup(&made, night);
+            assert_eq!(replaceable(&to).expect("a backup"), origin(None));
+            replace(&made, &room).expect("replaced");
+            assert_eq!(holds(&to), night);
+            assert_eq!(std::fs::read_dir(parent.path()).expect("read").count(), 1, "nothing else is left");
+        }
+
+        // As on NFS.
+        backup(&made, "third");
+        WorkFolder::adopt(&to).expect("marked");
+        let old = in_two_steps(&made, &to).expect("replaced");
+        assert_eq!((holds(&to).as_str(), holds(&old).as_str()), ("third", "second"));
+        assert!(in_two_steps(&made, &to).is_err(), "nothing was made");
+        assert_eq!(holds(&to), "third", "it is back");
+
+        std::fs::write(to.join("notes.txt"), "mine").expect("write");
+        assert!(replaceable(&to).expect_err("not ours alone").to_string().contains("notes.txt"));
+        std::fs::remove_file(to.join("notes.txt")).expect("remove");
+        std::fs::write(to.join(MANIFEST), "{}").expect("write");
+        assert!(replaceable(&to).is_err(), "damaged, or somebody else's");
+    }
+
+    #[test]
+    fn worse_backup_is_not_a_replacement() {
+        let to = Path::new("/backup/nightly");
+        assert!(may_replace(&origin(None), &origin(None), to).is_ok());
+        assert!(may_replace(&origin(None), &origin(Some("it lacks some")), to).is_err());
+        let other = BackupOrigin {
+            cluster: Some("3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a UUID")),
+            ..origin(None)
+        };
+        assert!(may_replace(&other, &origin(None), to).is_err());
+    }
+}

@@ -1,0 +1,359 @@
+//! Creates a backup: copy (CLONE, a backup tool or a logical copy), verify, checksum, then rename into place.
+//!
+//! Verification starts a server on the backup itself. The stored bytes are thus exactly those that a server recovered
+//! and shut down cleanly, no extra space is needed, and a restored backup starts without crash recovery.
+
+use std::future::Future;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::check::check_target;
+use super::files::{digest, list, tidy};
+use super::replace::{may_replace, replace};
+use super::{DATA, MANIFEST, MANIFEST_SUM, stream};
+use crate::clone::clone_data;
+use crate::scratch::blocking;
+use crate::work_dir::sync_folder;
+use crate::{
+    BackupDestination, BackupOrigin, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Layout,
+    Manifest, Scratch, ScratchOptions, ServerKind, StreamSettings, WorkFolder, backup_method, check_complete,
+    end_marked, finalize_copy, strip_identity, sync_all,
+};
+use tokio::sync::watch;
+use xenon_mysql::{MysqlClient, ServerFacts, written_at};
+use xenon_mysqld::{Dialect, MysqldOptions};
+use xenon_plan::SqlError;
+use xenon_plan::rebuild::CopyMethod;
+
+/// How long a query of the server may take.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long starting on the copy may take: its redo log is applied meanwhile.
+const START_TIMEOUT: Duration = Duration::from_secs(1800);
+/// How long shutting down may take: changed pages are written.
+const STOP_TIMEOUT: Duration = Duration::from_secs(600);
+/// The buffer pool size of the server that verifies a backup.
+const PROVE_MIB: u32 = 128;
+
+/// The source, target and settings of a backup.
+#[derive(Debug, Clone)]
+pub struct BackupRequest {
+    /// How the node runs its mysqld.
+    pub mysqld: MysqldOptions,
+    /// The server that is backed up. It serves on meanwhile.
+    pub mysql_client: MysqlClient,
+    /// The backup's directory: absolute, with its parent there; not there yet, empty, or an older backup of this cluster.
+    pub to: PathBuf,
+    /// MiB a second; 0 for as fast as it goes.
+    pub throttle_mib_per_s: u32,
+    /// For a server without CLONE.
+    pub stream: StreamSettings,
+    /// For the manifest.
+    pub origin: BackupOrigin,
+}
+
+/// The progress of a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct BackupProgress {
+    /// The current phase.
+    pub phase: BackupPhase,
+    /// Bytes of this phase that are done.
+    pub done_bytes: u64,
+    /// Bytes of this phase, as far as known.
+    pub total_bytes: u64,
+}
+
+/// The phases of a backup, in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum BackupPhase {
+    /// The target directory, free space and copy method are checked.
+    #[default]
+    Check,
+    /// The server copies itself.
+    Copy,
+    /// A server starts on the copy and shuts down.
+    Prove,
+    /// Every file is read, its pages are checked and its checksum is taken.
+    Sum,
+    /// The backup is synced and renamed into place.
+    Keep,
+}
+
+impl BackupPhase {
+    /// Returns the name shown in the status.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Check => "check",
+            Self::Copy => "copy",
+            Self::Prove => "prove",
+            Self::Sum => "checksum",
+            Self::Keep => "keep",
+        }
+    }
+}
+
+/// Checks all that can be checked before a backup: the directory, the space, the tool where one is wanted, and tables that
+/// would be left out. Changes nothing.
+///
+/// # Errors
+/// See [`CopyError`].
+pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupDestination, CopyError> {
+    let (layout, _) = check_backup_source(&order.mysqld, &order.mysql_client, &order.stream.places).await?;
+    let to = order.to.clone();
+    let room = blocking(move || check_target(&to, &layout)).await?;
+    if let Some(old) = &room.replaces {
+        may_replace(old, &order.origin, &room.to)?;
+    }
+    Ok(room)
+}
+
+/// Runs the checks that do not depend on the target directory. Returns the server's layout and the copy method.
+///
+/// # Errors
+/// The layout is not supported, or no method copies all data.
+pub async fn check_backup_source(
+    mysqld: &MysqldOptions,
+    client: &MysqlClient,
+    places: &crate::BackupToolPaths,
+) -> Result<(Layout, CopyMethod), CopyError> {
+    let mysqld = mysqld.clone();
+    Ok((blocking(move || Layout::of(&mysqld)).await?, backup_method(client, places).await?))
+}
+
+/// Creates a backup. Removes the partial backup on failure or cancellation.
+///
+/// # Errors
+/// See [`CopyError`].
+pub async fn take_backup(
+    order: &BackupRequest,
+    progress: &watch::Sender<BackupProgress>,
+    cancel: watch::Receiver<bool>,
+) -> Result<Manifest, CopyError> {
+    let room = check_backup_target(order).await?;
+    let meta = &order.mysqld.meta_dir;
+    abandon_backup(&room.to, meta).await?;
+    let outcome = make(order, &room, progress, cancel).await;
+    if outcome.is_err()
+        && let Err(error) = abandon_backup(&room.to, meta).await
+    {
+        tracing::warn!(%error, "the incomplete backup could not be removed");
+    }
+    outcome
+}
+
+/// Kills the processes and removes the files of any unfinished backup to `to`, even one of a killed agent. `meta` is
+/// the agent's state directory.
+///
+/// # Errors
+/// When something cannot be ended or removed.
+pub async fn abandon_backup(to: &Path, meta: &Path) -> Result<(), CopyError> {
+    stream::forget_stream(meta).await?;
+    let (Some(parent), Some(name)) = (to.parent(), to.file_name()) else { return Ok(()) };
+    let name = format!("{}.incomplete", name.to_string_lossy());
+    let Some(work) = WorkFolder::find(parent, &name) else { return Ok(()) };
+    end_marked(work.path()).await?;
+    Scratch::end_stale(work.path()).await?;
+    blocking(move || work.remove()).await
+}
+
+async fn make(
+    order: &BackupRequest,
+    room: &BackupDestination,
+    progress: &watch::Sender<BackupProgress>,
+    cancel: watch::Receiver<bool>,
+) -> Result<Manifest, CopyError> {
+    let started_unix_ms = unix_ms();
+    let before = order.mysql_client.facts(QUERY_TIMEOUT).await?;
+    let dialect = Dialect::of(&before.version)?;
+    let server = ServerKind::of(&dialect);
+    let server_uuid =
+        before.server_uuid.ok_or_else(|| SqlError::decode("making a backup", "no server_uuid"))?;
+    let (parent, name, mysqld) = (room.parent.clone(), room.incomplete.clone(), order.mysqld.clone());
+    let (work, data_dir) = blocking(move || {
+        let data_dir = Layout::of(&mysqld)?.data;
+        Ok((WorkFolder::open(&parent, &name, &data_dir)?, data_dir))
+    })
+    .await?;
+    let data = work.path().join(DATA);
+    let options =
+        ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: PROVE_MIB };
+
+    tell(progress, BackupPhase::Copy, 0, room.data_bytes);
+    let method = backup_method(&order.mysql_client, &order.stream.places).await?;
+    let facts = match method {
+        CopyMethod::Clone => {
+            clone_itself(order, &data, progress, cancel.clone()).await?;
+            check_complete(&data)?;
+            tell(progress, BackupPhase::Prove, 0, 0);
+            unless_cancelled(cancel.clone(), prove(&options, &data)).await?
+        }
+        _ => {
+            let (to, told) = ((&work, data.as_path()), (progress, room.data_bytes));
+            let copied = Box::pin(async {
+                match method {
+                    CopyMethod::Logical => stream::copy_logically(order, &options, &data, told).await,
+                    _ => stream::copy_itself(order, &before.version, &data_dir, to, told).await,
+                }
+            });
+            let position = unless_cancelled(cancel.clone(), copied).await?;
+            tell(progress, BackupPhase::Prove, 0, 0);
+            let proved = async { Ok(finalize_copy(&options, &data, &position).await?) };
+            let facts = unless_cancelled(cancel.clone(), proved).await?;
+            check_complete(&data)?;
+            // A MariaDB copy does not record which server wrote which earlier transactions.
+            let after = order.mysql_client.facts(QUERY_TIMEOUT).await?;
+            let executed = match server {
+                ServerKind::Mysql => facts.executed.clone(),
+                ServerKind::MariaDb => written_at(&facts.executed, &[&before.executed, &after.executed]),
+            };
+            ServerFacts { executed, ..facts }
+        }
+    };
+    if !facts.executed.contains_set(&before.executed) {
+        let why = format!(
+            "the copy lacks transactions that the server had before: {}",
+            before.executed.subtract(&facts.executed)
+        );
+        return Err(CopyError::incomplete(&data, why));
+    }
+
+    let (summed, told) = (data.clone(), progress.clone());
+    let files = blocking(move || {
+        strip_identity(&summed)?;
+        tidy(&summed)?;
+        sum(&summed, &told, &cancel)
+    })
+    .await?;
+    let keys = blocking(move || crate::data_dir::required_keys::required_keys(&data)).await?;
+    tell(progress, BackupPhase::Keep, 0, 0);
+    let manifest = Manifest {
+        format: Manifest::FORMAT,
+        origin: order.origin.clone(),
+        method: method.word().to_owned(),
+        server,
+        server_version: facts.version,
+        server_uuid,
+        gtid_executed: facts.executed,
+        page_bytes: facts.page_bytes,
+        tables: facts.tables,
+        keys,
+        started_unix_ms,
+        ended_unix_ms: unix_ms(),
+        bytes: files.iter().map(|file| file.bytes).sum(),
+        files,
+    };
+    let (kept, room) = (manifest.clone(), room.clone());
+    blocking(move || keep(&kept, work, &room)).await?;
+    Ok(manifest)
+}
+
+async fn prove(options: &ScratchOptions, data: &Path) -> Result<ServerFacts, CopyError> {
+    let scratch = Scratch::start_on(options, data, START_TIMEOUT).await?;
+    let facts = scratch.facts(QUERY_TIMEOUT).await?;
+    scratch.stop(STOP_TIMEOUT).await?;
+    Ok(facts)
+}
+
+async fn clone_itself(
+    order: &BackupRequest,
+    data: &Path,
+    progress: &watch::Sender<BackupProgress>,
+    mut cancel: watch::Receiver<bool>,
+) -> Result<(), CopyError> {
+    let clone = CloneRequest {
+        from: CloneFrom::Local,
+        to: data.to_owned(),
+        limits: CloneLimits {
+            data_mib_per_s: order.throttle_mib_per_s,
+            network_mib_per_s: order.throttle_mib_per_s,
+            ..CloneLimits::default()
+        },
+    };
+    load_plugin(&order.mysql_client).await?;
+    let (copied, mut seen) = watch::channel(CopyProgress::default());
+    let relay = async {
+        while seen.changed().await.is_ok() {
+            let now = seen.borrow_and_update().clone();
+            tell(progress, BackupPhase::Copy, now.copied_bytes, now.estimate_bytes);
+        }
+        std::future::pending::<()>().await
+    };
+    let copy = clone_data(&order.mysql_client, &clone, &copied, async move {
+        let _ = cancel.wait_for(|cancel| *cancel).await;
+    });
+    tokio::select! {
+        cloned = copy => cloned.map(drop),
+        () = relay => Ok(()),
+    }
+}
+
+/// Loads the CLONE plugin, which may be missing if the agent did not start the server.
+async fn load_plugin(mysql_client: &MysqlClient) -> Result<(), CopyError> {
+    let mut control = mysql_client.control(QUERY_TIMEOUT).await?;
+    control.load_clone_plugin(QUERY_TIMEOUT).await?;
+    Ok(())
+}
+
+/// A scratch server that is left behind by a cancel is ended by [`abandon_backup`].
+async fn unless_cancelled<T>(
+    mut cancel: watch::Receiver<bool>,
+    work: impl Future<Output = Result<T, CopyError>>,
+) -> Result<T, CopyError> {
+    tokio::select! {
+        outcome = work => outcome,
+        Ok(_) = cancel.wait_for(|cancel| *cancel) => {
+            Err(CopyError::Cancelled { what: "proving the backup".to_owned() })
+        }
+    }
+}
+
+fn sum(
+    data: &Path,
+    progress: &watch::Sender<BackupProgress>,
+    cancel: &watch::Receiver<bool>,
+) -> Result<Vec<crate::BackupFile>, CopyError> {
+    let files = list(data)?;
+    let total: u64 = files.iter().map(|(_, bytes)| bytes).sum();
+    let mut done = 0;
+    tell(progress, BackupPhase::Sum, 0, total);
+    let mut summed = Vec::with_capacity(files.len());
+    for (path, _) in files {
+        let name = path.strip_prefix(data).ok().and_then(Path::to_str).map(str::to_owned);
+        let Some(name) = name else {
+            return Err(CopyError::incomplete(
+                &path,
+                "its name is not UTF-8 text, so no manifest can name it",
+            ));
+        };
+        summed.push(digest(&path, name, cancel, &mut |bytes| {
+            done += bytes;
+            tell(progress, BackupPhase::Sum, done, total);
+        })?);
+    }
+    Ok(summed)
+}
+
+/// Writes the manifest, syncs all files, and then renames the backup into place.
+fn keep(manifest: &Manifest, work: WorkFolder, room: &BackupDestination) -> Result<(), CopyError> {
+    manifest.write(work.path())?;
+    sync_all(work.path())?;
+    let made = work.keep_only(&[DATA, MANIFEST, MANIFEST_SUM])?;
+    if room.replaces.is_some() {
+        return replace(&made, room);
+    }
+    std::fs::rename(&made, &room.to).map_err(|error| CopyError::io("cannot rename", &made, error))?;
+    sync_folder(&room.parent)
+}
+
+pub(super) fn tell(
+    progress: &watch::Sender<BackupProgress>,
+    phase: BackupPhase,
+    done_bytes: u64,
+    total_bytes: u64,
+) {
+    progress.send_replace(BackupProgress { phase, done_bytes, total_bytes });
+}
+
+fn unix_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,273 @@
+//! Inspects a copied data directory (size, completeness, GTIDs), and sets its ownership and syncs it.
+
+pub(crate) mod engine_files;
+pub(crate) mod external;
+pub(crate) mod keyring;
+pub(crate) mod layout;
+pub(crate) mod node_files;
+pub(crate) mod required_keys;
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use xenon_host::set_owner;
+
+use crate::CopyError;
+use crate::work_dir::sync_folder;
+
+/// Files in a data directory at most.
+const FILES_MAX: u64 = 5_000_000;
+/// How deep a data directory goes.
+const DEPTH_MAX: u32 = 16;
+
+/// How large a directory is.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FolderFacts {
+    /// Lengths of all files, bytes.
+    pub bytes: u64,
+    /// Allocated disk space, which is less for sparse files and shared blocks.
+    pub bytes_on_disk: u64,
+    /// Files, without directories.
+    pub files: u64,
+}
+
+/// How large a directory is. Links are not followed. Blocking.
+///
+/// # Errors
+/// When something in it cannot be read.
+pub fn folder_facts(folder: &Path) -> Result<FolderFacts, CopyError> {
+    let mut facts = FolderFacts::default();
+    walk(folder, &mut |_, meta| {
+        if meta.is_file() {
+            facts.bytes += meta.len();
+            facts.bytes_on_disk += meta.blocks() * 512;
+            facts.files += 1;
+        }
+        Ok(())
+    })?;
+    Ok(facts)
+}
+
+/// Whether a copied data directory has all the parts without which no server starts on it, and was not left half-way.
+/// Cheap; the proof is [`crate::Scratch::start_on`]. Blocking.
+///
+/// # Errors
+/// [`CopyError::Incomplete`], which names what is missing.
+pub fn check_complete(data: &Path) -> Result<(), CopyError> {
+    let missing = |what: &str| {
+        Err(CopyError::incomplete(
+            data,
+            format!("{what} is missing: this is not a complete copy of a data folder"),
+        ))
+    };
+    if data.join("#clone/#status_in_progress").exists() {
+        return Err(CopyError::incomplete(data, "CLONE was not finished in it; copy again"));
+    }
+    let is_filled =
+        |path: PathBuf| std::fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() > 0);
+    let is_mariadb = is_of_mariadb(data);
+    let is_57 = is_of_57(data);
+    let wanted: &[&str] = match is_mariadb {
+        true => &["ibdata1", "ib_logfile0", "mysql/global_priv.frm"],
+        false if is_57 => &["ibdata1", "ib_logfile0", "mysql/user.frm"],
+        false => &["ibdata1", "mysql.ibd"],
+    };
+    if let Some(name) = wanted.iter().find(|name| !is_filled(data.join(name))) {
+        return missing(name);
+    }
+    // On these servers, undo tablespaces and a redo log directory are optional.
+    if is_mariadb || is_57 {
+        return Ok(());
+    }
+    let entries = std::fs::read_dir(data).map_err(|error| CopyError::io("cannot read", data, error))?;
+    let names: Vec<String> =
+        entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    let undo = names.iter().filter(|name| name.starts_with("undo_") && is_filled(data.join(name))).count();
+    if undo < 2 {
+        return missing("one of the two undo tablespaces");
+    }
+    let redo = std::fs::read_dir(data.join("#innodb_redo"))
+        .is_ok_and(|entries| entries.flatten().any(|entry| is_filled(entry.path())));
+    if !redo && !is_filled(data.join("ib_logfile0")) {
+        return missing("the redo log");
+    }
+    Ok(())
+}
+
+/// The directory has MariaDB's data: no MySQL server has either file. Blocking.
+pub(crate) fn is_of_mariadb(data: &Path) -> bool {
+    data.join("aria_log_control").exists() || data.join("mysql/global_priv.frm").exists()
+}
+
+/// The directory has the data of MySQL 5.7, whose dictionary is in files: those of performance schema, too. Blocking.
+pub(crate) fn is_of_57(data: &Path) -> bool {
+    !is_of_mariadb(data) && data.join("mysql/user.frm").exists()
+}
+
+/// Removes `auto.cnf` and persisted variables, so that the copy generates its own `server_uuid` (I4). Blocking.
+///
+/// # Errors
+/// When a file cannot be removed.
+pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
+    for name in ["auto.cnf", "mysqld-auto.cnf", "mysqld-auto.cnf.backup"] {
+        let path = data.join(name);
+        match std::fs::remove_file(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(CopyError::io("cannot remove", &path, error));
+            }
+            _ => {}
+        }
+    }
+    sync_folder(data)
+}
+
+/// Gives a directory and all in it to the owner and group of `model`, and the directory itself the model's mode. Links are
+/// neither followed nor changed. An agent that may not change owners keeps the files.
+/// Blocking.
+///
+/// # Errors
+/// When a file cannot be accessed.
+pub fn own_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
+    let like = std::fs::metadata(model).map_err(|error| CopyError::io("cannot access", model, error))?;
+    let give = |path: &Path, meta: &std::fs::Metadata| {
+        if meta.is_symlink() || (meta.uid(), meta.gid()) == (like.uid(), like.gid()) {
+            return Ok(());
+        }
+        set_owner(path, like.uid(), like.gid())
+            .map_err(|error| CopyError::io("cannot change the owner of", path, error))
+    };
+    walk(folder, &mut |path, meta| give(path, meta))?;
+    let meta =
+        std::fs::symlink_metadata(folder).map_err(|error| CopyError::io("cannot access", folder, error))?;
+    give(folder, &meta)?;
+    std::fs::set_permissions(folder, std::fs::Permissions::from_mode(like.mode() & 0o7777))
+        .map_err(|error| CopyError::io("cannot change the mode of", folder, error))
+}
+
+/// Syncs every file and directory, so that a copy survives a power loss. Blocking.
+///
+/// # Errors
+/// When one cannot be synced: then the disk is not to be trusted with it.
+pub fn sync_all(folder: &Path) -> Result<(), CopyError> {
+    walk(folder, &mut |path, meta| {
+        if meta.is_symlink() {
+            return Ok(());
+        }
+        File::open(path)
+            .and_then(|file| file.sync_all())
+            .map_err(|error| CopyError::io("cannot sync", path, error))
+    })?;
+    sync_folder(folder)
+}
+
+/// Syncs the `auto.cnf` and key files that mysqld creates at its first start without syncing them. An empty key file
+/// would prevent the next start. Blocking.
+///
+/// # Errors
+/// When one cannot be synced.
+pub fn sync_made_at_start(data: &Path) -> Result<(), CopyError> {
+    let cannot = |path: &Path| {
+        let path = path.to_owned();
+        move |error| CopyError::io("cannot sync", &path, error)
+    };
+    for entry in std::fs::read_dir(data).map_err(cannot(data))?.flatten() {
+        let path = entry.path();
+        let made = path.extension().is_some_and(|extension| extension == "cnf" || extension == "pem");
+        if made && entry.file_type().is_ok_and(|kind| kind.is_file()) {
+            File::open(&path).and_then(|file| file.sync_all()).map_err(cannot(&path))?;
+        }
+    }
+    sync_folder(data)
+}
+
+/// Everything below a directory, each directory after what is in it.
+pub(crate) fn walk(
+    folder: &Path,
+    each: &mut dyn FnMut(&Path, &std::fs::Metadata) -> Result<(), CopyError>,
+) -> Result<(), CopyError> {
+    let mut left = FILES_MAX;
+    below(folder, each, &mut left, DEPTH_MAX)
+}
+
+fn below(
+    folder: &Path,
+    each: &mut dyn FnMut(&Path, &std::fs::Metadata) -> Result<(), CopyError>,
+    left: &mut u64,
+    depth: u32,
+) -> Result<(), CopyError> {
+    let Some(depth) = depth.checked_sub(1) else {
+        return Err(CopyError::incomplete(folder, "it is nested too deeply for a data folder"));
+    };
+    let entries = std::fs::read_dir(folder).map_err(|error| CopyError::io("cannot read", folder, error))?;
+    for entry in entries {
+        let path = entry.map_err(|error| CopyError::io("cannot read", folder, error))?.path();
+        let meta = match std::fs::symlink_metadata(&path) {
+            Ok(meta) => meta,
+            // A server that works in the directory removes its files meanwhile.
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            Err(error) => return Err(CopyError::io("cannot access", &path, error)),
+        };
+        *left = left.checked_sub(1).ok_or_else(|| {
+            CopyError::incomplete(folder, format!("more than {FILES_MAX} files are below it"))
+        })?;
+        if meta.is_dir() {
+            match below(&path, each, left, depth) {
+                Err(CopyError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => continue,
+                outcome => outcome?,
+            }
+        }
+        each(&path, &meta)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_missing_is_named() {
+        let folder = tempfile::tempdir().expect("folder");
+        let data = folder.path();
+        let says = |what: &str| {
+            let error = check_complete(data).expect_err(what).to_string();
+            assert!(error.contains(what), "{error}");
+        };
+        says("ibdata1");
+        std::fs::write(data.join("ibdata1"), "x").expect("write");
+        std::fs::write(data.join("mysql.ibd"), "").expect("write");
+        says("mysql.ibd");
+        std::fs::write(data.join("mysql.ibd"), "x").expect("write");
+        std::fs::write(data.join("undo_001"), "x").expect("write");
+        says("undo");
+        std::fs::write(data.join("undo_002"), "x").expect("write");
+        says("redo log");
+        std::fs::create_dir(data.join("#innodb_redo")).expect("create");
+        says("redo log");
+        std::fs::write(data.join("#innodb_redo/#ib_redo0"), "x").expect("write");
+        check_complete(data).expect("complete");
+        std::fs::create_dir(data.join("#clone")).expect("create");
+        std::fs::write(data.join("#clone/#status_in_progress"), "").expect("write");
+        says("not finished");
+        assert_eq!(folder_facts(data).expect("facts").files, 6);
+        sync_all(data).expect("synced");
+        std::fs::write(data.join("auto.cnf"), "").expect("write");
+        sync_made_at_start(data).expect("synced");
+    }
+
+    #[test]
+    fn mariadb_has_other_parts() {
+        let folder = tempfile::tempdir().expect("folder");
+        let data = folder.path();
+        std::fs::create_dir(data.join("mysql")).expect("create");
+        for name in ["aria_log_control", "ibdata1", "ib_logfile0"] {
+            std::fs::write(data.join(name), "x").expect("write");
+        }
+        let error = check_complete(data).expect_err("no accounts").to_string();
+        assert!(error.contains("mysql/global_priv.frm is missing"), "{error}");
+        std::fs::write(data.join("mysql/global_priv.frm"), "x").expect("write");
+        check_complete(data).expect("complete");
+    }
+}

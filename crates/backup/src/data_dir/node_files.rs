@@ -1,0 +1,110 @@
+//! Carries a node's own settings and certificates over from its old data directory to a copy.
+
+use std::path::{Path, PathBuf};
+
+use xenon_mysqld::close_at_start;
+
+use super::keyring::is_component_file;
+use super::{is_of_57, is_of_mariadb};
+use crate::CopyError;
+use crate::work_dir::sync_folder;
+
+/// Variables that an operator has set with `SET PERSIST`: no file that a server creates again has them. It also makes
+/// the server start read-only, whoever starts it (L5).
+pub(crate) const PERSISTED: &str = "mysqld-auto.cnf";
+
+/// Returns whether this file of the data directory is specific to the node.
+fn is_the_nodes_own(name: &Path) -> bool {
+    let (text, extension) = (name.to_string_lossy(), name.extension().unwrap_or_default());
+    text == PERSISTED || extension == "pem" || is_component_file(&text)
+}
+
+/// Copies from `old` to `copy`, with owner and mode: persisted variables, certificates (clients may check those that
+/// they know), and the configuration of components. What is not there is left out. Blocking.
+///
+/// # Errors
+/// When one is there and cannot be copied.
+pub fn keep_settings(old: &Path, copy: &Path) -> Result<(), CopyError> {
+    let entries = match std::fs::read_dir(old) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return close_copy(copy),
+        Err(error) => return Err(CopyError::io("cannot read", old, error)),
+    };
+    let is_file =
+        |entry: &std::fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_file() || kind.is_symlink());
+    let mut names: Vec<PathBuf> =
+        entries.flatten().filter(is_file).map(|entry| PathBuf::from(entry.file_name())).collect();
+    names.retain(|name| is_the_nodes_own(name));
+    for name in names {
+        let (path, to) = (old.join(&name), copy.join(&name));
+        let copied = match std::fs::remove_file(&to) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            _ => copy_entry(&path, &to),
+        };
+        copied.map_err(|error| CopyError::io("cannot copy", &path, error))?;
+    }
+    close_copy(copy)?;
+    sync_folder(copy)
+}
+
+/// Copies a file, or recreates a link, such as one to a mounted secret.
+pub(crate) fn copy_entry(from: &Path, to: &Path) -> std::io::Result<()> {
+    match from.read_link() {
+        Ok(target) => std::os::unix::fs::symlink(target, to),
+        Err(_) => std::fs::copy(from, to).map(drop),
+    }
+}
+
+/// L5: a server on the copy starts read-only, whoever starts it, and the agent opens it. MariaDB and MySQL 5.7 read no such file.
+fn close_copy(copy: &Path) -> Result<(), CopyError> {
+    if is_of_mariadb(copy) || is_of_57(copy) {
+        return Ok(());
+    }
+    let Err(error) = close_at_start(copy) else { return Ok(()) };
+    // mysqld cannot start with a damaged file, and this rebuild may be meant to repair that.
+    tracing::warn!(%error, "what SET PERSIST had kept is left out of the copy");
+    let path = copy.join(PERSISTED);
+    std::fs::remove_file(&path).map_err(|error| CopyError::io("cannot remove", &path, error))?;
+    Ok(close_at_start(copy)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn settings_and_certificates_stay_the_nodes_own() {
+        let root = tempfile::tempdir().expect("folder");
+        let (old, copy) = (root.path().join("old"), root.path().join("copy"));
+        std::fs::create_dir(&copy).expect("create");
+        keep_settings(&old, &copy).expect("the data folder was lost");
+        let text = |name: &str| std::fs::read_to_string(copy.join(name)).unwrap_or_default();
+        assert!(text("mysqld-auto.cnf").contains("super_read_only"), "nobody has persisted it there");
+        std::fs::create_dir(&old).expect("create");
+        let keyring = r#"{"path": "keys", "read_only": false}"#;
+        std::fs::write(old.join("component_keyring_file.cnf"), keyring).expect("write");
+        for name in ["mysqld-auto.cnf", "server-key.pem", "auto.cnf", "ibdata1", "mysqld.my"] {
+            std::fs::write(old.join(name), "old").expect("write");
+        }
+        let persisted =
+            r#"{"Version":1,"mysql_server":{"max_connections":{"Value":"9"},"read_only":{"Value":"OFF"}}}"#;
+        std::fs::write(old.join("mysqld-auto.cnf"), persisted).expect("write");
+        std::fs::set_permissions(old.join("server-key.pem"), std::fs::Permissions::from_mode(0o600))
+            .expect("mode");
+        std::fs::write(copy.join("server-key.pem"), "new").expect("write");
+        std::fs::write(copy.join("ibdata1"), "new").expect("write");
+        keep_settings(&old, &copy).expect("kept");
+        let kept = text("mysqld-auto.cnf");
+        assert!(kept.contains(r#""max_connections":{"Value":"9"}"#) && !kept.contains("OFF"), "{kept}");
+        assert_eq!(text("server-key.pem"), "old");
+        assert_eq!((text("ibdata1"), text("auto.cnf")), ("new".to_owned(), String::new()));
+        assert_eq!(text("mysqld.my"), "old");
+        assert_eq!(text("component_keyring_file.cnf"), keyring);
+        let mode = std::fs::metadata(copy.join("server-key.pem")).expect("there").permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
+        std::fs::write(old.join("mysqld-auto.cnf"), "torn").expect("write");
+        keep_settings(&old, &copy).expect("a damaged one is left out");
+        assert!(text("mysqld-auto.cnf").contains("super_read_only"));
+    }
+}

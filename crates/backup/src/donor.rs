@@ -1,0 +1,138 @@
+//! Checks whether a physical copy of a donor would contain all of its data.
+
+use std::time::Duration;
+
+use xenon_mysql::MysqlClient;
+use xenon_mysql::link::text;
+use xenon_mysqld::{Dialect, version_of};
+use xenon_plan::SqlError;
+use xenon_plan::rebuild::CopyMethod;
+
+/// Tables that are named at most; all are counted.
+const NAMED_MAX: usize = 20;
+
+/// Tables whose rows are not copied, by their engine: a copy has them, empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LeftOut {
+    /// How many.
+    pub count: u64,
+    /// The first of them, `schema.table (ENGINE)`, at most 20.
+    pub names: Vec<String>,
+}
+
+/// Returns the reason why CLONE or a backup tool would not copy all data of this server, if there is one.
+///
+/// # Errors
+/// See [`SqlError`].
+pub async fn physical_copy_obstacle(
+    client: &MysqlClient,
+    method: CopyMethod,
+    deadline: Duration,
+) -> Result<Option<String>, SqlError> {
+    let outside = files_outside(client, deadline).await?;
+    if !outside.is_empty() {
+        return Ok(Some(format!("it has tablespaces outside of the data folder: {}", outside.join(", "))));
+    }
+    let (LeftOut { count, names }, which) = match method {
+        CopyMethod::Clone => (
+            left_out_by_clone(client, deadline).await?,
+            "that are not InnoDB, whose rows CLONE does not copy",
+        ),
+        _ => (left_out_by_stream(client, deadline).await?, "whose rows no tool copies"),
+    };
+    Ok((count > 0).then(|| format!("it has {count} table(s) {which}: {}", names.join(", "))))
+}
+
+/// The tables of applications that a CLONE of this server would copy without their rows (MyISAM, CSV, ARCHIVE …).
+/// A copy that must lose nothing is not made while there are any.
+///
+/// # Errors
+/// See [`SqlError`].
+pub async fn left_out_by_clone(client: &MysqlClient, deadline: Duration) -> Result<LeftOut, SqlError> {
+    // MEMORY tables are empty after each restart anyway, and the rows of the others live elsewhere.
+    let engines = "NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE', 'FEDERATED', 'PERFORMANCE_SCHEMA', 'MRG_MYISAM')";
+    tables_of(client, "looking for tables that CLONE leaves out", engines, deadline).await
+}
+
+/// As [`left_out_by_clone`], for a copy by stream: the tools copy all engines that come with the server but
+/// those whose rows are in files of another program's.
+///
+/// # Errors
+/// See [`SqlError`].
+pub async fn left_out_by_stream(client: &MysqlClient, deadline: Duration) -> Result<LeftOut, SqlError> {
+    let engines = "IN ('Columnstore', 'Mroonga', 'TokuDB')";
+    tables_of(client, "looking for tables that a stream leaves out", engines, deadline).await
+}
+
+async fn tables_of(
+    client: &MysqlClient,
+    what: &str,
+    engines: &str,
+    deadline: Duration,
+) -> Result<LeftOut, SqlError> {
+    let from = format!(
+        "FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE {engines} \
+         AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+    );
+    let sql = |dialect: &Dialect| {
+        // 5.7 has no window functions.
+        let all =
+            if dialect.is_57() { format!("(SELECT COUNT(*) {from})") } else { "COUNT(*) OVER ()".into() };
+        format!(
+            "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME, ' (', ENGINE, ')'), {all} {from} \
+             ORDER BY TABLE_SCHEMA, TABLE_NAME LIMIT {NAMED_MAX}"
+        )
+    };
+    let rows = client.ask_once(what, sql, deadline).await?.into_iter().next().unwrap_or_default();
+    let count = rows.first().and_then(|row| text(row, 1)?.parse().ok()).unwrap_or(0);
+    Ok(LeftOut { count, names: rows.iter().filter_map(|row| text(row, 0)).collect() })
+}
+
+/// Files of tables outside of the data directory (`DATA DIRECTORY`, general tablespaces elsewhere), at most 20. A
+/// copy would have them at the same paths, where another node's own may lie.
+///
+/// # Errors
+/// See [`SqlError`].
+pub async fn files_outside(client: &MysqlClient, deadline: Duration) -> Result<Vec<String>, SqlError> {
+    let what = "looking for tablespaces outside of the data folder";
+    let sql = |dialect: &Dialect| {
+        let (name, files) = match dialect.is_mariadb() {
+            true => ("FILENAME", "INNODB_SYS_TABLESPACES WHERE TRUE"),
+            false => ("FILE_NAME", "FILES WHERE FILE_TYPE = 'TABLESPACE'"),
+        };
+        format!(
+            "SELECT {name} FROM information_schema.{files} AND {name} LIKE '/%.ibd' \
+             AND LEFT({name}, CHAR_LENGTH(@@datadir)) <> @@datadir ORDER BY {name} LIMIT {NAMED_MAX}"
+        )
+    };
+    let sets = client.ask_once(what, sql, deadline).await?;
+    Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
+}
+
+/// First version with CLONE.
+const CLONE_SINCE: xenon_mysqld::ServerVersion =
+    xenon_mysqld::ServerVersion { major: 8, minor: 0, patch: 17 };
+/// The plugin's library.
+const LIBRARY: &str = "mysql_clone.so";
+
+/// Why this host's mysqld program cannot receive a CLONE: it is too old, or its library is not there. `None` when it
+/// can, as far as that can be seen without starting it.
+pub async fn clone_missing(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
+    let Dialect { version, .. } = match version_of(&options.mysqld).await.ok()? {
+        dialect if dialect.is_mariadb() => return Some("MariaDB has no CLONE".to_owned()),
+        dialect => dialect,
+    };
+    if version < CLONE_SINCE {
+        return Some(format!("MySQL {version} has no CLONE, which came with {CLONE_SINCE}"));
+    }
+    let options = options.clone();
+    tokio::task::spawn_blocking(move || library_missing(&options)).await.ok().flatten()
+}
+
+fn library_missing(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
+    let defaults = xenon_mysqld::Defaults::of(options).ok()?;
+    // Only a directory that is named is surely the right one; where none is, only the server knows.
+    let folder = std::path::PathBuf::from(defaults.value("plugin_dir")?);
+    let missing = folder.is_dir() && !folder.join(LIBRARY).exists();
+    missing.then(|| format!("its server's plugin_dir {} has no {LIBRARY}", folder.display()))
+}

@@ -1,0 +1,70 @@
+//! Copies a server's data, for rebuilds, backups and restores.
+//!
+//! | Task | Entry point |
+//! |---|---|
+//! | Copy with CLONE | [`clone_data`] |
+//! | Copy with xtrabackup or mariabackup | [`BackupSender`], [`BackupReceiver`], [`prepare_copy`], [`finalize_copy`] |
+//! | Copy over SQL | [`Export`], [`Load`] |
+//! | Run a temporary server that receives or verifies a copy | [`Scratch`] |
+//! | Replace the data directory with a copy, or roll that back | [`Layout`], [`Swap`] |
+//! | Take, verify or restore a backup | [`take_backup`], [`check_backup`], [`copy_backup`] |
+//!
+//! A copy never overwrites data: [`Swap`] renames the old directory, and [`WorkFolder`] removes only its own files (W4).
+
+mod archive;
+mod clone;
+mod data_dir;
+mod donor;
+mod error;
+mod logical;
+mod old_data;
+mod scratch;
+mod stream;
+mod swap;
+mod work_dir;
+
+pub use archive::check::BackupDestination;
+pub use archive::manifest::{BackupFile, BackupOrigin, Manifest, ServerKind};
+pub use archive::method::backup_method;
+pub use archive::restore::{check_backup, copy_backup, read_backup};
+pub use archive::take::{
+    BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_source, check_backup_target,
+    take_backup,
+};
+pub use clone::progress::CopyProgress;
+pub use clone::{CloneFrom, CloneLimits, CloneRequest, Cloned, Donor, clone_data};
+pub use data_dir::external::ExternalFiles;
+pub use data_dir::keyring::Keyring;
+pub use data_dir::layout::{Layout, LogsOutside};
+pub use data_dir::node_files::keep_settings;
+pub use data_dir::required_keys::check_keys;
+pub use data_dir::{
+    FolderFacts, check_complete, folder_facts, own_like, strip_identity, sync_all, sync_made_at_start,
+};
+pub use donor::{LeftOut, clone_missing, files_outside, left_out_by_clone, physical_copy_obstacle};
+pub use error::CopyError;
+pub use logical::export::Export;
+pub use logical::load::Load;
+pub use logical::support::logical_copy_obstacle;
+pub use old_data::{OldData, keep_dropped};
+pub use scratch::{Scratch, ScratchOptions};
+pub use stream::child::end_marked;
+pub use stream::error::StreamError;
+pub use stream::finalize::{finalize_copy, tidy_copy};
+pub use stream::owner::give_to_server;
+pub use stream::position::{CopyPosition, read_position};
+pub use stream::prepare::{memory_bytes, prepare_copy};
+pub use stream::receiver::BackupReceiver;
+pub use stream::sender::{BackupSender, ServeRequest, forget_given};
+pub use stream::tools::{BackupToolPaths, BackupTools, Tool, find_backup_tools};
+pub use stream::{StreamLimits, StreamSettings};
+pub use swap::keep_stopped::while_kept_down;
+pub use swap::{Swap, SwapState};
+pub use work_dir::WorkFolder;
+
+/// Returns the server program that reads the option files of unit tests.
+#[cfg(test)]
+fn test_mysqld() -> std::path::PathBuf {
+    let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
+    xenon_mysqld::find_mysqld(basedir.as_ref()).expect("a server: MYSQL_BASEDIR=$(scripts/mysql basedir)")
+}

@@ -1,0 +1,74 @@
+//! Lists the donor's tables, and decides how each one is read.
+
+use xenon_mysql::literal::identifier;
+use xenon_plan::SqlError;
+
+use super::connection::{Connection, strings};
+
+/// Schemas without stored data.
+pub(super) const VIRTUAL_SCHEMAS: &str = "('information_schema', 'performance_schema')";
+
+/// Tables in `mysql` whose rows describe one server: its logs, replication state and InnoDB statistics.
+const LOCAL_TABLES: [&str; 11] = [
+    "general_log",
+    "slow_log",
+    "gtid_executed",
+    "gtid_slave_pos",
+    "slave_master_info",
+    "slave_relay_log_info",
+    "slave_worker_info",
+    "innodb_index_stats",
+    "innodb_table_stats",
+    "transaction_registry",
+    "ndb_binlog_index",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    /// The table has no snapshots, so it is read under a table lock.
+    Locked,
+    /// The table is read in the snapshot transaction.
+    Snapshot,
+    /// Only the definition is copied.
+    NoRows,
+}
+
+#[derive(Debug)]
+pub(super) struct Table {
+    /// The quoted schema.
+    pub(super) schema: String,
+    /// The quoted name, with the schema.
+    pub(super) name: String,
+    pub(super) access: Access,
+    pub(super) is_system: bool,
+}
+
+/// Lists system tables first, then sequences, which the defaults of other tables can refer to.
+pub(super) async fn tables(connection: &mut Connection) -> Result<Vec<Table>, SqlError> {
+    let sql = format!(
+        "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, UPPER(ENGINE) FROM information_schema.TABLES \
+         WHERE TABLE_TYPE <> 'VIEW' AND TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} \
+         ORDER BY TABLE_SCHEMA <> 'mysql', TABLE_TYPE <> 'SEQUENCE', 1, 2"
+    );
+    let mut tables = Vec::new();
+    for row in connection.rows(sql).await? {
+        let [schema, name, kind, engine] = strings(&row);
+        let is_local = schema == "mysql" && LOCAL_TABLES.contains(&name.as_str());
+        let is_help = schema == "mysql" && name.starts_with("help_");
+        // MySQL creates these when it initialises the new data directory.
+        if (is_local || is_help) && !connection.dialect.is_mariadb() {
+            continue;
+        }
+        let access = match engine.as_str() {
+            _ if is_local => Access::NoRows,
+            // A restart empties MEMORY tables, and the other two engines store no rows.
+            "MEMORY" | "BLACKHOLE" | "MRG_MYISAM" => Access::NoRows,
+            "INNODB" if kind != "SEQUENCE" => Access::Snapshot,
+            _ => Access::Locked,
+        };
+        let is_system = schema == "mysql" || schema == "sys";
+        let schema = identifier(&schema);
+        tables.push(Table { name: format!("{schema}.{}", identifier(&name)), schema, access, is_system });
+    }
+    Ok(tables)
+}

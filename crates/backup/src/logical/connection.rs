@@ -1,0 +1,117 @@
+//! The connections of a logical copy. Unlike a `Link`, they carry arbitrary bytes and stream their results.
+//!
+//! They do not identify themselves as the agent's sessions. A promotion that waits for their locks therefore ends them,
+//! as it ends those of any backup tool.
+
+use std::collections::HashMap;
+use std::future::Future;
+use std::time::Duration;
+
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Opts, OptsBuilder, Row, Value};
+use xenon_mysql::link::{PROGRAM_ATTRIBUTE, Purpose, text, until};
+use xenon_mysql::{FromDriver, MysqlClient};
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
+
+use super::WHAT;
+use crate::CopyError;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The deadline of a statement, and of each row of a streamed result.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Results are not converted, and every value that a table can hold is accepted. `NO_DIR_IN_CREATE` places tables with
+/// `DATA DIRECTORY` inside the copy.
+pub(super) const SESSION: &str = "SET NAMES utf8mb4; SET character_set_results = binary, time_zone = '+00:00', \
+     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION,NO_DIR_IN_CREATE', \
+     timestamp = DEFAULT, autocommit = 1, completion_type = 0, sql_quote_show_create = 1, \
+     sql_select_limit = 18446744073709551615, sql_big_selects = 1, wait_timeout = 86400, net_write_timeout = 300, \
+     lock_wait_timeout = 1 /*!80030 , show_gipk_in_create_table_and_information_schema = ON */";
+
+/// The address and login of a server.
+pub(super) struct Server {
+    options: Opts,
+    pub(super) dialect: Dialect,
+}
+
+impl Server {
+    pub(super) async fn of(client: &MysqlClient) -> Result<Self, SqlError> {
+        let link = client.open(Purpose::Reading, until(CONNECT_TIMEOUT)).await?;
+        let options = link.options().ok_or_else(|| SqlError::lost(WHAT, "closed by the server"))?;
+        let attributes = HashMap::from([(PROGRAM_ATTRIBUTE.to_owned(), "xenon-copy".to_owned())]);
+        let options = OptsBuilder::from_opts(options).connect_attributes(attributes).into();
+        Ok(Self { options, dialect: link.dialect() })
+    }
+
+    pub(super) async fn connect(&self) -> Result<Connection, SqlError> {
+        let conn = with_deadline(WHAT, Conn::new(self.options.clone())).await?;
+        let mut connection = Connection { conn, dialect: self.dialect, what: WHAT.to_owned() };
+        let no_limits = match self.dialect.is_mariadb() {
+            true => {
+                "max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0"
+            }
+            false => "max_execution_time = 0",
+        };
+        connection.run(format!("{SESSION}, {no_limits}")).await?;
+        Ok(connection)
+    }
+}
+
+pub(super) struct Connection {
+    conn: Conn,
+    pub(super) dialect: Dialect,
+    /// The context of error messages.
+    pub(super) what: String,
+}
+
+impl Connection {
+    /// Runs one or more statements.
+    pub(super) async fn run(&mut self, sql: impl AsRef<[u8]>) -> Result<(), SqlError> {
+        with_deadline(&self.what, self.conn.query_drop(sql.as_ref())).await
+    }
+
+    pub(super) async fn rows(&mut self, sql: impl AsRef<[u8]>) -> Result<Vec<Row>, SqlError> {
+        with_deadline(&self.what, self.conn.query(sql.as_ref())).await
+    }
+
+    pub(super) async fn row(&mut self, sql: impl AsRef<[u8]>) -> Result<Row, SqlError> {
+        self.rows(sql).await?.pop().ok_or_else(|| SqlError::decode(&self.what, "no row"))
+    }
+
+    /// Streams the result of a query, one row at a time.
+    pub(super) async fn for_each(
+        &mut self,
+        sql: &str,
+        mut visit: impl AsyncFnMut(Row) -> Result<(), CopyError>,
+    ) -> Result<(), CopyError> {
+        let mut result = with_deadline(&self.what, self.conn.query_iter(sql)).await?;
+        while let Some(row) = with_deadline(&self.what, result.next()).await? {
+            visit(row).await?;
+        }
+        Ok(with_deadline(&self.what, result.drop_result()).await?)
+    }
+}
+
+async fn with_deadline<T>(
+    what: &str,
+    call: impl Future<Output = mysql_async::Result<T>>,
+) -> Result<T, SqlError> {
+    match tokio::time::timeout(TIMEOUT, call).await {
+        Ok(result) => result.map_err(|error| SqlError::from_statement(what, error)),
+        Err(_) => Err(SqlError::Timeout { what: what.to_owned(), after_ms: TIMEOUT.as_secs() * 1000 }),
+    }
+}
+
+/// Returns the bytes of a column, or `None` for NULL.
+pub(super) fn bytes(row: &Row, index: usize) -> Option<&[u8]> {
+    match row.as_ref(index)? {
+        Value::Bytes(bytes) => Some(bytes),
+        _ => None,
+    }
+}
+
+/// Returns the first columns of a row as text. NULL becomes an empty string.
+pub(super) fn strings<const N: usize>(row: &Row) -> [String; N] {
+    std::array::from_fn(|index| text(row, index).unwrap_or_default())
+}

@@ -1,0 +1,207 @@
+//! The donor's side: encodes a snapshot as a stream.
+
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use xenon_mysql::literal::quoted;
+use xenon_mysql::{MysqlClient, note_applied};
+
+use super::WHAT;
+use super::catalog::Access;
+use super::connection::{Connection, Server, bytes, strings};
+use super::frame::{Frame, Kind, malformed};
+use super::rows::{Checksum, RowFormat, TableCheck};
+use super::snapshot::{DonorSnapshot, Reader};
+use super::support::logical_copy_obstacle;
+use super::worker::{Worker, cancelled};
+use crate::{CopyError, StreamLimits, Table};
+
+const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
+const PIECE_BYTES: usize = 64 << 10;
+/// Small non-transactional tables fit into the queue, so their locks do not depend on the recipient's speed.
+const QUEUE_PIECES: usize = 256;
+/// An INSERT statement ends with the row that exceeds this size.
+const STATEMENT_BYTES: usize = 512 << 10;
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// Statements queue up behind DDL that waits for the copy. On a primary, the copy gives way to them.
+const BLOCKED_CLIENTS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE NOT @@global.read_only \
+     AND STATE = 'Waiting for table metadata lock' AND TIME >= 5 LIMIT 1";
+
+/// A logical copy that is being read from a server. Dropping it releases its locks.
+#[derive(Debug)]
+pub struct Export {
+    pieces: mpsc::Receiver<Vec<u8>>,
+    worker: Worker,
+}
+
+impl Export {
+    /// Starts the export. A `throttle_mib_s` of 0 means no limit.
+    ///
+    /// # Errors
+    /// The server cannot be reached, or cannot be copied logically.
+    pub async fn start(client: &MysqlClient, throttle_mib_s: u32) -> Result<Self, CopyError> {
+        if let Some(why) = logical_copy_obstacle(client, CHECK_TIMEOUT).await? {
+            return Err(CopyError::impossible(WHAT, why));
+        }
+        let server = Server::of(client).await?;
+        let (sender, pieces) = mpsc::channel(QUEUE_PIECES);
+        let output =
+            Output { sender, buffer: Vec::new(), piece_interval: Duration::ZERO, due: Instant::now() };
+        Ok(Self { pieces, worker: Worker::spawn(move || export(server, output, throttle_mib_s))? })
+    }
+
+    /// Returns the next bytes, or `None` once the whole copy has been returned.
+    ///
+    /// # Errors
+    /// The export has failed.
+    pub async fn next(&mut self) -> Result<Option<Vec<u8>>, CopyError> {
+        match self.pieces.recv().await {
+            Some(piece) => Ok(Some(piece)),
+            None => self.worker.join().await.map(|()| None),
+        }
+    }
+}
+
+async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Result<(), CopyError> {
+    let DonorSnapshot { position, objects, mut locked, transaction } = DonorSnapshot::open(&server).await?;
+    output.send(objects.before_tables).await?;
+    for table in &locked.tables {
+        export_table(&mut locked.connection, table, &mut output).await?;
+    }
+    locked.connection.run("UNLOCK TABLES").await?;
+    // The throttle starts here, because writers were waiting for the locked tables.
+    output.throttle(throttle_mib_s);
+    tokio::select! {
+        result = export_transaction(transaction, &mut output) => result?,
+        result = watch_clients(locked.connection) => result?,
+    }
+    output.send(objects.after_tables).await?;
+    let set_position = match server.dialect.is_mariadb() {
+        true => note_applied(&position),
+        false => format!("SET GLOBAL gtid_purged = {}", quoted(&position.to_string())),
+    };
+    let name = Frame::new(Kind::Name, "the GTID position");
+    output.send([name, Frame::new(Kind::Sql, set_position), Frame::new(Kind::End, "")]).await?;
+    output.flush().await
+}
+
+async fn export_transaction(mut reader: Reader, output: &mut Output) -> Result<(), CopyError> {
+    for (index, table) in reader.tables.iter().enumerate() {
+        export_table(&mut reader.connection, table, output).await?;
+        reader.connection.run(format!("ROLLBACK TO SAVEPOINT t{index}")).await?;
+    }
+    Ok(())
+}
+
+/// Returns only with an error.
+async fn watch_clients(mut connection: Connection) -> Result<(), CopyError> {
+    WHAT.clone_into(&mut connection.what);
+    loop {
+        sleep(WATCH_INTERVAL).await;
+        if let Some(row) = connection.rows(BLOCKED_CLIENTS).await?.first() {
+            let [session] = strings(row);
+            let cause =
+                format!("session {session} on the primary waits for a metadata lock, so the copy gave way");
+            return Err(CopyError::DonorBusy { what: WHAT.to_owned(), cause });
+        }
+    }
+}
+
+async fn export_table(
+    connection: &mut Connection,
+    table: &Table,
+    output: &mut Output,
+) -> Result<(), CopyError> {
+    connection.what = format!("reading {} for a logical copy", table.name);
+    let definition = connection.row(format!("SHOW CREATE TABLE {}", table.name)).await?;
+    let kind = if table.is_system { Kind::SystemTable } else { Kind::Sql };
+    let frames = [
+        Frame::new(Kind::Name, table.name.clone()),
+        Frame::new(Kind::Sql, format!("USE {}", table.schema)),
+        Frame::new(kind, without_archive_counter(bytes(&definition, 1).unwrap_or_default())),
+    ];
+    output.send(frames).await?;
+    if table.access == Access::NoRows {
+        return Ok(());
+    }
+    let format = RowFormat::read(connection, &table.name).await?;
+    let (mut checksum, mut insert) = (Checksum::default(), Vec::new());
+    let encode = async |row| {
+        format.add_to(&mut checksum, &row);
+        format.append(&row, &mut insert);
+        if insert.len() >= STATEMENT_BYTES {
+            output.send([Frame::new(Kind::Sql, std::mem::take(&mut insert))]).await?;
+        }
+        Ok(())
+    };
+    connection.for_each(&format.select(), encode).await?;
+    if !insert.is_empty() {
+        output.send([Frame::new(Kind::Sql, insert)]).await?;
+    }
+    let check = serde_json::to_vec(&TableCheck { format, checksum }).map_err(|_| malformed())?;
+    output.send([Frame::new(Kind::Check, check)]).await
+}
+
+/// Removes the AUTO_INCREMENT counter from the definition of an ARCHIVE table, which rejects rows below its counter.
+fn without_archive_counter(definition: &[u8]) -> Vec<u8> {
+    const ENGINE: &[u8] = b"\n) ENGINE=ARCHIVE";
+    let stripped = definition.windows(ENGINE.len()).position(|window| window == ENGINE).and_then(|at| {
+        let (head, options) = definition.split_at(at + ENGINE.len());
+        let rest = options.strip_prefix(b" AUTO_INCREMENT=")?.iter().skip_while(|byte| byte.is_ascii_digit());
+        Some(head.iter().chain(rest).copied().collect())
+    });
+    stripped.unwrap_or_else(|| definition.to_vec())
+}
+
+/// Cuts frames into pieces of equal size, and paces them.
+struct Output {
+    sender: mpsc::Sender<Vec<u8>>,
+    buffer: Vec<u8>,
+    piece_interval: Duration,
+    due: Instant,
+}
+
+impl Output {
+    fn throttle(&mut self, mib_s: u32) {
+        let at_one_mib_s = Duration::from_micros((PIECE_BYTES as u64 * 1_000_000) >> 20);
+        self.piece_interval = at_one_mib_s.checked_div(mib_s).unwrap_or_default();
+        self.due = Instant::now();
+    }
+
+    async fn send(&mut self, frames: impl IntoIterator<Item = Frame>) -> Result<(), CopyError> {
+        for frame in frames {
+            self.write(&frame.header()?).await?;
+            self.write(&frame.payload).await?;
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, mut bytes: &[u8]) -> Result<(), CopyError> {
+        while !bytes.is_empty() {
+            if self.buffer.len() == PIECE_BYTES {
+                self.flush().await?;
+            }
+            let (head, rest) = bytes.split_at(bytes.len().min(PIECE_BYTES - self.buffer.len()));
+            self.buffer.extend_from_slice(head);
+            bytes = rest;
+        }
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), CopyError> {
+        self.due += self.piece_interval;
+        if self.due > Instant::now() {
+            sleep_until(self.due).await;
+        }
+        let idle = StreamLimits::default().idle;
+        match timeout(idle, self.sender.send(std::mem::take(&mut self.buffer))).await {
+            Ok(sent) => sent.map_err(|_| cancelled()),
+            Err(_) => Err(CopyError::TooSlow {
+                what: WHAT.to_owned(),
+                state: "the recipient has accepted no data",
+                after_ms: idle.as_secs() * 1000,
+            }),
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! The recipient's side: loads a stream into a new data directory, and verifies the rows.
+
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use xenon_plan::SqlError;
+
+use super::WHAT;
+use super::connection::{Connection, SESSION, Server};
+use super::frame::{Frame, Kind, malformed};
+use super::rows::TableCheck;
+use super::worker::Worker;
+use crate::{CopyError, Scratch, ScratchOptions};
+
+const START_TIMEOUT: Duration = Duration::from_secs(300);
+const STOP_TIMEOUT: Duration = Duration::from_secs(600);
+const QUEUE_PIECES: usize = 16;
+const NO_SUCH_TABLE: u16 = 1146;
+/// The donor's tables are accepted as they are, and in any order.
+const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
+     /*M! , check_constraint_checks = 0 */";
+
+/// A logical copy that is being loaded. After a failure, [`Scratch::end_stale`] ends its server.
+#[derive(Debug)]
+pub struct Load {
+    scratch: Scratch,
+    pieces: mpsc::Sender<Vec<u8>>,
+    worker: Worker,
+}
+
+impl Load {
+    /// Creates the data directory `data` inside the work directory, and starts a scratch server on it.
+    ///
+    /// # Errors
+    /// The server does not start.
+    pub async fn start(options: &ScratchOptions, data: &Path) -> Result<Self, CopyError> {
+        let scratch = Scratch::start_blank(options, data, START_TIMEOUT).await?;
+        let server = Server::of(scratch.mysql_client()).await?;
+        let (pieces, receiver) = mpsc::channel(QUEUE_PIECES);
+        Ok(Self { scratch, pieces, worker: Worker::spawn(move || load(server, receiver))? })
+    }
+
+    /// Loads the next bytes of the stream.
+    ///
+    /// # Errors
+    /// An earlier statement has failed.
+    pub async fn write(&mut self, piece: Vec<u8>) -> Result<(), CopyError> {
+        match self.pieces.send(piece).await {
+            Ok(()) => Ok(()),
+            Err(_) => self.worker.join().await.and(Err(malformed())),
+        }
+    }
+
+    /// Waits until all tables are loaded and verified, and shuts the scratch server down.
+    ///
+    /// # Errors
+    /// The stream was truncated, a statement has failed, or a table differs from the donor's.
+    pub async fn finish(mut self) -> Result<(), CopyError> {
+        drop(self.pieces);
+        self.worker.join().await?;
+        self.scratch.stop(STOP_TIMEOUT).await
+    }
+}
+
+async fn load(server: Server, mut pieces: mpsc::Receiver<Vec<u8>>) -> Result<(), CopyError> {
+    let mut connection = server.connect().await?;
+    connection.run(NO_CHECKS).await?;
+    if server.dialect.is_mariadb() {
+        connection.run("CREATE DATABASE IF NOT EXISTS performance_schema CHARACTER SET utf8").await?;
+    }
+    let mut loader = Loader {
+        connection,
+        name: String::new(),
+        settings: Vec::new(),
+        views: Vec::new(),
+        checks: Vec::new(),
+    };
+    let mut buffer = Vec::new();
+    while let Some(piece) = pieces.recv().await {
+        buffer.extend(piece);
+        while let Some(frame) = Frame::take(&mut buffer)? {
+            let is_last = frame.kind == Kind::End;
+            loader.apply(frame).await?;
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+    Err(CopyError::impossible(WHAT, "the stream is truncated; copy again"))
+}
+
+/// A view or a stored program, with the session settings under which it was defined.
+struct Definition {
+    name: String,
+    settings: Vec<u8>,
+    sql: Vec<u8>,
+}
+
+struct Loader {
+    connection: Connection,
+    name: String,
+    settings: Vec<u8>,
+    views: Vec<Definition>,
+    /// Tables are verified at the end, when the donor holds no more locks.
+    checks: Vec<TableCheck>,
+}
+
+impl Loader {
+    async fn apply(&mut self, Frame { kind, payload }: Frame) -> Result<(), CopyError> {
+        match kind {
+            Kind::Name => self.name = String::from_utf8(payload).map_err(|_| malformed())?,
+            Kind::Settings => self.settings = payload,
+            Kind::Sql => {
+                // The first plain statement ends the list of views.
+                self.create_views().await?;
+                self.connection.what = context(&self.name);
+                self.connection.run(payload).await?;
+            }
+            Kind::SystemTable => match self.connection.run(format!("DELETE FROM {}", self.name)).await {
+                Err(error) if error.is_code(NO_SUCH_TABLE) => self.connection.run(payload).await?,
+                result => result?,
+            },
+            Kind::Program => self.create(&self.definition(payload)).await?,
+            Kind::View => self.views.push(self.definition(payload)),
+            Kind::Check => self.checks.push(serde_json::from_slice(&payload).map_err(|_| malformed())?),
+            Kind::End => {
+                for check in &self.checks {
+                    check.verify(&mut self.connection).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn definition(&self, sql: Vec<u8>) -> Definition {
+        Definition { name: self.name.clone(), settings: self.settings.clone(), sql }
+    }
+
+    async fn create(&mut self, definition: &Definition) -> Result<(), SqlError> {
+        self.connection.what = context(&definition.name);
+        self.connection.run(&definition.settings).await?;
+        let result = self.connection.run(&definition.sql).await;
+        self.connection.run(format!("{SESSION}; {NO_CHECKS}")).await?;
+        result
+    }
+
+    /// Creates the views in rounds, because a view needs those that it selects from.
+    async fn create_views(&mut self) -> Result<(), SqlError> {
+        while !self.views.is_empty() {
+            let round = std::mem::take(&mut self.views);
+            let count = round.len();
+            for view in round {
+                match self.create(&view).await {
+                    Err(error) if error.is_code(NO_SUCH_TABLE) && self.views.len() + 1 < count => {
+                        self.views.push(view)
+                    }
+                    result => result?,
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn context(name: &str) -> String {
+    format!("loading {name} into the logical copy")
+}

@@ -1,0 +1,19 @@
+//! The logical copy: the fallback method, which needs no program other than mysqld.
+//!
+//! The donor reads a consistent snapshot over SQL and encodes it as statements ([`Export`]). The recipient runs them on a
+//! new scratch server and compares each table with the donor's checksum ([`Load`]). The result is an ordinary data
+//! directory.
+
+mod catalog;
+mod connection;
+pub(crate) mod export;
+mod frame;
+mod json;
+pub(crate) mod load;
+mod objects;
+mod rows;
+mod snapshot;
+pub(crate) mod support;
+mod worker;
+
+const WHAT: &str = "making a logical copy";

@@ -1,0 +1,234 @@
+//! Quarantines the transactions that exist only in the data that a rebuild replaced (W3).
+
+use std::path::{Path, PathBuf};
+
+use xenon_binlog::add_received;
+use xenon_gtid::GtidSet;
+use xenon_mysqld::{
+    BinlogTail, Defaults, DiskError, DiskLimits, Dropped, MysqldOptions, errant_tail, keep_tail,
+    server_uuid_in,
+};
+
+use crate::scratch::blocking;
+use crate::{CopyError, Swap};
+
+/// Old data, and what must be known of it before it may be removed.
+#[derive(Debug, Clone)]
+pub struct OldData {
+    /// The node's own options: its old server had the same.
+    pub mysqld: MysqldOptions,
+    /// The completed swap, which locates the old data. No mysqld runs there.
+    pub swap: Swap,
+    /// The agent's state directory.
+    pub meta_dir: PathBuf,
+    /// GTIDs of the old data that the leader lacked.
+    pub errant: GtidSet,
+    /// The GTIDs that this node has executed on its new data.
+    pub known: GtidSet,
+    /// This node.
+    pub node: String,
+    /// The operation, such as `rebuild`, for the quarantine directory's name.
+    pub reason: String,
+    /// Why it was dropped, in a sentence.
+    pub why: String,
+}
+
+/// Keeps in the quarantine what the old data has and this node now has not: its binary log from the first such
+/// transaction on, and a summary. Gives its directory; `None` when there is no such transaction. The log may be all that
+/// is left of the old data.
+///
+/// # Errors
+/// A sentence: then nothing was kept, and the old data is the only place that has it, or may have it. Among the
+/// reasons: its binary log is encrypted or damaged, has more than `bytes_max` to keep, or lacks some of the
+/// transactions.
+pub async fn keep_dropped(
+    old: &OldData,
+    bytes_max: u64,
+    limits: DiskLimits,
+) -> Result<Option<PathBuf>, String> {
+    // Read the log even if this set is empty: more errant transactions may have followed.
+    let wanted = old.errant.subtract(&old.known);
+    let of = old.clone();
+    let files = on_a_thread(move || binlog_files(&of)).await?;
+    let (tail, wanted) =
+        errant_tail(old.swap.old(), files, old.known.clone(), wanted, limits).await.map_err(in_words)?;
+    let Some(tail) = tail else {
+        return if wanted.is_empty() { Ok(None) } else { Err("its binary log has none of it".to_owned()) };
+    };
+    // A MariaDB GTID implies all earlier GTIDs of the same server.
+    let mut found = tail.gtids.clone();
+    tail.transactions.iter().filter_map(|(_, it)| it.gtid).for_each(|gtid| add_received(&mut found, gtid));
+    let missing = wanted.subtract(&found);
+    if !missing.is_empty() {
+        return Err(format!("its binary log lacks {} of {} transactions", missing.count(), wanted.count()));
+    }
+    let old = old.clone();
+    on_a_thread(move || keep(&old, &tail, bytes_max)).await.map(Some)
+}
+
+fn in_words(error: DiskError) -> String {
+    match error {
+        DiskError::NotInTheFiles { .. } => "some of them were in binary log files that are purged".to_owned(),
+        error => error.to_string(),
+    }
+}
+
+/// None when it wrote no binary log, or nothing is left of that.
+fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
+    let file = &old.mysqld.defaults_file;
+    let defaults =
+        Defaults::of(&old.mysqld).map_err(|error| format!("{} cannot be read: {error}", file.display()))?;
+    let base = match defaults.value("log_bin") {
+        Some(base) => base.to_owned(),
+        None if defaults.has("log_bin") => match after_host(old.swap.old())? {
+            Some(base) => base,
+            None => return Ok(Vec::new()),
+        },
+        None => "binlog".to_owned(),
+    };
+    old.swap.old_log(&base).map_err(|error| error.to_string())
+}
+
+/// Where `log-bin` has no value: `HOST-bin`, beside `HOST-relay-bin`.
+fn after_host(folder: &Path) -> Result<Option<String>, String> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let hosts = names.filter_map(|name| name.strip_suffix("-bin.index").map(str::to_owned));
+    let mut bases = hosts.filter(|host| !host.ends_with("-relay"));
+    match (bases.next(), bases.next()) {
+        (Some(_), Some(_)) => Err("it has binary logs of several names".to_owned()),
+        (host, _) => Ok(host.map(|host| format!("{host}-bin"))),
+    }
+}
+
+fn keep(old: &OldData, tail: &BinlogTail, bytes_max: u64) -> Result<PathBuf, String> {
+    let length = |path: &PathBuf| std::fs::metadata(path).map(|meta| meta.len());
+    let lengths: Result<Vec<u64>, _> = tail.files().map(length).collect();
+    let lengths = lengths.map_err(|error| format!("its binary log cannot be read: {error}"))?;
+    let bytes =
+        lengths.iter().fold(0_u64, |sum, bytes| sum.saturating_add(*bytes)).saturating_sub(tail.start);
+    if bytes > bytes_max {
+        return Err(format!(
+            "its binary log has {} MiB from there on, and no more than {} are kept",
+            bytes >> 20,
+            bytes_max >> 20
+        ));
+    }
+    let uuid = server_uuid_in(old.swap.old()).ok().flatten();
+    let dropped = Dropped {
+        reason: old.reason.clone(),
+        why: old.why.clone(),
+        node: old.node.clone(),
+        server_uuid: uuid.map_or_else(|| "unknown".to_owned(), |uuid| uuid.to_string()),
+        told_ok: "It is not known here whether they were acknowledged to a client: most often they were written on \
+                  this server while another one was the primary"
+            .to_owned(),
+    };
+    keep_tail(&old.meta_dir, tail, dropped).map_err(|error| error.to_string())
+}
+
+async fn on_a_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    blocking(move || Ok::<_, CopyError>(work())).await.map_err(|error| error.to_string())?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Layout;
+    use std::time::Duration;
+
+    const LIMITS: DiskLimits = DiskLimits { bytes_max: 1 << 20, deadline: Duration::from_secs(10) };
+
+    /// A node whose data directory is lost, with these lines in its options, after the swap.
+    fn old_data(root: &Path, lines: &str) -> OldData {
+        let (data, copy) = (root.join("data"), root.join("copy"));
+        std::fs::create_dir_all(&copy).expect("create");
+        let defaults_file = root.join("my.cnf");
+        std::fs::write(&defaults_file, format!("[mysqld]\ndatadir={}\n{lines}\n", data.display()))
+            .expect("write");
+        let mysqld = MysqldOptions {
+            data_dir: None,
+            mysqld: crate::test_mysqld(),
+            defaults_file,
+            extra_args: vec![],
+            user: None,
+            meta_dir: root.to_owned(),
+        };
+        let swap = Swap::plan(Layout::of(&mysqld).expect("layout"), &copy, "1").expect("plan");
+        swap.forward().expect("forward");
+        OldData {
+            mysqld,
+            swap,
+            meta_dir: root.to_owned(),
+            errant: GtidSet::new(),
+            known: GtidSet::new(),
+            node: "n".to_owned(),
+            reason: "rebuild".to_owned(),
+            why: String::new(),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_log_that_cannot_be_read_is_not_taken_for_one_without_transactions() {
+        for (text, says) in [(None, None), (Some("no log at all"), Some("binlog.000001"))] {
+            let folder = tempfile::tempdir().expect("folder");
+            let root = std::fs::canonicalize(folder.path()).expect("canonical");
+            std::fs::create_dir(root.join("logs")).expect("create");
+            if let Some(text) = text {
+                std::fs::write(root.join("logs/binlog.000001"), text).expect("write");
+            }
+            let kept = keep_dropped(&old_data(&root, "log-bin=../logs/binlog"), 1 << 20, LIMITS).await;
+            match says {
+                None => assert_eq!(kept, Ok(None), "there is none"),
+                Some(says) => assert!(kept.as_ref().is_err_and(|why| why.contains(says)), "{kept:?}"),
+            }
+        }
+    }
+
+    /// With a GTID of MariaDB a server has all numbers before it, and most of them are no transactions.
+    #[tokio::test]
+    async fn mariadb_transactions_are_kept_by_their_last_numbers() {
+        let folder = tempfile::tempdir().expect("folder");
+        let root = std::fs::canonicalize(folder.path()).expect("canonical");
+        std::fs::create_dir(root.join("logs")).expect("create");
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../binlog/tests/fixtures/mariadb-10.11");
+        for number in 1..=3 {
+            let name = format!("bin.00000{number}");
+            std::fs::copy(fixtures.join(&name), root.join("logs").join(&name)).expect("copy");
+        }
+        let set = |text: &str| xenon_gtid::mariadb::set_of(text).expect("positions");
+        let mut old = old_data(&root, "log-bin=../logs/bin");
+        // Only the rows before the first term are elsewhere: what is lacking begins with its marker.
+        old.known = set("0-1-8,3-1-1");
+        old.errant = set("0-1-1099511627795").subtract(&old.known);
+        let kept = keep_dropped(&old, 1 << 20, LIMITS).await.expect("kept").expect("a folder");
+        let summary = xenon_mysqld::read_summary(&kept).expect("a summary");
+        assert_eq!((summary.count, summary.gtids.count()), (20, 20));
+
+        old.errant = set("0-1-1099511627795,0-2-1").subtract(&old.known);
+        let error = keep_dropped(&old, 1 << 20, LIMITS).await.expect_err("one is not there");
+        assert!(error.contains("lacks 1 of"), "{error}");
+
+        old.known = set("0-1-1099511627795,3-1-9");
+        old.errant = set("0-1-1099511627799").subtract(&old.known);
+        assert_eq!(
+            keep_dropped(&old, 1 << 20, LIMITS).await,
+            Ok(None),
+            "these commits failed on a full disk"
+        );
+    }
+
+    #[test]
+    fn logs_named_after_the_host_are_found() {
+        let folder = tempfile::tempdir().expect("folder");
+        assert_eq!(after_host(folder.path()), Ok(None));
+        for name in ["db1-bin.index", "db1-bin.000001", "db1-relay-bin.index"] {
+            std::fs::write(folder.path().join(name), "").expect("write");
+        }
+        assert_eq!(after_host(folder.path()), Ok(Some("db1-bin".to_owned())));
+        std::fs::write(folder.path().join("db2-bin.index"), "").expect("write");
+        assert!(after_host(folder.path()).is_err(), "the host had another name before");
+    }
+}

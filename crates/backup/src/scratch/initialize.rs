@@ -1,0 +1,61 @@
+//! A scratch server on a new data directory, into which a logical copy is loaded.
+
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use xenon_mysqld::{Defaults, version_of};
+
+use super::{QUICK, blocking};
+use crate::{CopyError, Scratch, ScratchOptions, own_like};
+
+/// Options of the node that decide how new tables and their indexes are stored.
+const STORAGE_OPTIONS: [&str; 12] = [
+    "innodb_file_per_table",
+    "innodb_default_row_format",
+    "innodb_encrypt_tables",
+    "innodb_ft_min_token_size",
+    "innodb_ft_max_token_size",
+    "innodb_ft_enable_stopword",
+    "ngram_token_size",
+    "ft_min_word_len",
+    "ft_max_word_len",
+    "ft_stopword_file",
+    "aria_block_size",
+    "aria_encrypt_tables",
+];
+
+const LOAD_OPTIONS: [&str; 4] = [
+    "--skip-grant-tables",
+    "--max-allowed-packet=1G",
+    "--explicit-defaults-for-timestamp=ON",
+    "--loose-restrict-fk-on-non-standard-key=OFF",
+];
+
+impl Scratch {
+    /// Creates `data` and starts a writable server on it. MariaDB starts without system tables, and gets the donor's.
+    pub(crate) async fn start_blank(
+        options: &ScratchOptions,
+        data: &Path,
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
+        let until = Instant::now() + deadline;
+        let (mysqld, work, directory) = (options.mysqld.clone(), options.work.clone(), data.to_owned());
+        let storage = blocking(move || {
+            let created = std::fs::DirBuilder::new().mode(0o700).create(&directory);
+            created.map_err(|error| CopyError::io("cannot create", &directory, error))?;
+            own_like(&directory, work.path())?;
+            let defaults = Defaults::of(&mysqld)
+                .map_err(|error| CopyError::io("cannot read", &mysqld.defaults_file, error))?;
+            Ok(defaults.arguments(&STORAGE_OPTIONS))
+        })
+        .await?;
+        let mut arguments: Vec<_> = storage.iter().map(String::as_str).chain(QUICK).collect();
+        if !version_of(&options.mysqld.mysqld).await?.is_mariadb() {
+            Self::initialize(options, data, &arguments, until, deadline).await?;
+        }
+        arguments.extend(LOAD_OPTIONS);
+        Self::start(options, data.to_owned(), &arguments, until, deadline).await
+    }
+}

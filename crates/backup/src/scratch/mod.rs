@@ -1,0 +1,387 @@
+//! Runs a temporary mysqld on a private socket, to receive a copy or to verify one by starting on it.
+//!
+//! It skips the node's option file: one that names a directory for redo logs or binary logs would make it write into those of the
+//! real server. The few options that decide whether it can read the data at all are passed on one by one.
+
+mod initialize;
+
+use std::ffi::OsString;
+use std::fs::OpenOptions;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
+use xenon_mysqld::{
+    Defaults, Dialect, Mysqld, MysqldOptions, SafeSection, hold_all_below, joined, spawn, user, version_of,
+};
+
+use crate::work_dir::sync_folder;
+use crate::{CopyError, Keyring, WorkFolder};
+
+/// Options that must match the node's own for the data to be readable and for CLONE to work.
+const PASSED_ON: [&str; 12] = [
+    "basedir",
+    "plugin_dir",
+    "lc_messages_dir",
+    "character_sets_dir",
+    "innodb_page_size",
+    "innodb_data_file_path",
+    "innodb_checksum_algorithm",
+    "lower_case_table_names",
+    "character_set_server",
+    "collation_server",
+    "early_plugin_load",
+    "max_allowed_packet",
+];
+
+/// An empty server's own data need not survive anything. CLONE syncs what it copies all the same.
+pub(crate) const QUICK: [&str; 2] = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
+
+/// Longest path of a socket that the kernel takes, bytes.
+const SOCKET_BYTES_MAX: usize = 107;
+/// Pause between two attempts to connect while it starts.
+const TRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long one such attempt may take.
+const TRY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a killed one may take to be gone.
+const GONE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How a scratch server is run.
+#[derive(Debug, Clone)]
+pub struct ScratchOptions {
+    /// The node's own: the program, and the option file that a few things are taken from.
+    pub mysqld: MysqldOptions,
+    /// Where its socket, messages and temporary files go, and its data directory if it has one of its own.
+    pub work: WorkFolder,
+    /// `innodb_buffer_pool_size`, MiB. Recovery of a large redo log is faster with more.
+    pub buffer_pool_mib: u32,
+}
+
+/// A running scratch server. Dropping it leaves it running: [`Scratch::end_stale`] finds it.
+#[derive(Debug)]
+pub struct Scratch {
+    mysqld: Mysqld,
+    mysql_client: MysqlClient,
+    data: PathBuf,
+}
+
+impl Scratch {
+    /// Asks the server on the copy for its facts.
+    ///
+    /// # Errors
+    /// See [`CopyError`].
+    pub async fn facts(&self, deadline: Duration) -> Result<ServerFacts, CopyError> {
+        Ok(self.mysql_client().facts(deadline).await?)
+    }
+
+    /// Makes an empty data directory in the work directory and starts on it: a recipient for CLONE. It has one account,
+    /// root, without a password, which nobody but the owner of the work directory can reach.
+    ///
+    /// # Errors
+    /// See [`CopyError`].
+    pub async fn start_empty(options: &ScratchOptions, deadline: Duration) -> Result<Self, CopyError> {
+        let until = Instant::now() + deadline;
+        let data = options.work.path().join("scratch-data");
+        Self::end_stale(options.work.path()).await?;
+        let (work, clear) = (options.work.clone(), data.clone());
+        blocking(move || {
+            work.clear("scratch-data")?;
+            // mysqld makes its data directory only where its own user may, and the directory above is that user's.
+            sync_folder(clear.parent().unwrap_or(&clear))
+        })
+        .await?;
+        Self::initialize(options, &data, &QUICK, until, deadline).await?;
+        let more = [&QUICK[..], &["--plugin-load-add=mysql_clone.so"]].concat();
+        Self::start(options, data, &more, until, deadline).await
+    }
+
+    /// Creates MySQL's system tables in `data`.
+    pub(crate) async fn initialize(
+        options: &ScratchOptions,
+        data: &Path,
+        more: &[&str],
+        until: Instant,
+        deadline: Duration,
+    ) -> Result<(), CopyError> {
+        let mut arguments = common(options, data).await?;
+        arguments.extend(more.iter().map(OsString::from));
+        arguments.push("--initialize-insecure".into());
+        let what = "initialising a scratch mysqld";
+        let mysqld = run(options, &arguments)?;
+        if mysqld.gone(until.saturating_duration_since(Instant::now())).await.is_err() {
+            kill(&mysqld).await?;
+            return Err(too_slow(what, deadline));
+        }
+        let record = mysqld.exit_record().await;
+        if record.code != Some(0) {
+            return Err(CopyError::Scratch { what: what.to_owned(), said: record.to_string() });
+        }
+        Ok(())
+    }
+
+    /// Starts on a copied data directory: InnoDB applies the copy's redo log, so a start that succeeds proves the copy,
+    /// and the server knows its GTID set. Whoever reaches the socket may do everything, whatever accounts the copy
+    /// has; the server is read-only, follows nobody, and writes no binary log.
+    ///
+    /// The copy is changed by it: it is recovered, and has an `auto.cnf` (see [`crate::strip_identity`]).
+    ///
+    /// # Errors
+    /// See [`CopyError`]; [`CopyError::Scratch`] has the end of the server's error log.
+    pub async fn start_on(
+        options: &ScratchOptions,
+        data: &Path,
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
+        let until = Instant::now() + deadline;
+        Self::end_stale(data).await?;
+        // --skip-grant-tables also keeps away what the copy's own tables would load: plugins, functions, events.
+        let more = ["--skip-grant-tables", "--read-only=ON", "--loose-super-read-only=ON"];
+        Self::start(options, data.to_owned(), &more, until, deadline).await
+    }
+
+    pub(crate) async fn start(
+        options: &ScratchOptions,
+        data: PathBuf,
+        more: &[&str],
+        until: Instant,
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
+        let (mysqld, directory) = (options.mysqld.clone(), data.clone());
+        let keyring = blocking(move || {
+            let keyring = Keyring::of(&mysqld)?;
+            keyring.add_component(&directory).map(|()| keyring)
+        })
+        .await?;
+        let started = Self::launch(options, data.clone(), more, until, deadline).await;
+        // The server reads these files only while it starts.
+        blocking(move || keyring.remove_component(&data)).await?;
+        started
+    }
+
+    async fn launch(
+        options: &ScratchOptions,
+        data: PathBuf,
+        more: &[&str],
+        until: Instant,
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
+        let what = "starting a scratch mysqld";
+        let mut arguments = common(options, &data).await?;
+        arguments.extend(more.iter().map(OsString::from));
+        let mysqld = run(options, &arguments)?;
+        let mysql_client = MysqlClient::new(MysqlClientOptions {
+            host: "localhost".to_owned(),
+            port: 0,
+            socket: Some(socket(options)?),
+            user: "root".to_owned(),
+            password: Secret::default(),
+            connect_deadline: TRY_TIMEOUT,
+        });
+        let scratch = Self { mysqld, mysql_client, data };
+        loop {
+            if scratch.mysql_client.probe(TRY_TIMEOUT).await.is_ok() {
+                return Ok(scratch);
+            }
+            if !scratch.mysqld.is_alive() {
+                let _ = scratch.mysqld.gone(GONE_TIMEOUT).await;
+                let said = scratch.mysqld.exit_record().await.to_string();
+                return Err(CopyError::Scratch { what: what.to_owned(), said });
+            }
+            if Instant::now() >= until {
+                scratch.kill().await?;
+                return Err(too_slow(what, deadline));
+            }
+            sleep(TRY_INTERVAL).await;
+        }
+    }
+
+    /// The client of the scratch server.
+    pub fn mysql_client(&self) -> &MysqlClient {
+        &self.mysql_client
+    }
+
+    /// Its process.
+    pub fn mysqld(&self) -> &Mysqld {
+        &self.mysqld
+    }
+
+    /// Its data directory.
+    pub fn data(&self) -> &Path {
+        &self.data
+    }
+
+    /// Shuts it down cleanly: its data directory is complete without recovery afterwards.
+    ///
+    /// # Errors
+    /// [`CopyError::TooSlow`] when it had to be killed, [`CopyError::Scratch`] when it ended with an error.
+    pub async fn stop(self, deadline: Duration) -> Result<(), CopyError> {
+        let what = "stopping a scratch mysqld";
+        self.mysql_client.close_idle();
+        let io = |source| CopyError::io("cannot signal", &self.data, source);
+        self.mysql_client.terminate(&self.mysqld).map_err(io)?;
+        if self.mysqld.gone(deadline).await.is_err() {
+            kill(&self.mysqld).await?;
+            return Err(too_slow(what, deadline));
+        }
+        let record = self.mysqld.exit_record().await;
+        match record.code {
+            Some(0) => Ok(()),
+            _ => Err(CopyError::Scratch { what: what.to_owned(), said: record.to_string() }),
+        }
+    }
+
+    /// Ends it at once: for one whose data is not wanted any more.
+    ///
+    /// # Errors
+    /// When it is not gone within half a minute.
+    pub async fn kill(&self) -> Result<(), CopyError> {
+        kill(&self.mysqld).await
+    }
+
+    /// Kills every mysqld that works below `folder`: what a crashed agent has left there. Returns whether there was one.
+    ///
+    /// # Errors
+    /// When one is not gone within half a minute.
+    pub async fn end_stale(folder: &Path) -> Result<bool, CopyError> {
+        let below = folder.to_owned();
+        let stale = blocking(move || Ok(hold_all_below(&below))).await?;
+        for mysqld in &stale {
+            tracing::warn!(pid = mysqld.pid(), folder = %folder.display(), "ending a mysqld that was left there");
+            kill(mysqld).await?;
+        }
+        Ok(!stale.is_empty())
+    }
+}
+
+async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
+    let path = PathBuf::from(format!("/proc/{}", mysqld.pid()));
+    mysqld.kill().map_err(|error| CopyError::io("cannot kill", &path, error))?;
+    mysqld.gone(GONE_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
+}
+
+fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
+    let path = options.work.path().join("s");
+    if path.as_os_str().len() > SOCKET_BYTES_MAX {
+        let why = format!(
+            "{} is longer than the {SOCKET_BYTES_MAX} bytes that a socket's name may have; use a folder nearer to /",
+            path.display()
+        );
+        return Err(CopyError::impossible("starting a scratch mysqld", why));
+    }
+    Ok(path)
+}
+
+/// Returns the arguments that all scratch servers share.
+async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
+    let dialect: Dialect = version_of(&options.mysqld.mysqld).await?;
+    let (mysqld, work) = (options.mysqld.clone(), options.work.path().to_owned());
+    let (passed, user) = blocking(move || {
+        let tmp = work.join("tmp");
+        match std::fs::create_dir(&tmp) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+                return Err(CopyError::io("cannot create", &tmp, error));
+            }
+            _ => {}
+        }
+        crate::own_like(&tmp, &work)?;
+        let defaults = Defaults::of(&mysqld).map_err(|source| xenon_mysqld::StartError::DefaultsFile {
+            path: mysqld.defaults_file.clone(),
+            source,
+        })?;
+        let user = match user(&mysqld, &defaults)? {
+            Some(user) => Some(user),
+            None => defaults.value("user").map(str::to_owned),
+        };
+        let keyring = work.join("keyring.cnf");
+        let mut passed = match Keyring::of(&mysqld)?.write_option_file(&keyring)? {
+            true => vec![format!("--defaults-file={}", keyring.display())],
+            false => vec!["--no-defaults".to_owned()],
+        };
+        passed.extend(defaults.arguments(&PASSED_ON));
+        if dialect.is_57() {
+            passed.extend(defaults.arguments(&["innodb_undo_tablespaces"]));
+        }
+        if dialect.is_mariadb() {
+            passed.extend(mariadb_arguments(&defaults));
+        }
+        Ok((passed, user))
+    })
+    .await?;
+    let work = options.work.path();
+    let mut arguments = passed.into_iter().map(OsString::from).collect::<Vec<_>>();
+    arguments.push(joined("--datadir=", data));
+    arguments.push(joined("--socket=", &socket(options)?));
+    arguments.push(joined("--pid-file=", &work.join("scratch.pid")));
+    arguments.push(joined("--log-error=", &work.join("scratch.err")));
+    arguments.push(joined("--tmpdir=", &work.join("tmp")));
+    arguments.push(format!("--innodb-buffer-pool-size={}M", options.buffer_pool_mib).into());
+    arguments.push(format!("{}=ON", dialect.words.skip_start_option).into());
+    arguments.extend(
+        [
+            "--skip-networking",
+            "--loose-innodb-redo-log-capacity=32M",
+            "--loose-mysqlx=OFF",
+            "--skip-log-bin",
+            // MariaDB has none of the three: its GTIDs are always on, and it persists nothing.
+            "--loose-gtid-mode=ON",
+            "--loose-enforce-gtid-consistency=ON",
+            "--loose-persisted-globals-load=OFF",
+            "--event-scheduler=OFF",
+            "--max-connections=20",
+            // No keys that a copy would carry to whoever gets it.
+            "--loose-auto-generate-certs=OFF",
+            "--loose-sha256-password-auto-generate-rsa-keys=OFF",
+            "--loose-caching-sha2-password-auto-generate-rsa-keys=OFF",
+        ]
+        .map(OsString::from),
+    );
+    arguments.extend(user.map(|user| format!("--user={user}").into()));
+    Ok(arguments)
+}
+
+fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
+    let work = options.work.path();
+    let path = work.join("scratch.out");
+    let open = || OpenOptions::new().create(true).append(true).open(&path);
+    let (out, err) = open()
+        .and_then(|out| Ok((out.try_clone()?, out)))
+        .map_err(|error| CopyError::io("cannot write", &path, error))?;
+    let log = work.join("scratch.err");
+    let length = std::fs::metadata(&log).map_or(0, |meta| meta.len());
+    Ok(spawn(&options.mysqld.mysqld, arguments, out, err, (log, length), &SafeSection::default())?)
+}
+
+fn too_slow(what: &str, after: Duration) -> CopyError {
+    CopyError::TooSlow {
+        what: what.to_owned(),
+        state: "it is not finished",
+        after_ms: u64::try_from(after.as_millis()).unwrap_or(u64::MAX),
+    }
+}
+
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, CopyError> + Send + 'static,
+) -> Result<T, CopyError> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(outcome) => outcome,
+        Err(error) => Err(CopyError::io("cannot work on", Path::new("files"), io::Error::other(error))),
+    }
+}
+
+/// Options that decide whether a server can read the data, or would write all of it anew.
+const MARIADB_OPTIONS: [&str; 2] = ["innodb_log_file_size", "innodb_undo_tablespaces"];
+
+/// In the name of every plugin that has the keys of encrypted tables, and of its options.
+const KEY_MANAGEMENT: &str = "key_management";
+
+/// Further arguments of a scratch server, from the node's own options. Networking is off, and a certificate for it would
+/// be made at each start.
+fn mariadb_arguments(defaults: &Defaults) -> Vec<String> {
+    let mut arguments = defaults.arguments(&MARIADB_OPTIONS);
+    let plugins = defaults.arguments(&["plugin_load", "plugin_load_add"]);
+    arguments.extend(plugins.into_iter().filter(|argument| argument.contains(KEY_MANAGEMENT)));
+    arguments.push("--skip-ssl".to_owned());
+    arguments
+}

@@ -1,0 +1,283 @@
+//! Runs a backup tool in its own process group, captures its standard error, and guarantees its termination.
+
+use std::collections::VecDeque;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::process::{ExitStatus, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use rustix::fd::OwnedFd;
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open, pidfd_send_signal};
+use tokio::io::AsyncReadExt;
+use tokio::process::{Child, ChildStderr, Command};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+use xenon_mysql::Secret;
+
+use crate::{BackupTools, StreamError};
+
+/// The environment variable that identifies a tool and its descendants. Its value is the work directory.
+const MARK: &str = "XENON_STREAM";
+/// How much of a program's output is kept, bytes.
+const KEPT: usize = 16 << 10;
+/// How much of it is in a message, characters.
+const MESSAGE_CHARS_MAX: usize = 600;
+/// How long to wait for its last output, which may come a moment after its end.
+const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a killed program may take to be gone.
+const GONE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause between two checks whether it is.
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(10);
+/// Longest environment of a process that is read, bytes.
+const ENVIRONMENT_MAX: usize = 1 << 20;
+/// The tools' final message on success.
+const COMPLETED: &str = "completed OK!";
+
+/// The end of a program's output.
+#[derive(Debug)]
+struct Said {
+    bytes: VecDeque<u8>,
+    /// The first line that reports an error. The last lines often show only its consequences.
+    first_error: Option<String>,
+    last: Instant,
+}
+
+/// A program that runs; dropping it ends it and all that it has started.
+#[derive(Debug)]
+pub(super) struct Running {
+    name: String,
+    pub(super) child: Child,
+    group: Option<Pid>,
+    said: Arc<Mutex<Said>>,
+    listening: JoinHandle<()>,
+    hidden: Option<Secret>,
+}
+
+/// How a program is run.
+pub(super) struct Start<'a> {
+    pub(super) program: &'a Path,
+    pub(super) arguments: Vec<OsString>,
+    pub(super) stdin: Stdio,
+    pub(super) stdout: Stdio,
+    /// The directory that it works for; by it [`end_marked`] finds it.
+    pub(super) mark: &'a Path,
+    /// Never shown, should it be in the output.
+    pub(super) hidden: Option<Secret>,
+}
+
+impl Running {
+    pub(super) fn start(kit: &BackupTools, start: Start<'_>) -> Result<Self, StreamError> {
+        let Start { program, arguments, stdin, stdout, mark, hidden } = start;
+        let mut command = match &kit.guard {
+            // Ends with the agent, however that ends. The kernel's own way is `unsafe` for this process.
+            Some(guard) => {
+                let mut command = Command::new(guard);
+                command.args(["--pdeathsig", "KILL", "--"]).arg(program);
+                command
+            }
+            None => Command::new(program),
+        };
+        command.args(arguments).env(MARK, mark).env("LC_ALL", "C").env_remove("NOTIFY_SOCKET");
+        command.stdin(stdin).stdout(stdout).stderr(Stdio::piped()).process_group(0).kill_on_drop(true);
+        let run = |source| StreamError::Run { program: program.to_owned(), source };
+        let mut child = command.spawn().map_err(run)?;
+        let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+        let said =
+            Arc::new(Mutex::new(Said { bytes: VecDeque::new(), first_error: None, last: Instant::now() }));
+        let listening = tokio::spawn(listen(child.stderr.take(), said.clone()));
+        let name = program.file_name().unwrap_or(program.as_os_str()).to_string_lossy().into_owned();
+        Ok(Self { name, child, group, said, listening, hidden })
+    }
+
+    pub(super) fn name(&self) -> String {
+        self.name.clone()
+    }
+
+    /// How long it has said nothing.
+    pub(super) fn silent_for(&self) -> Duration {
+        self.said.lock().unwrap_or_else(PoisonError::into_inner).last.elapsed()
+    }
+
+    /// Returns the last lines of the output and the first error, for a message.
+    pub(super) fn said(&self) -> String {
+        let text = self.text();
+        let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let last = lines.get(lines.len().saturating_sub(3)..).unwrap_or_default().join(" | ");
+        let skip = last.chars().count().saturating_sub(MESSAGE_CHARS_MAX);
+        let last: String = last.chars().skip(skip).filter(|c| !c.is_control()).collect();
+        let first = self.said.lock().unwrap_or_else(PoisonError::into_inner).first_error.clone();
+        let first = self.redact(&first.unwrap_or_default());
+        let first: String =
+            first.trim().chars().filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX).collect();
+        if !last.contains(&first) {
+            return format!("{last}; its first error: {first}");
+        }
+        if last.is_empty() { "none".to_owned() } else { last }
+    }
+
+    fn text(&self) -> String {
+        let bytes: Vec<u8> = {
+            let said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
+            said.bytes.iter().copied().collect()
+        };
+        self.redact(&String::from_utf8_lossy(&bytes))
+    }
+
+    fn redact(&self, text: &str) -> String {
+        let text = text.lines().map(without_hash).collect::<Vec<_>>().join("\n");
+        match self.hidden.as_ref().filter(|secret| !secret.is_empty()) {
+            Some(secret) => text.replace(secret.reveal(), "***"),
+            None => text,
+        }
+    }
+
+    /// Whether its last line reports success.
+    fn says_completed(&self) -> bool {
+        self.text()
+            .lines()
+            .rev()
+            .find(|line| !line.trim().is_empty())
+            .is_some_and(|line| line.trim_end().ends_with(COMPLETED))
+    }
+
+    /// Kills the stalled program and returns the error to report.
+    pub(super) fn hangs(&mut self, state: &'static str, after: Duration) -> StreamError {
+        self.kill();
+        StreamError::Hangs {
+            program: self.name(),
+            state,
+            after_ms: u64::try_from(after.as_millis()).unwrap_or(u64::MAX),
+            said: self.said(),
+        }
+    }
+
+    /// Waits for a successful exit. `must_say` also requires the final "completed OK!".
+    pub(super) async fn ended(&mut self, within: Duration, must_say: bool) -> Result<(), StreamError> {
+        let status = match timeout(within, self.child.wait()).await {
+            Ok(Ok(status)) => status,
+            Ok(Err(source)) => {
+                let (program, said) = (self.name(), self.said());
+                return Err(StreamError::Pipe { doing: "wait for", program, source, said });
+            }
+            Err(_) => return Err(self.hangs("did not end", within)),
+        };
+        // Reaped: its number may be another's from here on.
+        self.group = None;
+        let _ = timeout(FINAL_OUTPUT_TIMEOUT, &mut self.listening).await;
+        self.judge(status, must_say)
+    }
+
+    fn judge(&self, status: ExitStatus, must_say: bool) -> Result<(), StreamError> {
+        let (program, said) = (self.name(), self.said());
+        match status.success() {
+            false => Err(StreamError::Ended { program, status: status.to_string(), said }),
+            true if must_say && !self.says_completed() => Err(StreamError::NotCompleted { program, said }),
+            true => Ok(()),
+        }
+    }
+
+    fn kill(&mut self) {
+        if let Some(group) = self.group {
+            // The PID cannot be reused before it is reaped. The process may already have exited.
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.kill();
+        self.listening.abort();
+    }
+}
+
+/// mariadb-backup shows an account's grants when it lacks one, and in them the hash of its password (seen on 10.11).
+fn without_hash(line: &str) -> &str {
+    line.split_once(" IDENTIFIED ").map_or(line, |(before, _)| before)
+}
+
+/// Matches whole words, because the tools also list file names such as `error_log.frm`.
+fn reports_error(line: &str) -> bool {
+    let words = ["error", "fatal", "failed", "errcode", "errno"];
+    let mut found = line.split_whitespace().map(|word| word.trim_matches(['[', ']', '(', ':', ',', '.']));
+    found.any(|word| words.iter().any(|known| word.eq_ignore_ascii_case(known)))
+        && !line.contains("[Warning]")
+}
+
+async fn listen(stderr: Option<ChildStderr>, said: Arc<Mutex<Said>>) {
+    let Some(mut stderr) = stderr else { return };
+    let mut piece = [0_u8; 4096];
+    let mut line = Vec::new();
+    while let Ok(read @ 1..) = stderr.read(&mut piece).await {
+        let mut said = said.lock().unwrap_or_else(PoisonError::into_inner);
+        said.bytes.extend(piece.iter().take(read));
+        for byte in piece.iter().take(if said.first_error.is_none() { read } else { 0 }) {
+            if *byte == b'\n' {
+                let text = String::from_utf8_lossy(&line);
+                if reports_error(&text) {
+                    said.first_error = Some(text.into_owned());
+                    break;
+                }
+                line.clear();
+            } else if line.len() < KEPT {
+                line.push(*byte);
+            }
+        }
+        let over = said.bytes.len().saturating_sub(KEPT);
+        said.bytes.drain(..over);
+        said.last = Instant::now();
+    }
+}
+
+/// Ends every program that was started for this directory and whatever that has started: what an agent that crashed, or a
+/// stream that was abandoned, has left. Returns when they are gone, or after ten seconds with how many are not.
+///
+/// # Errors
+/// Some do not go away.
+pub async fn end_marked(folder: &Path) -> Result<(), StreamError> {
+    let until = Instant::now() + GONE_TIMEOUT;
+    loop {
+        let mark = folder.to_owned();
+        let found = tokio::task::spawn_blocking(move || marked(&mark)).await.unwrap_or_default();
+        if found.is_empty() {
+            return Ok(());
+        }
+        if Instant::now() >= until {
+            let source =
+                std::io::Error::other(format!("{} programs work for it and do not end", found.len()));
+            return Err(StreamError::io("cannot clear", folder, source));
+        }
+        for (_, process) in found {
+            // It may have ended by itself.
+            let _ = pidfd_send_signal(&process, Signal::KILL);
+        }
+        sleep(OBSERVE_INTERVAL).await;
+    }
+}
+
+/// Each is held before its mark is looked at, so that its number cannot be another's when it is killed. Blocking.
+fn marked(folder: &Path) -> Vec<(Pid, OwnedFd)> {
+    let Ok(processes) = std::fs::read_dir("/proc") else { return Vec::new() };
+    let wanted = [MARK.as_bytes(), b"=", folder.as_os_str().as_bytes()].concat();
+    processes
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw))
+        .filter_map(|pid| Some((pid, pidfd_open(pid, PidfdFlags::empty()).ok()?)))
+        .filter(|(pid, _)| {
+            let path = format!("/proc/{}/environ", pid.as_raw_nonzero());
+            // A zombie's is empty, and another user's cannot be read.
+            let environment = std::fs::read(path).unwrap_or_default();
+            environment.len() <= ENVIRONMENT_MAX
+                && environment.split(|byte| *byte == 0).any(|variable| variable == wanted)
+        })
+        .collect()
+}
+
+/// `--name=value`.
+pub(super) fn option(name: &str, value: impl AsRef<OsStr>) -> OsString {
+    let mut argument = OsString::from(format!("--{name}="));
+    argument.push(value);
+    argument
+}

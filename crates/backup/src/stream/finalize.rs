@@ -1,0 +1,161 @@
+//! Turns a prepared copy into a data directory: removes tool and donor files, and sets the GTID position.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::time::Duration;
+
+use xenon_gtid::GtidSet;
+use xenon_mysql::link::{Purpose, until};
+use xenon_mysql::literal::quoted;
+use xenon_mysql::{MysqlClient, ServerFacts, note_applied, note_executed};
+use xenon_mysqld::{Family, version_of};
+use xenon_plan::SqlError;
+
+use crate::work_dir::sync_folder;
+use crate::{CopyError, CopyPosition, Scratch, ScratchOptions, ServerKind, StreamError};
+
+/// A statement.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Redo was applied by the tool, so a start takes seconds; a large undo may take longer.
+const START_TIMEOUT: Duration = Duration::from_secs(1800);
+/// Shutting down writes out what the start has changed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Removes what is the tool's or the donor's and no data: its reports, the donor's logs (their transactions are in the
+/// data, and a server would take the file for its own), its identity. Blocking.
+///
+/// # Errors
+/// A file cannot be removed.
+pub fn tidy_copy(folder: &Path) -> Result<(), StreamError> {
+    let entries = std::fs::read_dir(folder).map_err(|error| StreamError::io("cannot read", folder, error))?;
+    for entry in entries {
+        let entry = entry.map_err(|error| StreamError::io("cannot read", folder, error))?;
+        let name = entry.file_name();
+        let is_file = entry.file_type().is_ok_and(|kind| kind.is_file() || kind.is_symlink());
+        if is_file && name.to_str().is_some_and(is_not_data) {
+            match std::fs::remove_file(entry.path()) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(StreamError::io("cannot remove", &entry.path(), error));
+                }
+                _ => {}
+            }
+        }
+    }
+    sync_folder(folder)?;
+    crate::strip_identity(folder)?;
+    Ok(())
+}
+
+fn is_not_data(name: &str) -> bool {
+    // MariaDB's system tables need theirs.
+    if name.starts_with("aria_log") {
+        return false;
+    }
+    let reports = ["xtrabackup_", "mariadb_backup_"].iter().any(|prefix| name.starts_with(prefix));
+    let log = name.rsplit_once('.').is_some_and(|(base, number)| {
+        !base.is_empty()
+            && (number.len() >= 6 && number.bytes().all(|byte| byte.is_ascii_digit()) || number == "index")
+    });
+    reports || log || name == "backup-my.cnf"
+}
+
+/// Starts a scratch server on the copy, which proves it, and gives it the position that the tool has noted: what its
+/// own table of GTIDs lacks is added, as purged, or as applied where it is MariaDB. Gives what the server says, and
+/// stops it in order.
+///
+/// # Errors
+/// No server of this node's starts on the copy, or it does not take the position.
+pub async fn finalize_copy(
+    options: &ScratchOptions,
+    copy: &Path,
+    position: &CopyPosition,
+) -> Result<ServerFacts, StreamError> {
+    let program = version_of(&options.mysqld.mysqld).await.map_err(CopyError::from)?;
+    let (is_of, position) = match position {
+        CopyPosition::Gtids(set) => (ServerKind::Mysql, set),
+        CopyPosition::MariaDb(set) => (ServerKind::MariaDb, set),
+    };
+    let here = ServerKind::of(&program);
+    if is_of != here {
+        let why =
+            format!("it is of a {is_of} server, and this node's is {here}: copy from a node of its kind");
+        return Err(CopyError::incomplete(copy, why).into());
+    }
+    let scratch = Scratch::start_on(options, copy, START_TIMEOUT).await?;
+    let settled = settle(&scratch, copy, position).await;
+    match settled {
+        Ok(facts) => {
+            scratch.stop(STOP_TIMEOUT).await?;
+            Ok(facts)
+        }
+        Err(error) => {
+            scratch.kill().await?;
+            Err(error)
+        }
+    }
+}
+
+async fn settle(scratch: &Scratch, copy: &Path, position: &GtidSet) -> Result<ServerFacts, StreamError> {
+    let facts = scratch.facts(QUERY_TIMEOUT).await?;
+    let lacks = position.subtract(&facts.executed);
+    if lacks.is_empty() {
+        return Ok(facts);
+    }
+    add_executed(scratch.mysql_client(), position, &lacks, QUERY_TIMEOUT).await.map_err(CopyError::from)?;
+    let facts = scratch.facts(QUERY_TIMEOUT).await?;
+    let lacks = position.subtract(&facts.executed);
+    if lacks.is_empty() {
+        return Ok(facts);
+    }
+    let why = format!("it does not accept the position that the tool has noted; it lacks {lacks}");
+    Err(CopyError::incomplete(copy, why).into())
+}
+
+/// Tells a server that writes no binary log that the transactions of `position` are in its data. It lacks some.
+async fn add_executed(
+    client: &MysqlClient,
+    position: &GtidSet,
+    lacks: &GtidSet,
+    deadline: Duration,
+) -> Result<(), SqlError> {
+    let until = until(deadline);
+    let mut link = client.open(Purpose::Reading, until).await?;
+    let sql = match link.dialect().family {
+        Family::MariaDb => note_applied(position),
+        Family::V57 => note_executed(position),
+        Family::V80 | Family::V84 => {
+            format!("SET GLOBAL gtid_purged = {}", quoted(&format!("+{lacks}")))
+        }
+    };
+    link.run("noting what the copy has", sql, until).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removes_only_non_data_files() {
+        let folder = tempfile::tempdir().expect("folder");
+        let gone = [
+            "xtrabackup_info",
+            "xtrabackup_binlog_info",
+            "backup-my.cnf",
+            "binlog.000012",
+            "binlog.index",
+            "mariadb_backup_checkpoints",
+            "auto.cnf",
+            "mysqld-auto.cnf",
+        ];
+        let stays =
+            ["ibdata1", "mysql.ibd", "undo_001", "ib_buffer_pool", "x.12345", "binlog", "aria_log.00000001"];
+        for name in gone.iter().chain(&stays) {
+            std::fs::write(folder.path().join(name), "x").expect("write");
+        }
+        std::fs::create_dir(folder.path().join("xtrabackup_of_an_application")).expect("create");
+        tidy_copy(folder.path()).expect("tidied");
+        assert!(gone.iter().all(|name| !folder.path().join(name).exists()));
+        assert!(stays.iter().all(|name| folder.path().join(name).exists()));
+        assert!(folder.path().join("xtrabackup_of_an_application").exists(), "a schema of that name");
+    }
+}

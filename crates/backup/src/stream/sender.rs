@@ -1,0 +1,273 @@
+//! The donor's side of a streamed copy: runs the backup tool and reads its output in chunks.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use tokio::io::AsyncReadExt;
+use tokio::process::ChildStdout;
+use tokio::time::{Instant, sleep, timeout};
+use xenon_mysql::MysqlClient;
+use xenon_mysql::link::{Purpose, until};
+use xenon_mysqld::ServerVersion;
+
+use super::child::{Running, Start, option};
+use super::option_file::OptionFile;
+use crate::scratch::blocking;
+use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkFolder, end_marked};
+
+/// Read at once, bytes.
+const PIECE: usize = 64 << 10;
+/// What one unit of xtrabackup's `--throttle` stands for, MiB: one chunk a second (its documentation says 10 MB).
+const CHUNK_MIB: u32 = 10;
+/// Time for a statement before the tool starts. The recipient waits for the first byte meanwhile.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The source server and settings of a streamed backup.
+#[derive(Debug, Clone)]
+pub struct ServeRequest {
+    /// The way to the server: the program logs in as the agent does.
+    pub mysql_client: MysqlClient,
+    /// The server's own option file.
+    pub defaults_file: PathBuf,
+    /// The server's data directory.
+    pub data_dir: PathBuf,
+    /// A directory of the agent's own, in which the program keeps its temporary files.
+    pub parent: PathBuf,
+    /// Threads that copy (`backup.backup-parallel`); 0 is taken for 1.
+    pub parallel: u32,
+    /// At most so many reads a second (`backup.backup-iops-limits`), as the program counts them; 0 for no limit.
+    pub iops: u64,
+    /// At most so many MiB of the stream a second; 0 for as fast as it goes.
+    pub throttle_mib_s: u32,
+}
+
+/// A backup that is being made. Dropping it ends the program, and removes the file with the password.
+#[derive(Debug)]
+pub struct BackupSender {
+    running: Running,
+    stdout: ChildStdout,
+    folder: PathBuf,
+    bytes: u64,
+    began: Instant,
+    mib_s: u32,
+    limits: StreamLimits,
+    _login: OptionFile,
+}
+
+impl BackupSender {
+    /// Starts the program. What an earlier agent has left of one is ended first.
+    ///
+    /// # Errors
+    /// The password's file cannot be written, or the program not run. That it fails shows at [`BackupSender::next`].
+    pub async fn start(
+        kit: &BackupTools,
+        order: &ServeRequest,
+        limits: StreamLimits,
+    ) -> Result<Self, StreamError> {
+        let folder = work_folder(&order.parent);
+        end_marked(&folder).await?;
+        let (parent, server) = (order.parent.clone(), order.defaults_file.clone());
+        let password = order.mysql_client.options().password.clone();
+        let hidden = password.clone();
+        let login = blocking(move || {
+            let work = WorkFolder::open(&parent, FOLDER, &parent)?;
+            work.clear(TARGET)?;
+            Ok(OptionFile::write(work.path(), &server, &password))
+        })
+        .await??;
+        let mut arguments = arguments(kit.tool, order, login.path(), &folder.join(TARGET));
+        match kit.tool {
+            Tool::Mariabackup => checkpoint(&order.mysql_client).await,
+            Tool::Xtrabackup => {
+                let has_backup_locks =
+                    kit.version.starts_with("2.") && has_backup_locks(&order.mysql_client).await;
+                arguments
+                    .extend(xtrabackup_flags(&kit.version, has_backup_locks).into_iter().map(Into::into));
+            }
+        }
+        let start = Start {
+            program: &kit.program,
+            arguments,
+            stdin: Stdio::null(),
+            stdout: Stdio::piped(),
+            mark: &folder,
+            hidden: Some(hidden),
+        };
+        let mut running = Running::start(kit, start)?;
+        let Some(stdout) = running.child.stdout.take() else {
+            let source = std::io::Error::other("it has no standard output");
+            return Err(StreamError::Run { program: kit.program.clone(), source });
+        };
+        let (began, mib_s) = (Instant::now(), order.throttle_mib_s);
+        Ok(Self { running, stdout, folder, bytes: 0, began, mib_s, limits, _login: login })
+    }
+
+    /// The next bytes; `None` when the program has closed its output: then [`BackupSender::finish`] says what they are worth.
+    ///
+    /// # Errors
+    /// Nothing came for [`StreamLimits::idle`], or all of it takes too long: the program is ended then.
+    pub async fn next(&mut self) -> Result<Option<Vec<u8>>, StreamError> {
+        if self.began.elapsed() >= self.limits.total {
+            return Err(self.running.hangs("has not finished", self.limits.total));
+        }
+        sleep(self.ahead()).await;
+        let mut piece = vec![0; PIECE];
+        match timeout(self.limits.idle, self.stdout.read(&mut piece)).await {
+            Ok(Ok(0)) => Ok(None),
+            Ok(Ok(read)) => {
+                piece.truncate(read);
+                self.bytes += read as u64;
+                Ok(Some(piece))
+            }
+            Ok(Err(source)) => {
+                let (program, said) = (self.running.name(), self.running.said());
+                Err(StreamError::Pipe { doing: "read from", program, source, said })
+            }
+            Err(_) => Err(self.running.hangs("has given no byte", self.limits.idle)),
+        }
+    }
+
+    /// Returns the delay needed to stay within the bandwidth limit.
+    fn ahead(&self) -> Duration {
+        if self.mib_s == 0 {
+            return Duration::ZERO;
+        }
+        let per_s = u64::from(self.mib_s) << 20;
+        let due = Duration::from_millis(self.bytes.saturating_mul(1000).checked_div(per_s).unwrap_or(0));
+        due.saturating_sub(self.began.elapsed())
+    }
+
+    /// Confirms that the tool completed the backup, and returns the number of bytes streamed.
+    ///
+    /// # Errors
+    /// The program has ended with an error, does not say that it is done, or does not end.
+    pub async fn finish(mut self) -> Result<u64, StreamError> {
+        self.running.ended(self.limits.ends_within, true).await?;
+        let (bytes, folder) = (self.bytes, self.folder.clone());
+        drop(self);
+        end_marked(&folder).await?;
+        Ok(bytes)
+    }
+}
+
+/// Below the agent's state directory.
+const FOLDER: &str = "stream-give";
+/// The program's `--target-dir` in it.
+const TARGET: &str = "target";
+
+/// Ends and removes what an agent that was killed has left of giving below `parent`: the program, and the file with
+/// the password.
+///
+/// # Errors
+/// The program does not end, or the directory cannot be removed.
+pub async fn forget_given(parent: &Path) -> Result<(), StreamError> {
+    let found = parent.to_owned();
+    let Some(work) = blocking(move || Ok(WorkFolder::find(&found, FOLDER))).await? else { return Ok(()) };
+    end_marked(work.path()).await?;
+    Ok(blocking(move || work.remove()).await?)
+}
+
+fn work_folder(parent: &Path) -> PathBuf {
+    parent.join(FOLDER)
+}
+
+/// `--defaults-file` must be the first; what follows it on the command line outweighs what is in the file.
+fn arguments(tool: Tool, order: &ServeRequest, login: &Path, target: &Path) -> Vec<std::ffi::OsString> {
+    let at = order.mysql_client.options();
+    let mut all = vec![option("defaults-file", login)];
+    all.extend(["--backup".into(), "--stream=xbstream".into()]);
+    all.push(option("target-dir", target));
+    all.push(option("datadir", &order.data_dir));
+    all.push(option("user", &at.user));
+    match &at.socket {
+        Some(socket) if socket.exists() => all.push(option("socket", socket)),
+        _ => {
+            all.push(option("host", &at.host));
+            all.push(option("port", at.port.to_string()));
+        }
+    }
+    if tool == Tool::Mariabackup {
+        // From 11.4 on it wants a certificate that it can check, over the socket, too. The server is this machine's.
+        all.push(option("ssl-verify-server-cert", "0"));
+    }
+    all.push(option("parallel", order.parallel.clamp(1, 64).to_string()));
+    if let Some(throttle) = throttle(tool, order.iops, order.throttle_mib_s) {
+        all.push(option("throttle", throttle.to_string()));
+    }
+    all
+}
+
+/// Moves earlier DDL out of the redo log that mariadb-backup reads.
+///
+/// InnoDB logs the creation of a file first, and logs no deletion if the creation fails. `SET gtid_slave_pos` creates a
+/// file, too. After a second attempt the log has two tablespace IDs for one file, so the tool streams that file twice
+/// and mbstream fails with "File exists" until the next checkpoint. The tool's own
+/// `--innodb-log-checkpoint-now` chooses the starting point before it waits for the checkpoint.
+async fn checkpoint(client: &MysqlClient) {
+    let written = async {
+        let until = until(STATEMENT_TIMEOUT);
+        let mut link = client.open(Purpose::Reading, until).await?;
+        link.run("writing a checkpoint", "SET GLOBAL innodb_log_checkpoint_now = ON", until).await
+    };
+    // Older servers lack the variable, and most copies succeed without a checkpoint.
+    if let Err(error) = written.await {
+        tracing::info!(%error, "the copy starts from the previous checkpoint");
+    }
+}
+
+/// Returns whether the server has Percona's `LOCK TABLES FOR BACKUP`. The tool reports an unreachable server itself.
+async fn has_backup_locks(client: &MysqlClient) -> bool {
+    let query = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'have_backup_locks' AND Value = 'YES'";
+    client.ask("looking for backup locks", query, STATEMENT_TIMEOUT).await.is_ok_and(|rows| !rows.is_empty())
+}
+
+/// Returns the flags that depend on the version of XtraBackup.
+///
+/// Version 2.4 aborts if an index is built during the copy, unless DDL is locked. `--lock-ddl-per-table` is no
+/// substitute for backup locks: it skips the global read lock that keeps the GTID position consistent with the data.
+fn xtrabackup_flags(version: &str, has_backup_locks: bool) -> Vec<&'static str> {
+    let version = ServerVersion::parse(version).map(|it| (it.major, it.minor, it.patch));
+    let mut flags = Vec::new();
+    // These series contact Percona by default.
+    if matches!(version, Some((2, ..) | (8, 0, _))) {
+        flags.push("--no-version-check");
+    }
+    if has_backup_locks && matches!(version, Some((2, 4, 8..))) {
+        flags.push("--lock-ddl");
+    }
+    flags
+}
+
+/// The tool's own limit keeps it from reading ahead; the exact speed is that of the stream ([`BackupSender::next`]).
+fn throttle(tool: Tool, iops: u64, mib_s: u32) -> Option<u64> {
+    let by_speed = match (tool, mib_s) {
+        (Tool::Xtrabackup, 1..) => Some(u64::from(mib_s.div_ceil(CHUNK_MIB))),
+        _ => None,
+    };
+    // It is an `int` in the tools.
+    let by_iops = (iops > 0).then(|| iops.min(1_000_000_000));
+    by_speed.into_iter().chain(by_iops).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn xtrabackup_stays_offline_and_locks_ddl_where_that_is_safe() {
+        assert_eq!(xtrabackup_flags("2.4.29", true), ["--no-version-check", "--lock-ddl"]);
+        for (version, has_backup_locks) in [("2.4.29", false), ("2.4.7", true), ("8.0.35-30", true)] {
+            assert_eq!(xtrabackup_flags(version, has_backup_locks), ["--no-version-check"], "{version}");
+        }
+    }
+
+    #[test]
+    fn throttle_is_in_chunks() {
+        assert_eq!(throttle(Tool::Xtrabackup, 100_000, 0), Some(100_000));
+        assert_eq!(throttle(Tool::Xtrabackup, 100_000, 1), Some(1));
+        assert_eq!(throttle(Tool::Xtrabackup, 100_000, 25), Some(3));
+        assert_eq!(throttle(Tool::Xtrabackup, 2, 1000), Some(2));
+        assert_eq!(throttle(Tool::Mariabackup, 0, 25), None);
+    }
+}

@@ -1,0 +1,517 @@
+//! Replaces the data directory with a copy by renaming, and can roll the replacement back (W4).
+//!
+//! Each step is one synced rename, and each call first inspects the disk, so a restarted agent can resume or roll back.
+//! The caller persists the [`Swap`] before the first step. No mysqld may run in either directory.
+//!
+//! A supervisor may start mysqld at any time. If the server finds no `mysqld-auto.cnf` when it reads its options, it
+//! starts writable on whichever data appears next (L5). The directories are therefore exchanged atomically if possible.
+//!
+//! Where the data directory cannot be renamed (see [`Layout::inside`]), its content is moved, entry by entry, into a
+//! hidden directory inside it. A server does not look into that: one started beside a hidden directory that held copies of
+//! all its tablespaces (seen on 9.7.4).
+
+mod aside;
+mod engine;
+pub(crate) mod keep_stopped;
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, RenameFlags};
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+
+use crate::data_dir::layout::OLD;
+use crate::data_dir::node_files::PERSISTED;
+use crate::work_dir::sync_folder;
+use crate::{CopyError, Layout, LogsOutside};
+
+/// Prefix of the agent's state directorys inside a data directory.
+const OURS: &str = ".xenon-";
+/// This directory belongs to the file system and is never moved.
+const LOST_AND_FOUND: &str = "lost+found";
+/// Marks that all old files have been moved aside, so any file in their former location belongs to the new data.
+const ALL_ASIDE: &str = ".all-aside";
+/// The errors that mean that RENAME_EXCHANGE is unsupported.
+const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
+/// The longest stamp.
+const STAMP_BYTES_MAX: usize = 64;
+
+/// The persistent plan for replacing a data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Swap {
+    layout: Layout,
+    /// The copy that takes the place of the data directory.
+    new: PathBuf,
+    /// Where the old data goes.
+    old: PathBuf,
+    /// There was a data directory.
+    had_data: bool,
+    stamp: String,
+    /// The copy's inode: which of two directories it is while they change places. Swaps that older agents planned lack it.
+    #[serde(default)]
+    copy: Option<u64>,
+}
+
+/// How far a swap is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SwapState {
+    /// The data directory is the old one.
+    Before,
+    /// In between: no server may start.
+    Between,
+    /// The data directory is the new one.
+    After,
+}
+
+impl Swap {
+    /// Plans to put `new` in the place of the data directory. `stamp`, a time or a name, is part of the name under which
+    /// the old data is kept; it must be another one each time. The old data is not touched: `new` gets the empty
+    /// directories that the options name, and its engine files are staged. Blocking.
+    ///
+    /// # Errors
+    /// When `new` is not there or is on another file system, or the name for the old data is taken.
+    pub fn plan(layout: Layout, new: &Path, stamp: &str) -> Result<Self, CopyError> {
+        let what = "replacing the data folder";
+        let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | ':');
+        if stamp.is_empty() || stamp.len() > STAMP_BYTES_MAX || !stamp.chars().all(good) {
+            return Err(CopyError::impossible(what, format!("'{stamp}' cannot be part of a file name")));
+        }
+        let new = std::fs::canonicalize(new).map_err(|error| CopyError::io("cannot find", new, error))?;
+        if layout.inside {
+            let inside = new.strip_prefix(&layout.data).ok().and_then(|inside| inside.components().next());
+            if !inside.is_some_and(|first| first.as_os_str().to_string_lossy().starts_with(OURS)) {
+                let why = format!(
+                    "{} cannot be renamed, so a copy must be made inside it, in a folder whose name begins with \
+                     {OURS}",
+                    layout.data.display()
+                );
+                return Err(CopyError::impossible(what, why));
+            }
+        }
+        let old = layout.beside().join(layout.own_name(&format!("{OLD}-{stamp}")));
+        if old.symlink_metadata().is_ok() {
+            return Err(CopyError::impossible(what, format!("{} is there already", old.display())));
+        }
+        if device(&new)? != device(layout.beside())? {
+            let why = format!(
+                "{} and {} are on different file systems, so the one cannot be renamed to the other",
+                new.display(),
+                layout.data.display()
+            );
+            return Err(CopyError::impossible(what, why));
+        }
+        for subfolder in &layout.subfolders {
+            make_like(&new.join(subfolder), &new)?;
+        }
+        let had_data = layout.data.exists();
+        let copy = inode(&new);
+        let swap = Self { layout, new, old, had_data, stamp: stamp.to_owned(), copy };
+        swap.stage_engine_files()?;
+        Ok(swap)
+    }
+
+    /// Where the old data is after the swap.
+    pub fn old(&self) -> &Path {
+        &self.old
+    }
+
+    /// The data directory.
+    pub fn data(&self) -> &Path {
+        &self.layout.data
+    }
+
+    /// Where the copy is before the swap.
+    pub fn made(&self) -> &Path {
+        &self.new
+    }
+
+    /// How far it is. Blocking.
+    pub fn state(&self) -> SwapState {
+        let mut engine = self.layout.engine_outside();
+        match self.state_of_data() {
+            // A server on the old data would begin without its binlog, and roll back what only that has.
+            SwapState::Before if self.layout.logs.iter().any(|log| self.log_aside(log).exists()) => {
+                SwapState::Between
+            }
+            SwapState::Before if engine.any(|files| self.retired(files).exists()) => SwapState::Between,
+            SwapState::After if engine.any(|files| self.staged(files).exists()) => SwapState::Between,
+            state => state,
+        }
+    }
+
+    fn state_of_data(&self) -> SwapState {
+        let (new, old) = (self.new.exists(), self.old.exists());
+        if self.layout.inside {
+            return match (new, old) {
+                (true, false) => SwapState::Before,
+                (false, _) => SwapState::After,
+                (true, true) => SwapState::Between,
+            };
+        }
+        match (new, old, self.layout.data.exists()) {
+            _ if self.exchanged().is_some() => SwapState::Between,
+            (true, false, data) if data == self.had_data => SwapState::Before,
+            (false, _, true) => SwapState::After,
+            _ => SwapState::Between,
+        }
+    }
+
+    /// Puts the old data aside and the new in its place, from wherever it is. Blocking.
+    ///
+    /// # Errors
+    /// When a step fails; call it again, or [`Swap::undo`].
+    pub fn forward(&self) -> Result<(), CopyError> {
+        self.ensure_no_mysqld()?;
+        // After the swap those in place are the new data's.
+        if self.state() != SwapState::After {
+            self.layout.logs.iter().try_for_each(|log| self.log_goes_aside(log))?;
+            self.layout.engine_outside().try_for_each(|files| self.retire(files))?;
+        }
+        if self.layout.inside {
+            self.forward_inside()?;
+        } else {
+            self.forward_beside()?;
+        }
+        self.layout.engine_outside().try_for_each(|files| self.install(files))
+    }
+
+    /// Fails if a supervisor has started mysqld, which would keep running in the renamed directory.
+    fn ensure_no_mysqld(&self) -> Result<(), CopyError> {
+        let data = &self.layout.data;
+        let Some(pid) = works_in_folder(data) else { return Ok(()) };
+        let why = format!(
+            "a mysqld works in it, process {pid}, that this agent has not started; stop what starts it"
+        );
+        Err(CopyError::incomplete(data, why))
+    }
+
+    /// Returns the directory that was exchanged but not yet renamed: the old data at the copy's path, or the reverse.
+    fn exchanged(&self) -> Option<&Path> {
+        let (data, new, old) = (&self.layout.data, &self.new, &self.old);
+        let is_copy = |path: &Path| self.copy.is_some() && inode(path) == self.copy;
+        if is_copy(data) && new.exists() {
+            Some(new)
+        } else if is_copy(old) && data.exists() {
+            Some(old)
+        } else {
+            None
+        }
+    }
+
+    fn forward_beside(&self) -> Result<(), CopyError> {
+        let (data, new, old) = (&self.layout.data, &self.new, &self.old);
+        match self.exchanged() {
+            Some(old_data) if old_data == new => return rename(new, old),
+            Some(copy) => return exchange(copy, data).map(drop),
+            None => {}
+        }
+        if !new.exists() {
+            return if data.exists() { Ok(()) } else { Err(self.lost()) };
+        }
+        if data.exists() {
+            if old.exists() || !self.had_data {
+                return Err(CopyError::incomplete(
+                    data,
+                    format!(
+                        "something has made this folder while {} was to take its place; move it away if it is not \
+                         wanted",
+                        new.display()
+                    ),
+                ));
+            }
+            if self.copy.is_some() && exchange(new, data)? {
+                return rename(new, old);
+            }
+            rename(data, old)?;
+        }
+        rename(new, data)
+    }
+
+    fn forward_inside(&self) -> Result<(), CopyError> {
+        let (data, new, old) = (&self.layout.data, &self.new, &self.old);
+        if !new.exists() {
+            return Ok(());
+        }
+        let all_aside = old.join(ALL_ASIDE);
+        if !all_aside.exists() {
+            make(old, data)?;
+            for name in data_entries(data)? {
+                take_out(data, &name, old)?;
+            }
+            // From here on what is in the data directory is the new data's.
+            mark(&all_aside)?;
+        }
+        put_all_in(new, data, old)?;
+        remove_empty(new)
+    }
+
+    /// Puts everything back as it was, from wherever it is; the copy is then where it was made. Blocking.
+    ///
+    /// # Errors
+    /// When a step fails; call it again.
+    pub fn undo(&self) -> Result<(), CopyError> {
+        if self.had_data && self.state() == SwapState::After && !self.old.exists() {
+            let why = format!("the old data is not there any more, so {} stays", self.layout.data.display());
+            return Err(CopyError::incomplete(&self.old, why));
+        }
+        self.ensure_no_mysqld()?;
+        self.layout.engine_outside().try_for_each(|files| self.uninstall(files))?;
+        // Restore the logs first, so that an interruption never leaves the old data in place without its binlog.
+        self.layout.logs.iter().try_for_each(|log| self.log_comes_back(log))?;
+        if self.layout.inside {
+            self.undo_inside()?;
+        } else {
+            self.undo_beside()?;
+        }
+        self.layout.engine_outside().try_for_each(|files| self.reinstate(files))
+    }
+
+    fn undo_beside(&self) -> Result<(), CopyError> {
+        let (data, new, old) = (&self.layout.data, &self.new, &self.old);
+        match self.exchanged() {
+            Some(old_data) if old_data == new => return exchange(new, data).map(drop),
+            Some(copy) => return rename(copy, new),
+            None => {}
+        }
+        let is_after = self.had_data && !new.exists() && data.exists() && old.exists();
+        if is_after && self.copy.is_some() && exchange(old, data)? {
+            return rename(old, new);
+        }
+        // The data directory is the new one only when nothing is where the new one was made.
+        if !new.exists() && data.exists() {
+            rename(data, new)?;
+        }
+        if !self.had_data || !old.exists() {
+            return Ok(());
+        }
+        if data.exists() {
+            return Err(CopyError::incomplete(
+                data,
+                format!("something has made this folder; move it away, {} is to come back", old.display()),
+            ));
+        }
+        rename(old, data)
+    }
+
+    fn undo_inside(&self) -> Result<(), CopyError> {
+        let (data, new, old) = (&self.layout.data, &self.new, &self.old);
+        if !old.exists() {
+            return Ok(());
+        }
+        let all_aside = old.join(ALL_ASIDE);
+        if all_aside.exists() {
+            make(new, data)?;
+            for name in data_entries(data)? {
+                take_out(data, &name, new)?;
+            }
+            unmark(&all_aside)?;
+        }
+        put_all_in(old, data, new)?;
+        remove_empty(old)
+    }
+
+    fn log_goes_aside(&self, log: &LogsOutside) -> Result<(), CopyError> {
+        let aside = self.log_aside(log);
+        let all_aside = aside.join(ALL_ASIDE);
+        if all_aside.exists() {
+            return Ok(());
+        }
+        make(&aside, &log.folder)?;
+        for file in log.files()? {
+            rename(&file, &aside.join(file.file_name().unwrap_or_default()))?;
+        }
+        mark(&all_aside)
+    }
+
+    fn log_comes_back(&self, log: &LogsOutside) -> Result<(), CopyError> {
+        let aside = self.log_aside(log);
+        if !aside.exists() {
+            return Ok(());
+        }
+        let all_aside = aside.join(ALL_ASIDE);
+        // Without the marker, the files in place are old logs that were not moved yet.
+        if all_aside.exists() {
+            // Logs written on the new data are useless after the rollback.
+            for file in log.files()? {
+                remove(&file)?;
+            }
+            unmark(&all_aside)?;
+        }
+        for name in all_entries(&aside)? {
+            rename(&aside.join(&name), &log.folder.join(&name))?;
+        }
+        remove_empty(&aside)
+    }
+
+    /// Binary and relay logs often share a directory, but each needs its own destination and [`ALL_ASIDE`] marker.
+    fn log_aside(&self, log: &LogsOutside) -> PathBuf {
+        log.aside(OLD, &self.stamp)
+    }
+
+    fn lost(&self) -> CopyError {
+        CopyError::incomplete(
+            &self.layout.data,
+            format!(
+                "neither it nor the copy at {} is there; the old data is at {}",
+                self.new.display(),
+                self.old.display()
+            ),
+        )
+    }
+}
+
+/// A fault injection point before each change and each sync. Tests use it to simulate a power loss.
+#[cfg(not(test))]
+fn step() -> io::Result<()> {
+    Ok(())
+}
+#[cfg(test)]
+use tests::step;
+use xenon_host::set_owner;
+use xenon_mysqld::works_in_folder;
+
+/// A directory that a server wants to find, with the owner and mode of the copy. Blocking.
+fn make_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
+    let made = std::fs::create_dir_all(folder).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
+        std::fs::set_permissions(folder, like.permissions())?;
+        set_owner(folder, like.uid(), like.gid())
+    });
+    made.map_err(|error| CopyError::io("cannot create", folder, error))
+}
+
+fn mark(path: &Path) -> Result<(), CopyError> {
+    step()
+        .and_then(|()| File::create(path))
+        .and_then(|file| file.sync_all())
+        .map_err(|error| CopyError::io("cannot create", path, error))?;
+    sync_folder(path.parent().unwrap_or(path))
+}
+
+fn unmark(path: &Path) -> Result<(), CopyError> {
+    remove(path)?;
+    sync_folder(path.parent().unwrap_or(path))
+}
+
+fn remove(path: &Path) -> Result<(), CopyError> {
+    step()
+        .and_then(|()| std::fs::remove_file(path))
+        .map_err(|error| CopyError::io("cannot remove", path, error))
+}
+
+fn remove_empty(folder: &Path) -> Result<(), CopyError> {
+    step()
+        .and_then(|()| std::fs::remove_dir(folder))
+        .map_err(|error| CopyError::io("cannot remove", folder, error))?;
+    sync_folder(folder.parent().unwrap_or(folder))
+}
+
+/// Names in a data directory without what is ours and what is the file system's.
+fn data_entries(data: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
+    let mut names = all_entries(data)?;
+    names.retain(|name| {
+        let name = name.to_string_lossy();
+        !name.starts_with(OURS) && name != LOST_AND_FOUND
+    });
+    Ok(names)
+}
+
+fn all_entries(folder: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
+    let cannot = |error| CopyError::io("cannot read", folder, error);
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(folder).map_err(cannot)? {
+        names.push(entry.map_err(cannot)?.file_name());
+    }
+    names.sort();
+    Ok(names)
+}
+
+fn make(folder: &Path, model: &Path) -> Result<(), CopyError> {
+    match step().and_then(|()| std::fs::create_dir(folder)) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+            return Err(CopyError::io("cannot create", folder, error));
+        }
+        _ => {}
+    }
+    crate::own_like(folder, model)?;
+    sync_folder(folder.parent().unwrap_or(folder))
+}
+
+/// Moves an entry out of the data directory. `mysqld-auto.cnf` is hard-linked instead, so starts stay read-only.
+fn take_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyError> {
+    let (from, to) = (data.join(name), to.join(name));
+    if name != PERSISTED {
+        return rename(&from, &to);
+    }
+    step().map_err(|error| CopyError::io("cannot link", &from, error))?;
+    match std::fs::hard_link(&from, &to) {
+        // Not every file system has links.
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => rename(&from, &to),
+        _ => sync_folder(to.parent().unwrap_or(&to)),
+    }
+}
+
+/// Moves all entries into the data directory, from which `out` has the former ones.
+fn put_all_in(from: &Path, data: &Path, out: &Path) -> Result<(), CopyError> {
+    for name in all_entries(from)? {
+        rename(&from.join(&name), &data.join(&name))?;
+    }
+    // Renaming one hard link onto another leaves both. Also remove the old link if no new file has replaced it.
+    let (persisted, left) = (data.join(PERSISTED), from.join(PERSISTED));
+    if left.exists() {
+        remove(&left)?;
+    } else if inode(&persisted).is_some_and(|file| inode(&out.join(PERSISTED)) == Some(file)) {
+        remove(&persisted)?;
+    }
+    Ok(())
+}
+
+/// Exchanges two directories atomically. Returns false if the file system does not support this.
+fn exchange(one: &Path, other: &Path) -> Result<bool, CopyError> {
+    let exchanged =
+        step().and_then(|()| Ok(rustix::fs::renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?));
+    match exchanged.and_then(|()| step()) {
+        Err(error)
+            if CANNOT_EXCHANGE.iter().any(|cannot| error.raw_os_error() == Some(cannot.raw_os_error())) =>
+        {
+            return Ok(false);
+        }
+        exchanged => exchanged.map_err(|error| CopyError::io("cannot exchange", one, error))?,
+    }
+    sync_parents(one, other)?;
+    Ok(true)
+}
+
+/// Renames and syncs both directories, so that after a power loss either the one or the other is there.
+fn rename(from: &Path, to: &Path) -> Result<(), CopyError> {
+    let renamed = step().and_then(|()| std::fs::rename(from, to)).and_then(|()| step());
+    renamed.map_err(|error| CopyError::io("cannot rename", from, error))?;
+    sync_parents(from, to)
+}
+
+fn sync_parents(from: &Path, to: &Path) -> Result<(), CopyError> {
+    let (old, new) = (from.parent(), to.parent());
+    if let Some(new) = new {
+        sync_folder(new)?;
+    }
+    match old.filter(|_| old != new) {
+        Some(old) => sync_folder(old),
+        None => Ok(()),
+    }
+}
+
+fn inode(path: &Path) -> Option<u64> {
+    std::fs::metadata(path).ok().map(|meta| meta.ino())
+}
+
+fn device(path: &Path) -> Result<u64, CopyError> {
+    std::fs::metadata(path)
+        .map(|meta| meta.dev())
+        .map_err(|error| CopyError::io("cannot access", path, error))
+}
+
+#[cfg(test)]
+mod tests;

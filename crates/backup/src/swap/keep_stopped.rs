@@ -1,0 +1,61 @@
+//! Keeps mysqld down during a data directory swap, although a supervisor (systemd, a kubelet) keeps restarting it.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use xenon_mysqld::{hold_by_folder, works_in_folder};
+
+use crate::CopyError;
+
+/// Pause between two checks: a server reads its options and loads its plugins first, and opens data tens of
+/// milliseconds after it was started.
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(1);
+/// A killed process needs about 80 ms per GB of memory to exit.
+const GONE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs `work` while killing every mysqld that enters `data` or `others`, before it opens any files. Then waits until
+/// none remains in `others`, where a rename may have taken it. Blocking.
+///
+/// # Errors
+/// As `work`, or when a server does not go.
+pub fn while_kept_down<T>(
+    data: &Path,
+    others: &[&Path],
+    work: impl Fn() -> Result<T, CopyError>,
+) -> Result<T, CopyError> {
+    let is_done = AtomicBool::new(false);
+    let folders = || others.iter().chain([&data]);
+    let kill_all = || {
+        for mysqld in folders().filter_map(|folder| hold_by_folder(folder)) {
+            if let Err(error) = mysqld.kill() {
+                tracing::warn!(%error, pid = mysqld.pid(), "a mysqld that something else has started cannot be ended");
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                kill_all();
+                std::thread::sleep(OBSERVE_INTERVAL);
+            }
+        });
+        let until = Instant::now() + GONE_TIMEOUT;
+        let is_there = || folders().any(|folder| works_in_folder(folder).is_some());
+        let outcome = loop {
+            while is_there() && Instant::now() < until {
+                std::thread::sleep(OBSERVE_INTERVAL);
+            }
+            match work() {
+                // The swap refuses to run next to a mysqld that has just started; retry.
+                Err(CopyError::Incomplete { .. }) if is_there() && Instant::now() < until => {}
+                outcome => break outcome,
+            }
+        };
+        while others.iter().any(|folder| works_in_folder(folder).is_some()) && Instant::now() < until {
+            std::thread::sleep(OBSERVE_INTERVAL);
+        }
+        is_done.store(true, Ordering::Relaxed);
+        outcome
+    })
+}

@@ -1,0 +1,8 @@
+//! The crate's integration tests, linked as one executable. Every file in this directory must be listed here.
+
+mod server_copy;
+mod server_mariabackup;
+mod server_streams;
+mod streams;
+#[path = "../../mysql/tests/support/mod.rs"]
+mod support;

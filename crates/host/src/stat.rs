@@ -1,0 +1,100 @@
+//! `/proc/PID/task/PID/stat`: the cheapest check of a process that shows its exit at once.
+//!
+//! The kernel sets `PF_EXITING` at the start of an exit and makes a pidfd readable at its end, when the memory is
+//! freed: tens of milliseconds later for a large server. The task's own file and not the process's: that one adds up
+//! the times of all threads at each read, which grows with the number of connections.
+
+use std::fs::File;
+use std::io;
+
+use rustix::io::{Errno, pread};
+use rustix::process::Pid;
+
+/// Field 9 of stat, `flags`: the thread is on its way out.
+const PF_EXITING: u64 = 0x4;
+
+/// An open stat file; each check is one `pread`.
+#[derive(Debug)]
+pub struct StatFile {
+    file: File,
+}
+
+/// The relevant fields of a stat file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stat {
+    /// `R`, `S`, `D`, `Z` …
+    pub state: char,
+    /// Process id of the parent.
+    pub parent: i32,
+    flags: u64,
+    /// Start of the process, clock ticks since boot: with the pid it names a process for good.
+    pub start_ticks: u64,
+}
+
+impl Stat {
+    /// Dead or dying.
+    pub fn is_exiting(&self) -> bool {
+        matches!(self.state, 'Z' | 'X' | 'x') || self.flags & PF_EXITING != 0
+    }
+}
+
+impl StatFile {
+    /// Opens the stat file of the process's main thread.
+    pub fn open(pid: Pid) -> io::Result<Self> {
+        let pid = pid.as_raw_nonzero();
+        Ok(Self { file: File::open(format!("/proc/{pid}/task/{pid}/stat"))? })
+    }
+
+    /// `None` when the process is gone altogether.
+    pub fn read(&self) -> io::Result<Option<Stat>> {
+        let mut buffer = [0_u8; 512];
+        match pread(&self.file, &mut buffer, 0) {
+            Ok(0) | Err(Errno::SRCH) => Ok(None),
+            Ok(length) => parse(&buffer[..length])
+                .map(Some)
+                .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "unreadable /proc stat line")),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// One check of a process that no file is kept open for.
+pub fn read_stat(pid: Pid) -> Option<Stat> {
+    StatFile::open(pid).ok()?.read().ok()?
+}
+
+fn parse(line: &[u8]) -> Option<Stat> {
+    // The second field is the name in parentheses, which may itself hold spaces and parentheses.
+    let close = line.iter().rposition(|byte| *byte == b')')?;
+    let rest = std::str::from_utf8(line.get(close + 1..)?).ok()?;
+    let mut fields = rest.split_ascii_whitespace();
+    let state = fields.next()?.chars().next()?;
+    let parent = fields.next()?.parse().ok()?;
+    // From field 4 (parent) to field 9 (flags), and on to field 22 (start).
+    let flags = fields.nth(4)?.parse().ok()?;
+    let start_ticks = fields.nth(12)?.parse().ok()?;
+    Some(Stat { state, parent, flags, start_ticks })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_a_line() {
+        let line = b"4242 (my) sql d) S 17 4242 4242 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 40 0 987654 1 2 3";
+        assert_eq!(
+            parse(line),
+            Some(Stat { state: 'S', parent: 17, flags: 4_194_560, start_ticks: 987_654 })
+        );
+        assert!(!parse(line).expect("parsed").is_exiting());
+        assert_eq!(parse(b"4242 (x"), None);
+    }
+
+    #[test]
+    fn sees_itself() {
+        let stat = read_stat(rustix::process::getpid()).expect("own stat");
+        assert!(!stat.is_exiting());
+        assert!(stat.start_ticks > 0);
+    }
+}

@@ -1,0 +1,405 @@
+//! The client: connections for observing, probing and changing, kept apart so that none waits for another.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout_at};
+use xenon_gtid::{GtidSet, Uuid};
+use xenon_mysqld::Dialect;
+use xenon_plan::SqlError;
+use xenon_plan::observation::ServerState;
+
+use crate::abandoned::{Abandoned, end_predecessors};
+use crate::control::{KnownPasswords, PausedChannels};
+use crate::link::{Link, Login, Over, Purpose, Rows, until};
+use crate::mariadb::Notes;
+use crate::{Control, MysqlClientOptions, observe};
+
+/// `require_secure_transport` is on.
+const TLS_REQUIRED: u16 = 3159;
+
+/// Probes that may be outstanding at once. A hung server never answers them, and each holds a connection of it.
+const PROBES: usize = 8;
+/// Probe connections kept open between probes.
+const IDLE_PROBES: usize = 2;
+/// Limits the abandoned observations that can pile up behind a stuck server lock.
+const LEFT_BEHIND: usize = 8;
+/// After an observation without an answer, so many of the next leave out what needs a lock of the binlog.
+const SHORT_OBSERVATIONS: u32 = 30;
+/// A connection on which the server answered so lately is not checked first: no server restarts so fast.
+const ALIVE_WINDOW: Duration = Duration::from_millis(100);
+/// Observations that may be outstanding at once; more than one only when an earlier one is being given up.
+const OBSERVERS: usize = 2;
+/// Occasional queries that may run at once.
+const OCCASIONAL: usize = 4;
+
+/// The client of one server. A clone is another handle of the same client.
+#[derive(Clone)]
+pub struct MysqlClient {
+    inner: Arc<Inner>,
+}
+
+/// A link's reference to its client. It is weak because the client owns its idle links.
+#[derive(Default)]
+pub(crate) struct WeakClient(Weak<Inner>);
+
+impl WeakClient {
+    pub(crate) fn upgrade(&self) -> Option<MysqlClient> {
+        self.0.upgrade().map(|inner| MysqlClient { inner })
+    }
+}
+
+struct Inner {
+    options: MysqlClientOptions,
+    /// The server wants TLS on TCP; learned from its refusal.
+    needs_tls: AtomicBool,
+    abandoned: Arc<Abandoned>,
+    /// Address and port of the administrative interface, when the server has one.
+    admin: Mutex<Option<(String, u16)>>,
+    /// How many of the next observations are short.
+    short_observations: AtomicU32,
+    /// No session of an earlier agent is left.
+    alone: AtomicBool,
+    known_passwords: KnownPasswords,
+    resting: PausedChannels,
+    notes: Arc<Notes>,
+    observers: Lane,
+    /// Occasional queries, such as scans of all tables, which must not delay observations.
+    occasional: Lane,
+    probes: Lane,
+    controls: Lane,
+}
+
+/// Connections for one purpose: how many at once, and the idle ones.
+struct Lane {
+    turns: Arc<Semaphore>,
+    idle: Mutex<Vec<Link>>,
+    keep: usize,
+}
+
+impl Lane {
+    fn new(at_once: usize, keep: usize) -> Self {
+        Self { turns: Arc::new(Semaphore::new(at_once)), idle: Mutex::default(), keep }
+    }
+
+    async fn turn(
+        &self,
+        what: &str,
+        deadline: Duration,
+        until: Instant,
+    ) -> Result<OwnedSemaphorePermit, SqlError> {
+        match timeout_at(until, Arc::clone(&self.turns).acquire_owned()).await {
+            Ok(Ok(turn)) => Ok(turn),
+            Ok(Err(_)) => Err(SqlError::lost(what, "the client is closed")),
+            Err(_) => Err(SqlError::Timeout {
+                what: format!("{what}: waiting for earlier calls"),
+                after_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX),
+            }),
+        }
+    }
+
+    fn take_idle(&self) -> Option<Link> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop()
+    }
+
+    fn put_back(&self, link: Link) {
+        if !link.is_usable() {
+            return;
+        }
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        if idle.len() < self.keep {
+            idle.push(link);
+        }
+    }
+}
+
+impl std::fmt::Debug for MysqlClient {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MysqlClient").field("options", &self.inner.options).finish_non_exhaustive()
+    }
+}
+
+impl MysqlClient {
+    /// A client that connects when it is first used.
+    pub fn new(options: MysqlClientOptions) -> Self {
+        // mysql_async takes the process's default; which of the two libraries that is must not depend on what else is
+        // linked. An Err says that one has been chosen already.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        Self {
+            inner: Arc::new(Inner {
+                options,
+                needs_tls: AtomicBool::new(false),
+                abandoned: Arc::new(Abandoned::new()),
+                admin: Mutex::default(),
+                short_observations: AtomicU32::new(0),
+                alone: AtomicBool::new(false),
+                known_passwords: KnownPasswords::default(),
+                resting: PausedChannels::default(),
+                notes: Arc::default(),
+                observers: Lane::new(OBSERVERS, 1),
+                occasional: Lane::new(OCCASIONAL, 0),
+                probes: Lane::new(PROBES, IDLE_PROBES),
+                controls: Lane::new(1, 1),
+            }),
+        }
+    }
+
+    pub(crate) fn resting(&self) -> &PausedChannels {
+        &self.inner.resting
+    }
+
+    /// Closes the connections that are kept open between calls; later calls open new ones.
+    ///
+    /// A server that shuts down waits up to ten seconds for sessions that do nothing (seen on 9.7.4), ours among them.
+    pub fn close_idle(&self) {
+        for lane in [&self.inner.observers, &self.inner.probes, &self.inner.controls] {
+            let idle = std::mem::take(&mut *lane.idle.lock().unwrap_or_else(PoisonError::into_inner));
+            drop(idle);
+        }
+    }
+
+    /// How this client reaches the server.
+    pub fn options(&self) -> &MysqlClientOptions {
+        &self.inner.options
+    }
+
+    /// Observes the server, on the observer's own connection, in one round trip.
+    ///
+    /// The retrieved GTID set is read before the executed one: a transaction that is applied in between is then in
+    /// both rather than in neither.
+    ///
+    /// A commit that is stuck (a full disk, a wedged InnoDB) keeps the lock behind which the binlog's position is
+    /// read. So after an observation without an answer the next ones leave the position out: empty, 0.
+    pub async fn observe(&self, deadline: Duration) -> Result<ServerState, SqlError> {
+        let until = until(deadline);
+        let _turn = self.inner.observers.turn("observing mysqld", deadline, until).await?;
+        if self.inner.abandoned.count() >= LEFT_BEHIND {
+            self.end_abandoned(until).await?;
+            if self.inner.abandoned.count() >= LEFT_BEHIND {
+                return Err(SqlError::Timeout {
+                    what: "observing mysqld: earlier observations are still stuck in it".to_owned(),
+                    after_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX),
+                });
+            }
+        }
+        let short_observations = &self.inner.short_observations;
+        let short = short_observations
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
+            .is_ok();
+        let outcome = self.observe_once(short, until).await;
+        if matches!(outcome, Err(SqlError::Timeout { .. })) {
+            short_observations.store(SHORT_OBSERVATIONS, Ordering::Relaxed);
+        }
+        outcome
+    }
+
+    async fn observe_once(&self, short: bool, until: Instant) -> Result<ServerState, SqlError> {
+        if let Some(mut link) = self.inner.observers.take_idle() {
+            match observe::observe(&mut link, short, until).await {
+                // The server may have restarted since the last observation; a new connection will show it.
+                Err(SqlError::Lost { .. }) => {}
+                outcome => {
+                    self.inner.observers.put_back(link);
+                    return outcome;
+                }
+            }
+        }
+        let mut link = self.open(Purpose::Reading, until).await?;
+        let outcome = observe::observe(&mut link, short, until).await;
+        self.inner.observers.put_back(link);
+        outcome
+    }
+
+    /// Asks once, on a connection that is closed afterwards; the statements depend on the server's dialect.
+    pub async fn ask_once(
+        &self,
+        what: &str,
+        statements: impl FnOnce(&Dialect) -> String,
+        deadline: Duration,
+    ) -> Result<Vec<Rows>, SqlError> {
+        let until = until(deadline);
+        let _turn = self.inner.occasional.turn(what, deadline, until).await?;
+        let mut link = self.open(Purpose::Reading, until).await?;
+        let sql = statements(&link.dialect());
+        link.ask(what, sql, until).await
+    }
+
+    /// A statement that only reads, on the observer's connection when it is free: opening one costs more than most
+    /// questions.
+    pub async fn ask(&self, what: &str, sql: &str, deadline: Duration) -> Result<Rows, SqlError> {
+        let sets = self.ask_in_dialect(what, |_| sql.to_owned(), deadline).await?;
+        Ok(sets.into_iter().next().unwrap_or_default())
+    }
+
+    /// As [`MysqlClient::ask`], where the statements depend on the server's dialect: the rows of each.
+    pub(crate) async fn ask_in_dialect(
+        &self,
+        what: &str,
+        statements: impl FnOnce(&Dialect) -> String,
+        deadline: Duration,
+    ) -> Result<Vec<Rows>, SqlError> {
+        let until = until(deadline);
+        let _turn = self.inner.observers.turn(what, deadline, until).await?;
+        let mut link = match self.inner.observers.take_idle() {
+            Some(link) => link,
+            None => self.open(Purpose::Reading, until).await?,
+        };
+        let outcome = link.ask(what, statements(&link.dialect()), until).await;
+        self.inner.observers.put_back(link);
+        outcome
+    }
+
+    /// Whether the server still takes and answers statements: `DO 1`, one round trip.
+    ///
+    /// Several may be outstanding at once, each on its own connection; beyond eight the next waits within its
+    /// deadline.
+    pub async fn probe(&self, deadline: Duration) -> Result<(), SqlError> {
+        let what = "probing mysqld";
+        let until = until(deadline);
+        let _turn = self.inner.probes.turn(what, deadline, until).await?;
+        while let Some(mut link) = self.inner.probes.take_idle() {
+            match link.run(what, "DO 1", until).await {
+                Err(SqlError::Lost { .. }) => {}
+                outcome => {
+                    self.inner.probes.put_back(link);
+                    return outcome;
+                }
+            }
+        }
+        let mut link = self.open(Purpose::Reading, until).await?;
+        let outcome = link.run(what, "DO 1", until).await;
+        self.inner.probes.put_back(link);
+        outcome
+    }
+
+    /// The one control connection: waits its turn, ends what was abandoned before (see
+    /// [`MysqlClient::kill_abandoned`]), and checks that the connection lives, unless the server answered on it a
+    /// moment ago. All within `deadline`.
+    ///
+    /// # Errors
+    /// [`SqlError::Timeout`] also when a statement that was abandoned cannot be ended: nothing may be changed until it
+    /// is.
+    pub async fn control(&self, deadline: Duration) -> Result<Control, SqlError> {
+        self.control_heard_within(ALIVE_WINDOW, deadline).await
+    }
+
+    /// The same without the check, where clients wait: its first call may be [`SqlError::Lost`] though the server is well.
+    pub async fn unchecked_control(&self, deadline: Duration) -> Result<Control, SqlError> {
+        self.control_heard_within(Duration::MAX, deadline).await
+    }
+
+    async fn control_heard_within(&self, window: Duration, deadline: Duration) -> Result<Control, SqlError> {
+        let what = "opening the control connection";
+        let until = until(deadline);
+        let turn = self.inner.controls.turn(what, deadline, until).await?;
+        self.end_abandoned(until).await?;
+        if let Some(mut link) = self.inner.controls.take_idle()
+            && (link.quiet_for() < window || link.run(what, "DO 1", until).await.is_ok())
+        {
+            return Ok(Control::new(self.clone(), link, turn));
+        }
+        let mut link = self.open(Purpose::Changing, until).await?;
+        if !self.inner.alone.load(Ordering::Relaxed) {
+            end_predecessors(&mut link, self.inner.abandoned.token(), until).await?;
+            self.inner.alone.store(true, Ordering::Relaxed);
+        }
+        Ok(Control::new(self.clone(), link, turn))
+    }
+
+    /// Kills the server threads of calls that were abandoned, over a fresh connection, and waits until each that might
+    /// still change something is gone.
+    ///
+    /// A killed thread that waits for a semi-sync acknowledgement counts as gone: KILL doesn't release it (D2), and it
+    /// runs nothing more afterwards, so it can't start replication any more.
+    pub async fn kill_abandoned(&self, deadline: Duration) -> Result<(), SqlError> {
+        self.end_abandoned(until(deadline)).await
+    }
+
+    async fn end_abandoned(&self, until: Instant) -> Result<(), SqlError> {
+        if self.inner.abandoned.is_empty() {
+            return Ok(());
+        }
+        let mut link = self.open(Purpose::Reading, until).await?;
+        self.inner.abandoned.end_all(&mut link, until).await
+    }
+
+    /// The UUID of the cluster, whose markers a MariaDB server has in the numbers of its transactions.
+    pub fn set_cluster(&self, cluster: Option<Uuid>) {
+        self.inner.notes.set_markers(cluster);
+    }
+
+    /// Adds the term markers implied by MariaDB sequence numbers. A MySQL set is returned unchanged.
+    #[must_use]
+    pub fn with_terms(&self, set: GtidSet) -> GtidSet {
+        self.inner.notes.with_terms(set)
+    }
+
+    /// A new connection with the administrative account.
+    pub async fn open(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
+        let mut link = self.log_in(purpose, until).await?;
+        link.notes = Arc::clone(&self.inner.notes);
+        link.client = WeakClient(Arc::downgrade(&self.inner));
+        Ok(link)
+    }
+
+    async fn log_in(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
+        let options = &self.inner.options;
+        let over = if self.inner.needs_tls.load(Ordering::Relaxed) { Over::Tls } else { Over::Plain };
+        let mut login = Login { user: options.user.clone(), password: options.password.clone(), over };
+        let mut outcome = Link::open(options, &login, purpose, &self.inner.abandoned, until).await;
+        if let Err(error @ SqlError::Unreachable { .. }) = &outcome
+            && options.socket.is_some()
+            && login.over == Over::Plain
+        {
+            // A cleanup job may have removed a healthy server's socket file. Try TCP.
+            let options = MysqlClientOptions { socket: None, ..options.clone() };
+            match Link::open(&options, &login, purpose, &self.inner.abandoned, until).await {
+                Err(SqlError::Unreachable { .. } | SqlError::Lost { .. } | SqlError::Timeout { .. }) => {
+                    tracing::debug!(%error, "no server answers at mysql.host and mysql.port either");
+                }
+                by_tcp => outcome = by_tcp,
+            }
+        }
+        match outcome {
+            Err(error) if error.is_code(TLS_REQUIRED) && login.over == Over::Plain => {
+                login.over = Over::Tls;
+                let link = Link::open(options, &login, purpose, &self.inner.abandoned, until).await?;
+                self.inner.needs_tls.store(true, Ordering::Relaxed);
+                Ok(link)
+            }
+            Err(error @ SqlError::TooManyConnections { .. }) => {
+                let Some((host, port)) = self.admin_interface() else { return Err(error) };
+                // Counted apart from max_connections, and open to whoever has SERVICE_CONNECTION_ADMIN.
+                let options = MysqlClientOptions { host, port, socket: None, ..options.clone() };
+                Link::open(&options, &login, purpose, &self.inner.abandoned, until).await.map_err(|_| error)
+            }
+            outcome => outcome,
+        }
+    }
+
+    pub(crate) fn note_admin_interface(&self, admin: Option<(String, u16)>) {
+        *self.inner.admin.lock().unwrap_or_else(PoisonError::into_inner) = admin;
+    }
+
+    fn admin_interface(&self) -> Option<(String, u16)> {
+        self.inner.admin.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn known_passwords(&self) -> &KnownPasswords {
+        &self.inner.known_passwords
+    }
+
+    pub(crate) fn abandoned(&self) -> &Abandoned {
+        &self.inner.abandoned
+    }
+
+    pub(crate) fn abandoned_list(&self) -> &Arc<Abandoned> {
+        &self.inner.abandoned
+    }
+
+    pub(crate) fn give_back_control(&self, link: Link) {
+        self.inner.controls.put_back(link);
+    }
+}

@@ -1,0 +1,86 @@
+//! Lists the tables whose rows a binlog tail changes.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
+
+use ruzstd::decoding::StreamingDecoder;
+use xenon_binlog::{Packed, Touched, Transaction, TransactionKind};
+
+use crate::BinlogTail;
+
+/// Schema and name of a table.
+pub type Table = (String, String);
+
+/// Read for that at most, unpacked bytes included: a second or so.
+const BYTES_MAX: u64 = 512 << 20;
+/// The read buffer size.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// The tables of a tail, and whether these are all of them. What statements such as DDL change is not among them.
+/// Blocking.
+pub(crate) fn touched_by(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
+    let mut all = All { left: BYTES_MAX, tables: BTreeSet::new(), complete: true };
+    for (number, path) in tail.files().enumerate() {
+        let of_file = tail.transactions.iter().filter(|(of, _)| *of == number).map(|(_, it)| it);
+        if let Err(error) = all.see_file(path, of_file) {
+            tracing::warn!(%error, path = %path.display(), "the list of changed tables may be incomplete");
+            all.complete = false;
+        }
+    }
+    all.complete &= tail.transactions.len() as u64 == tail.count;
+    (all.tables, all.complete)
+}
+
+struct All {
+    left: u64,
+    tables: BTreeSet<Table>,
+    complete: bool,
+}
+
+impl All {
+    fn see_file<'a>(
+        &mut self,
+        path: &Path,
+        transactions: impl Iterator<Item = &'a Transaction>,
+    ) -> io::Result<()> {
+        let mut file = File::open(path)?;
+        let of_rows = |kind| matches!(kind, TransactionKind::Dml | TransactionKind::XaPrepare);
+        for transaction in transactions.filter(|it| of_rows(it.kind) || it.compressed) {
+            file.seek(SeekFrom::Start(transaction.start))?;
+            let events = Read::by_ref(&mut file).take(transaction.end.saturating_sub(transaction.start));
+            for packed in self.see(events)? {
+                file.seek(SeekFrom::Start(transaction.start + packed.start))?;
+                let bytes = Read::by_ref(&mut file).take(packed.end - packed.start);
+                let inside = match packed.zstd {
+                    true => self.see(StreamingDecoder::new(bytes).map_err(io::Error::other)?)?,
+                    false => self.see(bytes)?,
+                };
+                self.complete &= inside.is_empty();
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the compressed transactions, which are left to the caller.
+    fn see(&mut self, mut events: impl Read) -> io::Result<Vec<Packed>> {
+        let mut touched = Touched::default();
+        let mut piece = vec![0; PIECE_BYTES];
+        loop {
+            let count = match events.read(&mut piece) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                read => read?,
+            };
+            let Some(bytes) = piece.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
+            touched.feed(bytes);
+            self.left = self.left.saturating_sub(count as u64);
+            if self.left == 0 {
+                break;
+            }
+        }
+        self.complete &= !touched.is_incomplete();
+        self.tables.extend(touched.tables().iter().cloned());
+        Ok(touched.packed().to_vec())
+    }
+}

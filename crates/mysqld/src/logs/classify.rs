@@ -1,0 +1,132 @@
+//! Classifies binlog transactions as harmless (such as FLUSH, which even a read-only replica logs) or as data changes.
+//! The server may be running; only complete transactions are read.
+
+use std::path::Path;
+
+use xenon_binlog::{LogKind, Transaction, TransactionKind, add_received};
+use xenon_gtid::{GtidSet, Uuid, mariadb};
+use xenon_plan::{Judged, LogPaths, Search};
+
+use super::encrypted::EventLister;
+use super::files::listed;
+use super::position::must_be_the_same;
+use super::{Budget, encrypted, files, within};
+use crate::{DiskError, DiskLimits};
+
+/// Reads what the transactions of `wanted` do. Encrypted files are read through `server`.
+///
+/// # Errors
+/// There is no binary log, or it cannot be read: no such right, damage, or encryption without a running server.
+pub async fn judge_transactions(
+    places: &LogPaths,
+    wanted: &GtidSet,
+    search: Search,
+    limits: DiskLimits,
+    server: Option<EventLister>,
+) -> Result<Judged, DiskError> {
+    let (places, wanted) = (places.clone(), wanted.clone());
+    within(limits, move |mut budget| {
+        budget.server = server;
+        // Stop before the outer timeout, so that partial results are returned.
+        budget.until = budget.until.checked_sub(limits.deadline / 8).unwrap_or(budget.until);
+        let mut judged = Judged::default();
+        match judge(&places, &wanted, &search, &mut judged, &mut budget) {
+            Ok(()) | Err(DiskError::TooBig { .. } | DiskError::TooSlow { .. }) => Ok(judged),
+            Err(error) => Err(error),
+        }
+    })
+    .await
+}
+
+fn judge(
+    places: &LogPaths,
+    wanted: &GtidSet,
+    search: &Search,
+    judged: &mut Judged,
+    budget: &mut Budget,
+) -> Result<(), DiskError> {
+    let Some(index) = &places.binlog_index else {
+        return Err(DiskError::NotInTheFiles { why: "it writes no binary log".to_owned() });
+    };
+    must_be_the_same(places)?;
+    let files = listed(index, &places.data_dir)?;
+    let own = places.server_uuid;
+    let is_mariadb = own.is_some_and(|own| mariadb::server_of(&own).is_some());
+    let mut read = |path: &Path, from: u64, mut is_alone: bool, budget: &mut Budget| {
+        // On MariaDB, a GTID also covers the gap since its server's previous GTID.
+        let mut before = match is_mariadb {
+            true => previous(path, budget)?.unwrap_or_default(),
+            false => GtidSet::new(),
+        };
+        read_on(path, if is_mariadb { 0 } else { from }, budget, |transaction| {
+            let Some(gtid) = transaction.gtid else { return };
+            is_alone &= own == Some(gtid.uuid);
+            let mut stands_for = GtidSet::from(gtid);
+            if is_mariadb {
+                add_received(&mut stands_for, gtid);
+                stands_for = stands_for.subtract(&before);
+                add_received(&mut before, gtid);
+            }
+            if wanted.contains(&gtid) {
+                see(judged, transaction, &stands_for, own, is_alone);
+            }
+        })
+    };
+    match search {
+        Search::Since(place) => {
+            let named = |path: &Path| path.file_name().is_some_and(|name| name == place.file.as_str());
+            let Some(first) = files.iter().position(|path| named(path)) else { return Ok(()) };
+            for (number, path) in files.iter().enumerate().skip(first) {
+                read(path, if number == first { place.position } else { 0 }, false, budget)?;
+            }
+        }
+        Search::Everywhere => {
+            let mut left = wanted.clone();
+            for path in files.iter().rev() {
+                let Some(before) = previous(path, budget)? else { continue };
+                if !before.contains_set(&left) {
+                    let is_alone = own.is_some_and(|own| before.without_uuid(&own).is_empty());
+                    read(path, 0, is_alone, budget)?;
+                }
+                left = left.intersect(&before);
+                if left.is_empty() {
+                    break;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn previous(path: &Path, budget: &mut Budget) -> Result<Option<GtidSet>, DiskError> {
+    match files::previous(LogKind::Binlog, path, budget) {
+        Err(error) if error.is_encrypted() => encrypted::previous(path, budget),
+        previous => previous,
+    }
+}
+
+fn read_on(
+    path: &Path,
+    from: u64,
+    budget: &mut Budget,
+    mut each: impl FnMut(&Transaction),
+) -> Result<(), DiskError> {
+    match files::read_on(path, from, budget, &mut each) {
+        Err(error) if error.is_encrypted() => encrypted::read_binlog(path, from, budget, each),
+        result => result,
+    }
+}
+
+/// Classifies one transaction, which covers `gtids`. `is_alone` means that the server had not yet replicated anything.
+fn see(judged: &mut Judged, transaction: &Transaction, gtids: &GtidSet, own: Option<Uuid>, is_alone: bool) {
+    let is_own = transaction.gtid.map(|gtid| gtid.uuid) == own;
+    // Filters and skipped transactions leave empty foreign GTIDs, which may have changed rows at their origin.
+    let stands_for_rows = transaction.kind == TransactionKind::Empty && !is_own;
+    match transaction.changes_nothing && !stands_for_rows {
+        true => judged.harmless.union_with(gtids),
+        false => judged.others.union_with(gtids),
+    }
+    if is_own && (is_alone || transaction.is_account_statement) {
+        judged.set_up.union_with(gtids);
+    }
+}

@@ -1,0 +1,235 @@
+//! Log files one by one: the list of them, and reading one within a budget.
+
+use std::fs::File;
+use std::io::{ErrorKind, Read, Seek, SeekFrom};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use xenon_binlog::{End, LogKind, Scan, Summary, Transaction, Unfinished, WRITTEN_BY_BYTES, preamble_end};
+use xenon_gtid::GtidSet;
+
+use super::{Budget, encrypted};
+use crate::DiskError;
+
+/// The longest index that is read, bytes: room for a hundred thousand files.
+const INDEX_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// The read buffer size.
+const PIECE_BYTES: usize = 1024 * 1024;
+
+/// Read at once where only the beginning of a file is wanted.
+const BEGINNING_BYTES: usize = 16 * 1024;
+
+/// The files that an index names, in order; never none. Relative names are below the data directory. Blocking.
+pub(crate) fn listed(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
+    let bad = |what| DiskError::BadIndex { path: index.to_owned(), what };
+    let io = |source| DiskError::Io { path: index.to_owned(), source };
+    let file = match File::open(index) {
+        Ok(file) => file,
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            return Err(DiskError::NoIndex { path: index.to_owned() });
+        }
+        Err(source) => return Err(io(source)),
+    };
+    let mut text = String::new();
+    let read = file.take(INDEX_BYTES_MAX + 1).read_to_string(&mut text).map_err(io)?;
+    if read as u64 > INDEX_BYTES_MAX {
+        return Err(bad("it is too long"));
+    }
+    if text.is_empty() {
+        return Err(bad("it is empty"));
+    }
+    // The server writes each name with its newline; one without was being written.
+    if !text.ends_with('\n') {
+        return Err(bad("its last line is cut off"));
+    }
+    // Collecting the components drops the "./" that the server prepends.
+    Ok(text.lines().map(|line| data_dir.join(line).components().collect()).collect())
+}
+
+/// Reads a whole file; `each` gets its complete transactions. A torn end is one only where the server did not close the
+/// file. Blocking.
+pub(super) fn read(
+    log: LogKind,
+    path: &Path,
+    budget: &mut Budget,
+    each: impl FnMut(&Transaction),
+) -> Result<Summary, DiskError> {
+    read_behind(None, log, path, budget, each)
+}
+
+/// The same of a relay log file that may have the end of a transaction which began in the file before.
+fn read_behind(
+    unfinished: Option<Unfinished>,
+    log: LogKind,
+    path: &Path,
+    budget: &mut Budget,
+    mut each: impl FnMut(&Transaction),
+) -> Result<Summary, DiskError> {
+    let (mut file, file_bytes) = open(path, budget)?;
+    if file_bytes > budget.bytes_left {
+        let left_bytes = budget.bytes_left;
+        return Err(DiskError::TooBig { path: path.to_owned(), file_bytes, left_bytes });
+    }
+    budget.bytes_left -= file_bytes;
+    let unreadable = |source| DiskError::Unreadable { path: path.to_owned(), source };
+    let mut scan = Scan::new(log, file_bytes).resume_transaction(unfinished);
+    let mut piece = vec![0; PIECE_BYTES];
+    while let Some(bytes) = next(&mut file, &mut piece, path, budget)? {
+        scan.feed(bytes, &mut each).map_err(unreadable)?;
+    }
+    let summary = scan.finish().map_err(unreadable)?;
+    match &summary.end {
+        // A relay log has no flag, and its server may be killed at any byte of it.
+        End::Torn(tear) if log == LogKind::Binlog && summary.server_version.is_some() && !summary.in_use => {
+            Err(DiskError::ClosedAndTorn { path: path.to_owned(), at: tear.at })
+        }
+        _ => Ok(summary),
+    }
+}
+
+/// A place in the files of a log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Place<'a> {
+    pub(super) file: &'a Path,
+    /// Bytes from the start of the file.
+    pub(super) offset: u64,
+}
+
+/// Reads relay log files of one server in order. `each` gets their complete transactions, and where the first event of
+/// each begins and its last one ends: on MariaDB that may be in two files. Gives what is known of each file. Blocking.
+pub(super) fn read_relay_logs<'a>(
+    files: &'a [PathBuf],
+    budget: &mut Budget,
+    mut each: impl FnMut(Place<'a>, Place<'a>, &Transaction),
+) -> Result<Vec<Summary>, DiskError> {
+    let (mut summaries, mut unfinished, mut begun) = (Vec::new(), None, None);
+    for path in files {
+        let place = |offset| Place { file: path, offset };
+        let mut with_places = |transaction: &Transaction| {
+            let own = place(transaction.start);
+            let begins = if transaction.start == 0 { begun.unwrap_or(own) } else { own };
+            each(begins, place(transaction.end), transaction);
+        };
+        let summary = match read_behind(unfinished, LogKind::Relay, path, budget, &mut with_places) {
+            Err(error) if error.is_encrypted() => {
+                encrypted::read_relay_log(unfinished, path, budget, with_places)?
+            }
+            summary => summary?,
+        };
+        unfinished = summary.unfinished.filter(|_| summary.mariadb);
+        if let Some(start) = unfinished.map(|unfinished| unfinished.start()).filter(|start| *start > 0) {
+            begun = Some(place(start));
+        }
+        summaries.push(summary);
+    }
+    Ok(summaries)
+}
+
+/// Reads the complete transactions of a binary log file from an offset on, where one begins, as far as it reaches now: its
+/// server may be writing it. Blocking.
+pub(super) fn read_on(
+    path: &Path,
+    from: u64,
+    budget: &mut Budget,
+    mut each: impl FnMut(&Transaction),
+) -> Result<(), DiskError> {
+    let unreadable = |source| DiskError::Unreadable { path: path.to_owned(), source };
+    let (mut file, file_bytes) = open(path, budget)?;
+    let header = |at| {
+        let mut header = [0; 19];
+        file.read_exact_at(&mut header, at).ok().map(|()| header)
+    };
+    let mut scan = Scan::new(LogKind::Binlog, file_bytes);
+    let mut piece = vec![0; PIECE_BYTES];
+    // A file without a preamble was just created, or is not a log.
+    let head = preamble_end(header).filter(|head| *head <= file_bytes).unwrap_or(file_bytes);
+    let mut at = 0;
+    while at < file_bytes {
+        let until = if at < head { head } else { file_bytes };
+        let wanted = usize::try_from(until - at).unwrap_or(PIECE_BYTES).min(PIECE_BYTES);
+        let Some(bytes) = next(&mut file, piece.get_mut(..wanted).unwrap_or_default(), path, budget)? else {
+            break;
+        };
+        let count = bytes.len() as u64;
+        let left_bytes = budget.bytes_left;
+        budget.bytes_left = left_bytes.checked_sub(count).ok_or_else(|| DiskError::TooBig {
+            path: path.to_owned(),
+            file_bytes,
+            left_bytes,
+        })?;
+        scan.feed(bytes, &mut each).map_err(unreadable)?;
+        at += count;
+        if at == head && from > head && scan.skip_to(from) {
+            file.seek(SeekFrom::Start(from))
+                .map_err(|source| DiskError::Io { path: path.to_owned(), source })?;
+            at = from;
+        }
+    }
+    Ok(())
+}
+
+/// The GTIDs of all files before this one, read from its beginning. `None` when the file does not say so (yet). Blocking.
+pub(super) fn previous(log: LogKind, path: &Path, budget: &Budget) -> Result<Option<GtidSet>, DiskError> {
+    let (mut file, file_bytes) = open(path, budget)?;
+    let mut scan = Scan::new(log, file_bytes);
+    let mut piece = vec![0; BEGINNING_BYTES];
+    while scan.previous().is_none() {
+        let Some(bytes) = next(&mut file, &mut piece, path, budget)? else { break };
+        let mut transactions = false;
+        scan.feed(bytes, |_| transactions = true)
+            .map_err(|source| DiskError::Unreadable { path: path.to_owned(), source })?;
+        if transactions {
+            break;
+        }
+    }
+    Ok(scan.previous().cloned())
+}
+
+/// The first bytes of a file, as far as it has them.
+pub(crate) fn beginning(path: &Path) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(WRITTEN_BY_BYTES as u64).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn open(path: &Path, budget: &Budget) -> Result<(File, u64), DiskError> {
+    let io = |source| DiskError::Io { path: path.to_owned(), source };
+    check_deadline(budget)?;
+    // Before it is opened: opening a named pipe would wait for its other end.
+    if !std::fs::metadata(path).map_err(io)?.is_file() {
+        return Err(io(ErrorKind::InvalidInput.into()));
+    }
+    let file = File::open(path).map_err(io)?;
+    let file_bytes = file.metadata().map_err(io)?.len();
+    Ok((file, file_bytes))
+}
+
+/// The next bytes; `None` at the end.
+fn next<'a>(
+    file: &mut File,
+    piece: &'a mut [u8],
+    path: &Path,
+    budget: &Budget,
+) -> Result<Option<&'a [u8]>, DiskError> {
+    check_deadline(budget)?;
+    let count = loop {
+        match file.read(piece) {
+            Ok(count) => break count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(source) => return Err(DiskError::Io { path: path.to_owned(), source }),
+        }
+    };
+    Ok(piece.get(..count).filter(|bytes| !bytes.is_empty()))
+}
+
+pub(super) fn check_deadline(budget: &Budget) -> Result<(), DiskError> {
+    match Instant::now() < budget.until {
+        true => Ok(()),
+        false => {
+            let after_ms = u64::try_from(budget.limits.deadline.as_millis()).unwrap_or(u64::MAX);
+            Err(DiskError::TooSlow { after_ms })
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Reads a running server's binary logs from disk, because MariaDB blocks queries about them while a commit waits.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use xenon_binlog::LogKind;
+use xenon_gtid::GtidSet;
+
+use super::files::{listed, previous};
+use super::within;
+use crate::{DiskError, DiskLimits};
+
+/// One file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogFile {
+    /// The absolute path.
+    pub path: PathBuf,
+    /// The current length.
+    pub bytes: u64,
+}
+
+fn limits(deadline: Duration) -> DiskLimits {
+    DiskLimits { bytes_max: u64::MAX, deadline }
+}
+
+/// The files that the server's index names, the oldest first. One that is gone by now is left out.
+pub async fn log_files(index: &Path, data_dir: &Path, deadline: Duration) -> Result<Vec<LogFile>, DiskError> {
+    let (index, data_dir) = (index.to_owned(), data_dir.to_owned());
+    let read = move |_| {
+        let file = |path: PathBuf| Some(LogFile { bytes: std::fs::metadata(&path).ok()?.len(), path });
+        Ok(listed(&index, &data_dir)?.into_iter().filter_map(file).collect())
+    };
+    within(limits(deadline), read).await
+}
+
+/// Returns the GTIDs logged before this file, or `None` if its header is not written yet.
+pub async fn before_file(path: &Path, deadline: Duration) -> Result<Option<GtidSet>, DiskError> {
+    let path = path.to_owned();
+    within(limits(deadline), move |budget| previous(LogKind::Binlog, &path, &budget)).await
+}

@@ -1,0 +1,212 @@
+//! Computes the executed and retrieved GTID sets of a stopped mysqld from its logs.
+
+use std::path::{Path, PathBuf};
+
+use xenon_binlog::{LogKind, Summary, Tear, add_received, written_by};
+use xenon_gtid::{GtidSet, Uuid, mariadb};
+use xenon_plan::LogPaths;
+
+use super::files::{beginning, listed, read, read_relay_logs};
+use super::{Budget, within};
+use crate::process::not_running::must_be_dead;
+use crate::{DiskError, DiskLimits};
+
+/// The GTID position of a stopped mysqld.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DiskPosition {
+    /// What `gtid_executed` will be after a restart, unacknowledged transactions included (V5). On MariaDB:
+    /// `gtid_binlog_state` and `gtid_slave_pos`.
+    pub executed: GtidSet,
+    /// What the retrieved set of the default channel will be after a restart with `--relay-log-recovery=OFF`. A server of
+    /// MariaDB will not say it: only its relay logs do.
+    pub retrieved: GtidSet,
+    /// The last binary log file.
+    pub binlog: FileSeen,
+    /// The last relay log file; `None` when there is none, as on a server that never followed another.
+    pub relay_log: Option<FileSeen>,
+}
+
+/// How the last file of a log was found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FileSeen {
+    /// The file.
+    pub path: PathBuf,
+    /// End of its last complete transaction or file event, bytes.
+    pub complete_until: u64,
+    /// Its torn end, if it has one.
+    pub tear: Option<Tear>,
+    /// The server died with it open (of a binary log).
+    pub in_use: bool,
+}
+
+impl DiskPosition {
+    /// received(n) of the protocol: executed ∪ retrieved.
+    #[must_use]
+    pub fn received(&self) -> GtidSet {
+        self.executed.union(&self.retrieved)
+    }
+}
+
+/// Reads what the dead mysqld of these files has (V4). The caller must have seen it dead; that nothing works in its
+/// directory is checked here too, before and after. On another thread: the files may be large and the disk slow.
+///
+/// # Errors
+/// Whenever the files do not show it with certainty; then this node does not vote. See [`DiskError`].
+pub async fn position_on_disk(places: &LogPaths, limits: DiskLimits) -> Result<DiskPosition, DiskError> {
+    let places = places.clone();
+    within(limits, move |mut budget| position(&places, &mut budget)).await
+}
+
+fn position(places: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, DiskError> {
+    let binlog_index = trusted_binlog(places)?;
+    must_be_dead(&places.data_dir)?;
+    must_be_the_same(places)?;
+    let (logged, summary, binlog) = held(LogKind::Binlog, binlog_index, places, budget)?;
+    let relay = match summary.mariadb {
+        true => received_by_mariadb(places, budget),
+        false => held(LogKind::Relay, &places.relay_log_index, places, budget)
+            .map(|(retrieved, _, relay_log)| (retrieved, relay_log)),
+    };
+    let relay = match relay {
+        // MariaDB removes it with the last source, when all is applied.
+        Err(DiskError::NoIndex { .. }) if !places.follows || summary.mariadb => None,
+        outcome => Some(outcome?),
+    };
+    // A mysqld that started meanwhile may have changed the files.
+    must_be_dead(&places.data_dir)?;
+    let (retrieved, relay_log) = relay.unzip();
+    let (executed, retrieved) = (logged.union(&places.purged), retrieved.unwrap_or_default());
+    Ok(DiskPosition {
+        retrieved: if summary.mariadb { mariadb::applicable(&retrieved, &executed) } else { retrieved },
+        executed,
+        binlog,
+        relay_log,
+    })
+}
+
+/// The index of a binary log that holds everything the server has executed.
+pub(crate) fn trusted_binlog(places: &LogPaths) -> Result<&Path, DiskError> {
+    let not_in_the_files = |why: &str| DiskError::NotInTheFiles { why: why.to_owned() };
+    let Some(index) = &places.binlog_index else {
+        return Err(not_in_the_files("it writes no binary log; remove skip-log-bin from its options"));
+    };
+    match places.log_replica_updates {
+        true => Ok(index),
+        false => Err(not_in_the_files(
+            "what it applies is not in its binary log; set log_replica_updates=ON in its options",
+        )),
+    }
+}
+
+/// Reads a log's GTIDs from its last file, including Previous_gtids. Uses the preceding file if the server crashed
+/// before writing that event.
+fn held(
+    log: LogKind,
+    index: &Path,
+    places: &LogPaths,
+    budget: &mut Budget,
+) -> Result<(GtidSet, Summary, FileSeen), DiskError> {
+    for path in listed(index, &places.data_dir)?.into_iter().rev().take(2) {
+        let summary = read(log, &path, budget, |_| ())?;
+        if summary.previous.is_some() {
+            let seen = FileSeen::of(path, &summary);
+            return Ok((summary.all(), summary, seen));
+        }
+    }
+    Err(DiskError::BadIndex {
+        path: index.to_owned(),
+        what: "none of the last files that it names says which transactions were before it",
+    })
+}
+
+/// Reads the GTIDs in MariaDB's relay logs. Not every file starts with a GTID list, so the scan extends backwards until
+/// it includes such a list and a complete transaction.
+fn received_by_mariadb(places: &LogPaths, budget: &mut Budget) -> Result<(GtidSet, FileSeen), DiskError> {
+    let files = listed(&places.relay_log_index, &places.data_dir)?;
+    let (mut back, bytes_left) = (1, budget.bytes_left);
+    loop {
+        let from = files.len().saturating_sub(back);
+        let last = files.get(from..).unwrap_or_default();
+        let (mut received, mut is_empty) = (GtidSet::new(), true);
+        // Do not charge the budget twice for files that are read again.
+        budget.bytes_left = bytes_left;
+        let summaries = read_relay_logs(last, budget, |_, _, transaction| {
+            is_empty = false;
+            transaction.gtid.into_iter().for_each(|gtid| add_received(&mut received, gtid));
+        })?;
+        let before = summaries.iter().find_map(|summary| summary.previous.as_ref());
+        if from == 0 || before.is_some() && !is_empty {
+            before.into_iter().for_each(|before| received.union_with(before));
+            let seen =
+                last.last().zip(summaries.last()).map(|(path, summary)| FileSeen::of(path.clone(), summary));
+            let index = &places.relay_log_index;
+            return seen
+                .map(|seen| (received, seen))
+                .ok_or_else(|| DiskError::BadIndex { path: index.clone(), what: "it names no file" });
+        }
+        back *= 2;
+    }
+}
+
+impl FileSeen {
+    fn of(path: PathBuf, summary: &Summary) -> Self {
+        let tear = match summary.end {
+            xenon_binlog::End::Torn(tear) => Some(tear),
+            xenon_binlog::End::Closed | xenon_binlog::End::Whole => None,
+        };
+        Self { path, complete_until: summary.complete_until, tear, in_use: summary.in_use }
+    }
+}
+
+/// The directory's own server must be the one that was seen: another one's `gtid_purged` would be added to its set.
+pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
+    let Some(wanted) = places.server_uuid else { return Ok(()) };
+    if let Some((_, server_id)) = mariadb::server_of(&wanted) {
+        return must_be_written_by(server_id, places);
+    }
+    let found = named_in(&places.data_dir)?;
+    match found.parse::<Uuid>() {
+        Ok(uuid) if uuid == wanted => Ok(()),
+        _ => Err(DiskError::OtherServer {
+            data_dir: places.data_dir.clone(),
+            found: found.chars().take(50).collect(),
+            wanted: wanted.to_string(),
+        }),
+    }
+}
+
+/// The data directory of MariaDB names no server. Its last binary log file says whose it is.
+fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError> {
+    let Some(index) = &places.binlog_index else { return Ok(()) };
+    // The last one may have just been created.
+    for path in listed(index, &places.data_dir)?.iter().rev().take(2) {
+        let bytes = beginning(path).map_err(|source| DiskError::Io { path: path.clone(), source })?;
+        match written_by(&bytes) {
+            Some(found) if found == server_id => return Ok(()),
+            Some(found) => {
+                return Err(DiskError::OtherServer {
+                    data_dir: places.data_dir.clone(),
+                    found: found.to_string(),
+                    wanted: server_id.to_string(),
+                });
+            }
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+/// The `server_uuid` of the directory's server; `None` when it names none.
+pub fn server_uuid_in(data_dir: &Path) -> Result<Option<Uuid>, DiskError> {
+    Ok(named_in(data_dir)?.parse().ok())
+}
+
+fn named_in(data_dir: &Path) -> Result<String, DiskError> {
+    let path = data_dir.join("auto.cnf");
+    let text = std::fs::read_to_string(&path).map_err(|source| DiskError::Io { path, source })?;
+    let found = text.lines().find_map(|line| {
+        let (name, value) = line.split_once('=')?;
+        (name.trim() == "server-uuid" || name.trim() == "server_uuid").then_some(value.trim())
+    });
+    Ok(found.unwrap_or_default().to_owned())
+}

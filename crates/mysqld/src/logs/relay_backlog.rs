@@ -1,0 +1,99 @@
+//! Finds unapplied transactions in a restarted MariaDB replica's relay logs. The server does not report them, and the
+//! first `START SLAVE` deletes them.
+
+use std::path::{Path, PathBuf};
+
+use xenon_binlog::{End, add_received};
+use xenon_gtid::{Gtid, GtidSet, mariadb};
+
+use super::Budget;
+use super::encrypted::EventLister;
+use super::files::{Place, listed, read_relay_logs};
+use crate::{DiskError, DiskLimits};
+
+/// The location and GTIDs of the unapplied part of the relay logs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RelayRest {
+    /// The relay log file in which the first transaction begins that is not applied: for `RELAY_LOG_FILE`.
+    pub file: String,
+    /// Where its first event begins there, bytes from the start of the file: for `RELAY_LOG_POS`.
+    pub offset: u64,
+    /// Where the last whole transaction ends, file and offset, if something torn off follows it. There an applier stops with
+    /// an error, unless it was started `UNTIL RELAY_LOG_FILE = …, RELAY_LOG_POS = …`. Where nothing follows, it would wait
+    /// for more before it looks at that.
+    pub until: Option<(String, u64)>,
+    /// The path and offset of a partly written event that directly follows the last whole transaction. The newest file
+    /// is never named, because a running server has it open for writing.
+    pub torn_event: Option<(PathBuf, u64)>,
+    /// All whole transactions from there on. With one it has all that the same server wrote before.
+    pub received: GtidSet,
+}
+
+/// Finds the first whole transaction in the relay logs that is not applied. `None` when there is none.
+///
+/// `index`: the relay log's index file (`@@relay_log_index`), or its base name (`@@relay_log_basename`). `applied`: the
+/// set of `gtid_slave_pos` and `gtid_binlog_state`. No receiver and no applier may run. Blocking: the files may be large.
+///
+/// # Errors
+/// The files cannot be read, are damaged or are encrypted and `server` does not list them:
+/// then it is not known what they have.
+pub fn relay_rest(
+    index: &Path,
+    applied: &GtidSet,
+    limits: DiskLimits,
+    server: Option<EventLister>,
+) -> Result<Option<RelayRest>, DiskError> {
+    let index = index_of(index);
+    let files = match listed(&index, index.parent().unwrap_or(Path::new(""))) {
+        // Replication is not configured.
+        Err(DiskError::NoIndex { .. }) => return Ok(None),
+        files => files?,
+    };
+    let applied_until = mariadb::last_of_domains(applied);
+    // Within a domain the numbers only grow, whoever wrote them; `gtid_slave_pos` names the last alone.
+    let is_applied = |gtid: &Gtid| match mariadb::server_of(&gtid.uuid) {
+        Some((domain, _)) => {
+            applied_until.iter().any(|last| last.domain == domain && last.number >= gtid.number)
+        }
+        None => applied.contains(gtid),
+    };
+    let (mut received, mut from_to) = (GtidSet::new(), None);
+    let mut budget = Budget { server, ..Budget::new(limits) };
+    let summaries = read_relay_logs(&files, &mut budget, |begins, ends, transaction| {
+        let Some(gtid) = transaction.gtid else { return };
+        if from_to.is_none() && is_applied(&gtid) {
+            return;
+        }
+        let (from, _) = from_to.unwrap_or((begins, ends));
+        from_to = Some((from, ends));
+        add_received(&mut received, gtid);
+    })?;
+    Ok(from_to.map(|(from, to)| {
+        let behind = files.iter().zip(&summaries).skip_while(|(path, _)| *path != to.file);
+        let is_torn = behind.into_iter().any(|(_, summary)| matches!(summary.end, End::Torn(_)));
+        let has_torn_event = files.iter().zip(&summaries).rev().skip(1).any(|(path, summary)| {
+            path == to.file && matches!(summary.end, End::Torn(tear) if tear.at == to.offset)
+        });
+        RelayRest {
+            file: name(from),
+            offset: from.offset,
+            until: is_torn.then(|| (name(to), to.offset)),
+            torn_event: has_torn_event.then(|| (to.file.to_owned(), to.offset)),
+            received,
+        }
+    }))
+}
+
+/// Returns the bare file name, which the server resolves in its relay log directory.
+fn name(place: Place<'_>) -> String {
+    place.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn index_of(given: &Path) -> PathBuf {
+    if given.extension().is_some_and(|extension| extension == "index") {
+        return given.to_owned();
+    }
+    let mut name = given.as_os_str().to_owned();
+    name.push(".index");
+    name.into()
+}

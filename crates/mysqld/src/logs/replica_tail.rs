@@ -1,0 +1,239 @@
+//! W2: finds the transactions that a candidate lacks in the logs of a running replica that cannot apply them.
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use xenon_binlog::{EventRole, LogKind, Transaction, add_received, event_role};
+use xenon_gtid::{Gtid, GtidSet, mariadb};
+use xenon_plan::LogPaths;
+
+use super::files::{Place, listed, previous, read_on, read_relay_logs};
+use super::position::trusted_binlog;
+use super::{Budget, within};
+use crate::{DiskError, DiskLimits, FileRange};
+
+/// The length of the magic number at the start of a log file.
+const MAGIC_BYTES: u64 = 4;
+
+/// Whole transactions in their original order, laid out as relay log files for another server.
+#[derive(Debug, Default)]
+pub struct ReplicaTail {
+    /// Their GTIDs.
+    pub gtids: GtidSet,
+    /// Their number.
+    pub count: u64,
+    /// The byte ranges that make up each file.
+    pub files: Vec<Vec<FileRange>>,
+}
+
+/// The location of a transaction. On MariaDB it may end in a later file than it begins.
+struct Located<'a> {
+    gtid: Gtid,
+    start: Place<'a>,
+    end: Place<'a>,
+}
+
+/// Returns every transaction of the replica that is not in `skipped`. The replica's receiver must be stopped.
+///
+/// # Errors
+/// The files cannot be read, or do not hold all of `required`.
+pub async fn replica_tail(
+    places: &LogPaths,
+    skipped: &GtidSet,
+    required: &GtidSet,
+    limits: DiskLimits,
+) -> Result<ReplicaTail, DiskError> {
+    let (places, skipped, required) = (places.clone(), skipped.clone(), required.clone());
+    within(limits, move |mut budget| {
+        let relay_logs = listed(&places.relay_log_index, &places.data_dir)?;
+        let (relayed, is_complete) = search_relay_logs(&relay_logs, &skipped, &required, &mut budget)?;
+        let mut tail = ReplicaTail::default();
+        if !is_complete {
+            // The binary log is read second, so it has whatever the applier has purged from the relay log meanwhile.
+            let binlogs = listed(trusted_binlog(&places)?, &places.data_dir)?;
+            tail.extend(&search_binlogs(&binlogs, &skipped, &mut budget)?, &binlogs)?;
+        }
+        tail.extend(&relayed, &relay_logs)?;
+        if tail.gtids.contains_set(&required) { Ok(tail) } else { Err(purged()) }
+    })
+    .await
+}
+
+/// Returns the format descriptions and the events of the first transaction in the relay log that is not executed.
+pub async fn first_unapplied(
+    places: LogPaths,
+    executed: GtidSet,
+    limits: DiskLimits,
+) -> Result<Vec<u8>, DiskError> {
+    const BYTES_MAX: u64 = 256 << 20;
+    let refuse = |why: &str| DiskError::NotInTheFiles { why: why.to_owned() };
+    within(limits, move |mut budget| {
+        let files = listed(&places.relay_log_index, &places.data_dir)?;
+        let (mut first, mut count) = (None, 0);
+        while first.is_none() && count < files.len() {
+            count = (count * 2 + 1).min(files.len());
+            read_relay_logs(
+                files.get(..count).unwrap_or_default(),
+                &mut budget,
+                |start, end, transaction| {
+                    if transaction.gtid.is_some_and(|gtid| !executed.contains(&gtid)) {
+                        first.get_or_insert((start, end));
+                    }
+                },
+            )?;
+        }
+        let (start, end) = first.ok_or_else(|| refuse("the relay log has no unapplied transaction"))?;
+        let (mut ranges, mut events) = (Vec::new(), Vec::new());
+        push_events(&mut ranges, start.file, MAGIC_BYTES..start.offset, EventRole::Description)?;
+        push_transaction(&mut ranges, start, end, &files)?;
+        if ranges.iter().map(FileRange::bytes).sum::<u64>() > BYTES_MAX {
+            return Err(refuse("the transaction is larger than 256 MiB"));
+        }
+        for range in ranges {
+            let bytes = super::xa::read_at(&range.path, range.from, range.bytes());
+            events.extend(bytes.map_err(|source| DiskError::Io { path: range.path, source })?);
+        }
+        Ok(events)
+    })
+    .await
+}
+
+fn purged() -> DiskError {
+    let why = "its logs no longer hold all transactions that the candidate lacks; repair its applier";
+    DiskError::NotInTheFiles { why: why.to_owned() }
+}
+
+/// Reads the newest relay logs, and older ones only as needed: a stopped applier may have left gigabytes of them.
+/// Also returns whether they reach back far enough.
+fn search_relay_logs<'a>(
+    files: &'a [PathBuf],
+    skipped: &GtidSet,
+    required: &GtidSet,
+    budget: &mut Budget,
+) -> Result<(Vec<Located<'a>>, bool), DiskError> {
+    let (mut count, bytes_left) = (1, budget.bytes_left);
+    loop {
+        let first = files.len().saturating_sub(count);
+        // A MariaDB GTID stands for all earlier ones, so only an overlap with the candidate rules out a gap.
+        let (mut found, mut gtids, mut overlaps) = (Vec::new(), GtidSet::new(), false);
+        budget.bytes_left = bytes_left;
+        read_relay_logs(files.get(first..).unwrap_or_default(), budget, |start, end, transaction| {
+            let Some(gtid) = transaction.gtid else { return };
+            if skipped.contains(&gtid) {
+                overlaps |= found.is_empty();
+            } else {
+                add_received(&mut gtids, gtid);
+                found.push(Located { gtid, start, end });
+            }
+        })?;
+        let is_complete = gtids.contains_set(required) && (overlaps || !is_mariadb(required));
+        if is_complete || first == 0 {
+            return Ok((found, is_complete));
+        }
+        count *= 2;
+    }
+}
+
+/// Reads the binary logs from the newest file before which the candidate lacks nothing.
+fn search_binlogs<'a>(
+    files: &'a [PathBuf],
+    skipped: &GtidSet,
+    budget: &mut Budget,
+) -> Result<Vec<Located<'a>>, DiskError> {
+    for (first, path) in files.iter().enumerate().rev() {
+        let before = previous(LogKind::Binlog, path, budget)?;
+        let Some(before) = before.filter(|before| skipped.contains_set(before)) else { continue };
+        // The first file after a rebuild does not name the transactions that came with the copy.
+        let (mut found, mut overlaps) = (Vec::new(), !before.is_empty());
+        for file in files.iter().skip(first) {
+            let place = |offset| Place { file, offset };
+            read_on(file, 0, budget, |&Transaction { gtid, start, end, .. }| match gtid {
+                Some(gtid) if skipped.contains(&gtid) => overlaps |= found.is_empty(),
+                Some(gtid) => found.push(Located { gtid, start: place(start), end: place(end) }),
+                None => {}
+            })?;
+        }
+        return if overlaps || !is_mariadb(skipped) { Ok(found) } else { Err(purged()) };
+    }
+    Err(purged())
+}
+
+fn is_mariadb(set: &GtidSet) -> bool {
+    set.uuids().any(|uuid| mariadb::server_of(&uuid).is_some())
+}
+
+impl ReplicaTail {
+    /// Appends the transactions that the tail does not have yet. `log` lists the files that they are in.
+    fn extend(&mut self, transactions: &[Located], log: &[PathBuf]) -> Result<(), DiskError> {
+        for in_file in transactions.chunk_by(|a, b| a.start.file == b.start.file) {
+            let mut ranges = Vec::new();
+            for &Located { gtid, start, end } in in_file {
+                if self.gtids.contains(&gtid) {
+                    continue;
+                }
+                add_received(&mut self.gtids, gtid);
+                self.count += 1;
+                if ranges.is_empty() {
+                    push(&mut ranges, start.file, 0..MAGIC_BYTES);
+                    push_events(&mut ranges, start.file, MAGIC_BYTES..start.offset, EventRole::Description)?;
+                }
+                push_transaction(&mut ranges, start, end, log)?;
+            }
+            self.files.extend((!ranges.is_empty()).then_some(ranges));
+        }
+        Ok(())
+    }
+}
+
+/// Appends one transaction, without the events that end and begin the files which it spans.
+fn push_transaction(
+    ranges: &mut Vec<FileRange>,
+    start: Place,
+    end: Place,
+    log: &[PathBuf],
+) -> Result<(), DiskError> {
+    if start.file == end.file {
+        push(ranges, start.file, start.offset..end.offset);
+        return Ok(());
+    }
+    let mut from = start.offset;
+    for path in log.iter().skip_while(|path| *path != start.file).take_while(|path| *path != end.file) {
+        push_events(ranges, path, from..u64::MAX, EventRole::Content)?;
+        from = MAGIC_BYTES;
+    }
+    push_events(ranges, end.file, from..end.offset, EventRole::Content)
+}
+
+/// Appends the events of one role. A search for descriptions ends at the first transaction.
+fn push_events(
+    ranges: &mut Vec<FileRange>,
+    path: &Path,
+    bytes: Range<u64>,
+    wanted: EventRole,
+) -> Result<(), DiskError> {
+    let io = |source| DiskError::Io { path: path.to_owned(), source };
+    let file = File::open(path).map_err(io)?;
+    let (mut at, end) = (bytes.start, bytes.end.min(file.metadata().map_err(io)?.len()));
+    while at < end {
+        let mut header = [0; 19];
+        file.read_exact_at(&mut header, at).map_err(io)?;
+        let (role, length) = event_role(&header).ok_or_else(|| io(ErrorKind::InvalidData.into()))?;
+        if role == wanted {
+            push(ranges, path, at..at + length);
+        } else if role == EventRole::Content {
+            break;
+        }
+        at += length;
+    }
+    Ok(())
+}
+
+fn push(ranges: &mut Vec<FileRange>, path: &Path, bytes: Range<u64>) {
+    match ranges.last_mut() {
+        Some(last) if last.to == bytes.start && last.path == path => last.to = bytes.end,
+        _ => ranges.push(FileRange { path: path.to_owned(), from: bytes.start, to: bytes.end }),
+    }
+}

@@ -1,0 +1,238 @@
+//! Finds the tail of a stopped primary's binary log that other nodes lack.
+
+use std::path::{Path, PathBuf};
+
+use xenon_binlog::{LogKind, Outside, Transaction, TransactionKind, add_received};
+use xenon_gtid::mariadb::server_of;
+use xenon_gtid::{Gtid, GtidSet};
+use xenon_plan::LogPaths;
+
+use super::files::{listed, previous, read};
+use super::position::{must_be_the_same, trusted_binlog};
+use super::{Budget, within};
+use crate::process::not_running::must_be_dead;
+use crate::{DiskError, DiskLimits};
+
+/// Transactions of a tail that are listed at most.
+const LISTED_MAX: usize = 10_000;
+
+/// The transactions of a binary log that are not in a set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BinlogTail {
+    /// The file in which the first of them begins.
+    pub file: PathBuf,
+    /// Where it begins there, bytes from the start of the file: where to cut (W1), or to fetch from (W2).
+    pub start: u64,
+    /// The files behind that one, in order.
+    pub later_files: Vec<PathBuf>,
+    /// End of the last complete transaction of the last file, bytes; what is behind it is torn.
+    pub complete_until: u64,
+    /// The same of each of its files, in order. MariaDB leaves a torn end where it is, and goes on in the next file.
+    pub ends: Vec<u64>,
+    /// Their GTIDs.
+    pub gtids: GtidSet,
+    /// The GTIDs of the tail's empty transactions.
+    pub empty: GtidSet,
+    /// How many they are, those without a GTID included.
+    pub count: u64,
+    /// A transaction inside the tail that is in the set. If there is one, truncation would remove too much.
+    pub inside_after: Option<Gtid>,
+    /// The first of them, in order, each with the number of its file: 0 is [`BinlogTail::file`].
+    pub transactions: Vec<(usize, Transaction)>,
+    /// The first that recovery does not undo.
+    pub not_undone: Option<Transaction>,
+    /// The version of the server that wrote it, where nothing shows after a cut what recovery has undone: `gtid_executed`
+    /// of MySQL 5.7 is read from the very log that was cut.
+    pub unverified: Option<String>,
+    /// The first that changes no rows, with the number of its file. MariaDB's recovery cuts off changes of rows itself, and
+    /// fails at any other transaction behind them.
+    pub without_rows: Option<(usize, Transaction)>,
+    /// The first that is not empty and stands in a file before the last.
+    pub in_earlier_file: Option<Transaction>,
+    /// The server died with the last file open, so its recovery will look there for what is to be committed.
+    pub in_use: bool,
+    /// What `gtid_executed` would be after a start, these transactions included.
+    pub executed: GtidSet,
+    /// The value of `gtid_executed` without the tail.
+    pub remaining: GtidSet,
+}
+
+impl BinlogTail {
+    /// All files of the tail, in order.
+    pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        std::iter::once(&self.file).chain(&self.later_files)
+    }
+
+    /// From `start` on nothing is in the set.
+    #[must_use]
+    pub fn is_clean(&self) -> bool {
+        self.inside_after.is_none()
+    }
+}
+
+/// Finds where in the binary log of a dead mysqld the first transaction begins that is not in `set`. `None` when all
+/// of them are. Reads the files back to the first before which everything is in `set`.
+///
+/// # Errors
+/// As [`position_on_disk`](crate::position_on_disk); and when files that would have to be read are purged.
+pub async fn binlog_tail_outside(
+    places: &LogPaths,
+    set: &GtidSet,
+    limits: DiskLimits,
+) -> Result<Option<BinlogTail>, DiskError> {
+    let (places, set) = (places.clone(), set.clone());
+    within(limits, move |mut budget| tail(&places, set, &mut budget)).await
+}
+
+fn tail(places: &LogPaths, set: GtidSet, budget: &mut Budget) -> Result<Option<BinlogTail>, DiskError> {
+    let index = trusted_binlog(places)?;
+    must_be_dead(&places.data_dir)?;
+    must_be_the_same(places)?;
+    let files = listed(index, &places.data_dir)?;
+    let tail = tail_of(files, set, places.purged.clone(), budget)?;
+    must_be_dead(&places.data_dir)?;
+    Ok(tail)
+}
+
+/// The same of these files, in order. `purged` is what was in none of them.
+fn tail_of(
+    mut files: Vec<PathBuf>,
+    set: GtidSet,
+    purged: GtidSet,
+    budget: &mut Budget,
+) -> Result<Option<BinlogTail>, DiskError> {
+    let mut from = None;
+    for (number, path) in files.iter().enumerate().rev() {
+        match previous(LogKind::Binlog, path, budget)? {
+            Some(before) if set.contains_set(&before) => {
+                from = Some(number);
+                break;
+            }
+            _ => {}
+        }
+    }
+    let Some(from) = from else {
+        let why = "transactions that are missing elsewhere were in binary log files that are purged; rebuild the \
+                   others";
+        return Err(DiskError::NotInTheFiles { why: why.to_owned() });
+    };
+
+    let (mut outside, mut begins_in, mut complete_until, mut in_use) = (Outside::of(set), None, 0, false);
+    let mut seen = Seen::default();
+    let before = files.get(from).map(|path| previous(LogKind::Binlog, path, budget)).transpose()?.flatten();
+    let mut remaining = before.map_or_else(|| purged.clone(), |before| before.union(&purged));
+    let (mut executed, mut ends, mut unverified) = (purged, Vec::new(), None);
+    let last = files.len().saturating_sub(1);
+    for (number, path) in files.iter().enumerate().skip(from) {
+        let is_last = number == last;
+        let summary = read(LogKind::Binlog, path, budget, |transaction| {
+            let before = outside.count();
+            outside.see(transaction);
+            if outside.count() > before {
+                seen.see(number, is_last, transaction);
+            } else if let Some(gtid) = transaction.gtid {
+                add_received(&mut remaining, gtid);
+            }
+        })?;
+        executed.union_with(&summary.all());
+        (complete_until, in_use) = (summary.complete_until, summary.in_use);
+        ends.push(complete_until);
+        let version = summary.server_version.filter(|version| version.starts_with("5."));
+        unverified = version.or(unverified);
+        if begins_in.is_none() && outside.start().is_some() {
+            begins_in = Some(number);
+        }
+    }
+    let (Some(number), Some(start)) = (begins_in, outside.start()) else { return Ok(None) };
+    let later_files = files.split_off(number + 1);
+    let Some(file) = files.pop() else { return Ok(None) };
+    Ok(Some(BinlogTail {
+        file,
+        start,
+        later_files,
+        complete_until,
+        ends: ends.split_off(number - from),
+        gtids: outside.gtids().clone(),
+        // Empty ones leave nothing to undo.
+        unverified: unverified.filter(|_| seen.empty.count() < outside.count()),
+        empty: seen.empty,
+        count: outside.count(),
+        inside_after: outside.inside_after(),
+        transactions: seen.listed.into_iter().map(|(of, transaction)| (of - number, transaction)).collect(),
+        not_undone: seen.not_undone,
+        without_rows: seen.without_rows.map(|(of, transaction)| (of - number, transaction)),
+        in_earlier_file: seen.in_earlier_file,
+        in_use,
+        executed,
+        remaining,
+    }))
+}
+
+/// Details collected about the tail's transactions.
+#[derive(Default)]
+struct Seen {
+    listed: Vec<(usize, Transaction)>,
+    empty: GtidSet,
+    not_undone: Option<Transaction>,
+    without_rows: Option<(usize, Transaction)>,
+    in_earlier_file: Option<Transaction>,
+}
+
+impl Seen {
+    fn see(&mut self, file: usize, is_last: bool, transaction: &Transaction) {
+        if self.listed.len() < LISTED_MAX {
+            self.listed.push((file, *transaction));
+        }
+        if transaction.kind == TransactionKind::Empty {
+            self.empty.extend(transaction.gtid);
+        }
+        if !transaction.is_two_phase {
+            self.not_undone.get_or_insert(*transaction);
+        }
+        if transaction.changes_nothing {
+            self.without_rows.get_or_insert((file, *transaction));
+        }
+        if !is_last && transaction.kind != TransactionKind::Empty {
+            self.in_earlier_file.get_or_insert(*transaction);
+        }
+    }
+}
+
+/// Finds the tail outside `known` in the binary log `files` of a replaced data directory. Also returns the `errant`
+/// GTIDs that this tail must contain.
+pub async fn errant_tail(
+    data_dir: &Path,
+    files: Vec<PathBuf>,
+    known: GtidSet,
+    errant: GtidSet,
+    limits: DiskLimits,
+) -> Result<(Option<BinlogTail>, GtidSet), DiskError> {
+    let Some(last) = files.last().cloned() else { return Ok((None, errant)) };
+    let data_dir = data_dir.to_owned();
+    within(limits, move |mut budget| {
+        must_be_dead(&data_dir)?;
+        let tail = tail_of(files, known, GtidSet::new(), &mut budget)?;
+        Ok((tail, without_failed_commits(errant, &last, &mut budget)?))
+    })
+    .await
+}
+
+/// Removes the MariaDB GTIDs that directly continue a server's sequence past the end of the log. MariaDB uses up a number
+/// for each commit that it cannot write, as on a full disk, and rolls that commit back.
+fn without_failed_commits(
+    wanted: GtidSet,
+    last_file: &Path,
+    budget: &mut Budget,
+) -> Result<GtidSet, DiskError> {
+    if wanted.intervals().all(|interval| server_of(&interval.uuid).is_none()) {
+        return Ok(wanted);
+    }
+    let logged = read(LogKind::Binlog, last_file, budget, |_| {})?.all();
+    let mut failed = GtidSet::new();
+    for unlogged in wanted.subtract(&logged).intervals() {
+        if logged.intervals().any(|it| it.uuid == unlogged.uuid && it.last + 1 == unlogged.first) {
+            failed.insert_range(unlogged.uuid, None, unlogged.first, unlogged.last);
+        }
+    }
+    Ok(wanted.subtract(&failed))
+}

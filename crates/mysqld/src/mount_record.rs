@@ -1,0 +1,163 @@
+//! Records the data directory's mount point, so that an unmounted disk is not mistaken for lost data. A rebuild would
+//! fill the underlying file system, and the next mount would hide the copy.
+
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use serde::{Deserialize, Serialize};
+use xenon_gtid::Uuid;
+
+use crate::logs::position::server_uuid_in;
+use crate::{Defaults, MysqldOptions};
+
+static NEXT: AtomicU64 = AtomicU64::new(0);
+
+/// The recorded location and identity of a data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Note {
+    /// As the option file has it.
+    data: PathBuf,
+    /// Where its disk is mounted; `None` on the one that `/` is on.
+    mounted_at: Option<PathBuf>,
+    /// Whose data it is.
+    server_uuid: Option<Uuid>,
+}
+
+fn data_dir(options: &MysqldOptions) -> Option<PathBuf> {
+    let defaults = Defaults::of(options).ok()?;
+    defaults.data_dir().or_else(|| options.data_dir.clone())
+}
+
+/// Records the current mount point and `server_uuid`. Call this while the server is serving. Blocking.
+///
+/// # Errors
+/// It cannot be noted.
+pub fn note_disk(options: &MysqldOptions) -> io::Result<()> {
+    let Some(data) = data_dir(options) else { return Ok(()) };
+    let folder = std::fs::canonicalize(&data)?;
+    let server_uuid = server_uuid_in(&folder).ok().flatten();
+    let note = Note {
+        mounted_at: folder.ancestors().find(|top| is_top(top)).map(Path::to_owned),
+        data,
+        server_uuid,
+    };
+    let path = options.disk_path();
+    if read(&path).as_ref() == Some(&note) {
+        return Ok(());
+    }
+    // Two may do so at once.
+    let number = NEXT.fetch_add(1, Ordering::Relaxed);
+    let beside = path.with_extension(format!("disk.new{number}"));
+    let mut file = std::fs::File::create(&beside)?;
+    file.write_all(&serde_json::to_vec(&note)?)?;
+    file.sync_all()?;
+    std::fs::rename(&beside, &path)
+}
+
+/// Where the disk of the data directory was mounted, when none is there now. Blocking.
+pub fn disk_missing(options: &MysqldOptions) -> Option<PathBuf> {
+    let note = read(&options.disk_path())?;
+    let top = note.mounted_at.filter(|top| !is_top(top))?;
+    data_dir(options).is_none_or(|data| data == note.data).then_some(top)
+}
+
+/// Returns the last data directory, for when neither the option file nor the server names one. Blocking.
+pub(crate) fn noted_folder(options: &MysqldOptions) -> Option<PathBuf> {
+    read(&options.disk_path()).map(|note| note.data)
+}
+
+/// Removes the record when the data is replaced. Blocking.
+///
+/// # Errors
+/// The file cannot be removed.
+pub fn forget_disk(options: &MysqldOptions) -> io::Result<()> {
+    match std::fs::remove_file(options.disk_path()) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// As [`disk_missing`], and what is in the directory is another server's data: most likely that of the time before the disk. What
+/// somebody has moved there has the name of the one that served last.
+pub(crate) fn is_hidden_by_disk(options: &MysqldOptions, folder: &Path) -> Option<PathBuf> {
+    let note = read(&options.disk_path()).filter(|note| note.data == folder)?;
+    let top = note.mounted_at.filter(|top| !is_top(top))?;
+    let known = note.server_uuid?;
+    let found = server_uuid_in(folder).ok().flatten()?;
+    (found != known).then_some(top)
+}
+
+fn read(path: &Path) -> Option<Note> {
+    serde_json::from_slice(&std::fs::read(path).ok()?).ok()
+}
+
+/// Detects a mount point by its device number. The mount table would also list a service manager's bind mounts.
+fn is_top(folder: &Path) -> bool {
+    let device = |folder: &Path| std::fs::metadata(folder).map(|meta| meta.dev()).ok();
+    match (device(folder), folder.parent().map(device)) {
+        (Some(own), Some(Some(above))) => own != above,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(folder: &Path, data: &Path) -> MysqldOptions {
+        let defaults_file = folder.join("my.cnf");
+        std::fs::write(&defaults_file, format!("[mysqld]\ndatadir={}/\n", data.display())).expect("write");
+        MysqldOptions {
+            data_dir: None,
+            mysqld: crate::process::test_mysqld(),
+            defaults_file,
+            extra_args: vec![],
+            user: None,
+            meta_dir: folder.to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_disk_that_is_not_mounted_is_missed() {
+        let folder = tempfile::tempdir().expect("folder");
+        let data = folder.path().join("data");
+        std::fs::create_dir(&data).expect("create");
+        let options = options(folder.path(), &data);
+        assert_eq!(disk_missing(&options), None, "nothing is known");
+        note_disk(&options).expect("noted");
+        assert_eq!(disk_missing(&options), None);
+
+        // As if one had been mounted there.
+        let [old, new] = ["0f0f0f0f-0000-0000-0000-000000000001", "0f0f0f0f-0000-0000-0000-000000000002"];
+        let note = |data: &Path| Note {
+            data: data.to_owned(),
+            mounted_at: Some(folder.path().join("data")),
+            server_uuid: old.parse().ok(),
+        };
+        let write = |note: &Note| {
+            std::fs::write(options.disk_path(), serde_json::to_vec(note).expect("text")).expect("write");
+        };
+        write(&note(&data));
+        assert_eq!(disk_missing(&options).as_ref(), Some(&data));
+        assert_eq!(is_hidden_by_disk(&options, &data), None, "it is empty");
+        let of = |uuid: &str| {
+            std::fs::write(data.join("auto.cnf"), format!("[auto]\nserver-uuid={uuid}\n")).expect("write");
+            is_hidden_by_disk(&options, &data)
+        };
+        assert_eq!((of(old), of(new)), (None, Some(data.clone())));
+        write(&note(&folder.path().join("elsewhere")));
+        assert_eq!(disk_missing(&options), None, "the option file names another folder now");
+        forget_disk(&options).expect("forgotten");
+        forget_disk(&options).expect("nothing to forget");
+    }
+
+    #[test]
+    fn the_top_of_a_disk_is_known() {
+        assert!(
+            is_top(Path::new("/proc")) && !is_top(Path::new("/proc/sys")) && !is_top(Path::new("/nowhere"))
+        );
+        assert!(!is_top(Path::new("/")));
+    }
+}

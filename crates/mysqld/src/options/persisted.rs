@@ -1,0 +1,136 @@
+//! `mysqld-auto.cnf`: what `SET PERSIST` has kept. It prevails over the option file and the command line, so what
+//! would open a server at its start is corrected there first (L5).
+//!
+//! A damaged or unknown file is an error, and no reason for `--persisted-globals-load=OFF`: mysqld ends on a damaged
+//! one whatever that says (seen on 9.7.4), and without the file it would lack settings that somebody wants,
+//! `gtid_mode` perhaps.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use serde_json::{Map, Value, json};
+use xenon_host::replace_file;
+use xenon_plan::{is_switched, startup_value};
+
+use crate::StartError;
+
+const FILE: &str = "mysqld-auto.cnf";
+/// Written first by the server, and what it reads instead when it died before it could rename it.
+const BACKUP: &str = "mysqld-auto.cnf.backup";
+/// The longest one that is read, bytes.
+const BYTES_MAX: u64 = 16 << 20;
+/// Where variables are that change while the server runs, in the file's first form and in the one since 8.0.29.
+const DYNAMIC: [(&str, &str); 2] = [("1", "mysql_server"), ("2", "mysql_dynamic_variables")];
+/// Every version reads the first form.
+const EMPTY: &str = r#"{"Version": 1, "mysql_server": {}}"#;
+/// The server reads a time as such only above 32 bits.
+const LONG_AGO_US: u64 = 1_500_000_000_000_000;
+
+/// Corrects what would open the server that starts in this data directory next, or throw away what it has received.
+/// Everything else stays as it is. Gives what was there, as `name=value`. Blocking.
+///
+/// # Errors
+/// [`StartError::Persisted`]: nothing is known of how the server would start, or it cannot be changed.
+pub(crate) fn correct(data_dir: &Path) -> Result<Vec<String>, StartError> {
+    // The server takes this one first, and the other when this one is damaged.
+    match correct_file(&data_dir.join(BACKUP), false) {
+        Ok(Some(corrected)) => Ok(corrected),
+        Ok(None) | Err(_) => Ok(correct_file(&data_dir.join(FILE), false)?.unwrap_or_default()),
+    }
+}
+
+/// As [`correct`], for a directory on which another program may start a server before the agent does: it is to start
+/// read-only whatever the option file says. Blocking.
+///
+/// # Errors
+/// As there.
+pub fn close_at_start(data_dir: &Path) -> Result<(), StartError> {
+    correct_file(&data_dir.join(FILE), true).map(drop)
+}
+
+/// Returns a variable's persisted value from any group. Blocking.
+pub(crate) fn value(data_dir: &Path, name: &str) -> Option<String> {
+    fn find<'a>(group: &'a Value, name: &str) -> Option<&'a str> {
+        let here = group.get(name).and_then(|variable| variable.get("Value").unwrap_or(variable).as_str());
+        here.or_else(|| group.as_object()?.values().find_map(|inner| find(inner, name)))
+    }
+    let (text, _) = read(&data_dir.join(FILE)).ok()?;
+    find(&serde_json::from_slice(&text).ok()?, name).map(str::to_owned)
+}
+
+/// `None` when there is no such file. `adds`: it is to say that the server starts read-only.
+fn correct_file(path: &Path, adds: bool) -> Result<Option<Vec<String>>, StartError> {
+    let failed = |why: String| StartError::Persisted { path: path.to_owned(), why };
+    let (text, like) = match read(path) {
+        Ok((text, like)) => (text, Some(like)),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            if !adds {
+                return Ok(None);
+            }
+            (EMPTY.as_bytes().to_vec(), path.parent().and_then(|folder| folder.metadata().ok()))
+        }
+        Err(error) => return Err(failed(error.to_string())),
+    };
+    let mut persisted: Map<String, Value> =
+        serde_json::from_slice(&text).map_err(|error| failed(format!("it is damaged: {error}")))?;
+    let mut corrected = Vec::new();
+    correct_group(&mut persisted, &mut corrected);
+    let added =
+        adds && add_read_only(&mut persisted).ok_or_else(|| failed("its form is not known".to_owned()))?;
+    if !corrected.is_empty() || added {
+        let text = serde_json::to_vec(&persisted).map_err(|error| failed(error.to_string()))?;
+        replace_file(path, &text, like.as_ref()).map_err(|error| failed(error.to_string()))?;
+    }
+    Ok(Some(corrected))
+}
+
+fn read(path: &Path) -> std::io::Result<(Vec<u8>, std::fs::Metadata)> {
+    let meta = std::fs::metadata(path)?;
+    if !meta.is_file() || meta.len() > BYTES_MAX {
+        return Err(std::io::Error::other("it is no file that mysqld has written"));
+    }
+    Ok((std::fs::read(path)?, meta))
+}
+
+/// Variables are in groups, and groups in groups, of names that depend on the version. A variable is an object with a
+/// `Value`; in the earliest form it is a string.
+fn correct_group(group: &mut Map<String, Value>, corrected: &mut Vec<String>) {
+    for (name, entry) in group {
+        match (startup_value(name), entry) {
+            (Some(wanted), Value::Object(variable)) => {
+                if let Some(value) = variable.get_mut("Value") {
+                    correct_value(name, value, wanted, corrected);
+                }
+            }
+            (Some(wanted), value) => correct_value(name, value, wanted, corrected),
+            (None, Value::Object(group)) => correct_group(group, corrected),
+            (None, _) => {}
+        }
+    }
+}
+
+fn correct_value(name: &str, value: &mut Value, wanted: &str, corrected: &mut Vec<String>) {
+    let found = value.as_str().unwrap_or_default();
+    if !is_switched(found, wanted) {
+        corrected.push(format!("{name}={found}"));
+        *value = wanted.into();
+    }
+}
+
+/// Returns whether anything was added; `None` when the form is not known.
+fn add_read_only(persisted: &mut Map<String, Value>) -> Option<bool> {
+    let version = persisted.get("Version")?.to_string();
+    let (_, group) = DYNAMIC.iter().find(|(known, _)| *known == version)?;
+    let group = persisted.entry(*group).or_insert_with(|| json!({})).as_object_mut()?;
+    let mut added = false;
+    for name in ["super_read_only", "read_only"] {
+        group.entry(name).or_insert_with(|| {
+            added = true;
+            json!({ "Value": "ON", "Metadata": { "Timestamp": LONG_AGO_US, "User": "", "Host": "" } })
+        });
+    }
+    Some(added)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,202 @@
+//! Collects the exit status and last error log lines of a mysqld.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+
+use crate::{Defaults, Mysqld, MysqldOptions};
+
+/// Lines of the error log that are shown at most.
+const LAST_LINES: usize = 20;
+/// And how much of its end is read for them, bytes.
+const LAST_BYTES: u64 = 16 * 1024;
+/// As many of those lines may be errors from before the others: MySQL 5.7 names each plugin that it shuts down after the error.
+const EARLIER_ERRORS: usize = 8;
+/// How each server marks an error, and what each says first when it starts.
+const ERROR: &str = "[ERROR]";
+const STARTING: &str = " as process ";
+/// How much of its end is read to know how its server ended, bytes: a shutdown names each session that it closes.
+const RUN_BYTES: u64 = 4 * 1024 * 1024;
+/// Each run of a server begins with this message.
+const STARTS: &str = "010116";
+/// "Received SHUTDOWN", which no setting keeps out of the log, and semi-sync's "Forced shutdown", as older servers say
+/// only that.
+const SHUTS_DOWN: [&str; 2] = ["013172", "011145"];
+
+/// How a mysqld ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ExitRecord {
+    /// Exit code; `None` when a signal ended it or when the agent is not its parent.
+    pub code: Option<i32>,
+    /// Signal that ended it.
+    pub signal: Option<i32>,
+    /// Where its messages are.
+    pub log_file: Option<PathBuf>,
+    /// The last of them, oldest first, at most 20, and among them the last errors of that run; none older than its start if
+    /// this agent started it.
+    pub last_lines: Vec<String>,
+}
+
+impl std::fmt::Display for ExitRecord {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (self.code, self.signal) {
+            (Some(code), _) => write!(f, "exit code {code}")?,
+            (None, Some(signal)) => write!(f, "signal {signal}")?,
+            (None, None) => write!(f, "exit code unknown")?,
+        }
+        if let Some(path) = &self.log_file {
+            write!(f, "; last lines of {}:", path.display())?;
+        }
+        self.last_lines.iter().try_for_each(|line| write!(f, "\n  {line}"))
+    }
+}
+
+impl Mysqld {
+    /// Returns the exit status and last log lines. The status is known only after [`Mysqld::gone`].
+    pub async fn exit_record(&self) -> ExitRecord {
+        let status = self.reaped.as_ref().and_then(|reaped| *reaped.borrow());
+        let mut record = ExitRecord {
+            code: status.and_then(|s| s.code()),
+            signal: status.and_then(|s| s.signal()),
+            ..ExitRecord::default()
+        };
+        if let Some((path, from)) = self.log.clone() {
+            record.log_file = Some(path.clone());
+            // The log may be on the very disk that is failing: no panic and no blocked runtime for its sake.
+            record.last_lines =
+                tokio::task::spawn_blocking(move || last_lines(&path, from)).await.unwrap_or_default();
+        }
+        record
+    }
+}
+
+/// Whether the server that ran last had begun to shut down cleanly, by its own log: whoever ended it then, the
+/// commits that waited may have been acknowledged to their clients by the shutdown (D2). `false` also when there is no
+/// such log, and `true` when its option file is unreadable or sends all messages to the system's log. Blocking.
+pub fn shutdown_had_begun(options: &MysqldOptions) -> bool {
+    let Ok(defaults) = Defaults::of(options) else { return true };
+    let services = defaults.value("log_error_services").unwrap_or("log_sink_internal");
+    if !["log_sink_internal", "log_sink_json"].iter().any(|sink| services.contains(sink)) {
+        return true;
+    }
+    let log = defaults.error_log().unwrap_or_else(|| options.out_path());
+    // Where log_sink_json writes, which may also have been persisted: `SET PERSIST log_error_services`.
+    let mut json = log.clone().into_os_string();
+    json.push(".00.json");
+    let in_text = |number: &str| format!("[MY-{number}]");
+    let in_json = |number: &str| format!("\"err_code\" : {}", number.trim_start_matches('0'));
+    shuts_down(&end_of(&log, 0, RUN_BYTES), in_text)
+        || shuts_down(&end_of(Path::new(&json), 0, RUN_BYTES), in_json)
+}
+
+/// The last run of which this log tells had begun to shut down; `written` is how it writes the number of a message.
+fn shuts_down(said: &str, written: impl Fn(&str) -> String) -> bool {
+    let last_run = said.rfind(&written(STARTS)).and_then(|at| said.get(at..)).unwrap_or(said);
+    SHUTS_DOWN.iter().any(|message| last_run.contains(&written(message)))
+}
+
+/// The end of a file, nothing before `from`; empty when it cannot be read.
+fn end_of(path: &Path, from: u64, bytes_max: u64) -> String {
+    let read = || -> std::io::Result<Vec<u8>> {
+        let mut file = File::open(path)?;
+        let length = file.metadata()?.len();
+        // Shorter than at the start: it was rotated, all of it is new.
+        let from = if length < from { 0 } else { from };
+        file.seek(SeekFrom::Start(from.max(length.saturating_sub(bytes_max))))?;
+        let mut bytes = Vec::new();
+        file.take(bytes_max).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    };
+    read().map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+}
+
+fn last_lines(path: &Path, from: u64) -> Vec<String> {
+    let text = end_of(path, from, LAST_BYTES);
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    let (earlier, last) = lines.split_at(lines.len().saturating_sub(LAST_LINES));
+    let this_run = match last.iter().any(|line| line.contains(STARTING)) {
+        true => earlier.len(),
+        false => earlier.iter().rposition(|line| line.contains(STARTING)).unwrap_or(0),
+    };
+    let errors: Vec<&str> =
+        earlier.iter().skip(this_run).copied().filter(|line| line.contains(ERROR)).collect();
+    let errors = &errors[errors.len().saturating_sub(EARLIER_ERRORS)..];
+    errors.iter().chain(last.iter().skip(errors.len())).map(|line| (*line).to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shutdown_of_the_last_run_counts_and_no_earlier_one() {
+        let folder = tempfile::tempdir().expect("folder");
+        let log = folder.path().join("err.log");
+        let defaults_file = folder.path().join("my.cnf");
+        std::fs::write(&defaults_file, format!("[mysqld]\nlog-error={}\n", log.display())).expect("write");
+        let options = MysqldOptions {
+            data_dir: None,
+            mysqld: crate::process::test_mysqld(),
+            defaults_file,
+            extra_args: vec![],
+            user: None,
+            meta_dir: folder.path().to_owned(),
+        };
+        assert!(!shutdown_had_begun(&options), "there is no log");
+        let (start, shutdown) =
+            ("0 [System] [MY-010116] starting\n", "0 [System] [MY-013172] Received SHUTDOWN\n");
+        let with = |text: String| {
+            std::fs::write(&log, text).expect("write");
+            shutdown_had_begun(&options)
+        };
+        assert!(!with(format!("{start}{shutdown}{start}")), "that was the one before");
+        assert!(with(format!("{start}{shutdown}{start}{shutdown}closing\n")));
+        assert!(with(shutdown.to_owned()), "a log that was rotated meanwhile");
+        assert!(with(format!("{start}21 [Warning] [MY-011145] SEMISYNC: Forced shutdown\n")));
+
+        let json = folder.path().join("err.log.00.json");
+        let line = |code| format!("{{ \"prio\" : 0, \"err_code\" : {code}, \"subsystem\" : \"Server\" }}\n");
+        for (codes, shut_down) in [([10116, 13172], true), ([13172, 10116], false)] {
+            std::fs::write(&json, codes.map(line).concat()).expect("write");
+            assert_eq!(with(String::new()), shut_down, "{codes:?}");
+        }
+        std::fs::remove_file(json).expect("remove");
+        let elsewhere = "[mysqld]\nlog-error-services = 'log_filter_internal; log_sink_syseventlog'\n";
+        std::fs::write(&options.defaults_file, elsewhere).expect("write");
+        assert!(shutdown_had_begun(&options), "nobody knows");
+    }
+
+    #[test]
+    fn only_the_last_lines_since_the_start() {
+        let folder = tempfile::tempdir().expect("folder");
+        let path = folder.path().join("log");
+        let old = "old line\n";
+        let new: String = (0..30).map(|i| format!("line {i}\n")).collect();
+        std::fs::write(&path, format!("{old}{new}")).expect("write");
+        let lines = last_lines(&path, old.len() as u64);
+        assert_eq!((lines.len(), lines[0].as_str(), lines[19].as_str()), (20, "line 10", "line 29"));
+        std::fs::write(&path, format!("{old}line 0\n")).expect("write");
+        assert_eq!(last_lines(&path, old.len() as u64), ["line 0"]);
+        assert_eq!(last_lines(&path, 1_000_000), ["old line", "line 0"]);
+        assert!(last_lines(Path::new("/nowhere"), 0).is_empty());
+    }
+
+    /// As MySQL 5.7 ends that cannot start.
+    #[test]
+    fn the_error_is_among_the_last_lines_whatever_follows_it() {
+        let folder = tempfile::tempdir().expect("folder");
+        let path = folder.path().join("log");
+        let start = "0 [Note] /usr/sbin/mysqld (mysqld 5.7.41-log) starting as process 7 ...\n";
+        let notes: String = (0..45).map(|i| format!("0 [Note] Shutting down plugin '{i}'\n")).collect();
+        let run = |error: &str| format!("{start}0 [ERROR] {error}\n0 [ERROR] Aborting\n{notes}");
+        std::fs::write(&path, run("unknown variable 'a=1'") + &run("unknown variable 'b=1'")).expect("write");
+        let lines = last_lines(&path, 0);
+        assert_eq!(lines.len(), 20);
+        assert_eq!(lines[..2], ["0 [ERROR] unknown variable 'b=1'", "0 [ERROR] Aborting"]);
+        assert_eq!(lines[19], "0 [Note] Shutting down plugin '44'");
+        // That of an earlier run explains nothing.
+        std::fs::write(&path, run("unknown variable 'a=1'") + start + &notes).expect("write");
+        assert!(last_lines(&path, 0).iter().all(|line| line.contains("Shutting down")));
+    }
+}

@@ -1,0 +1,123 @@
+//! Finding the mysqld that runs, after the agent itself was restarted.
+
+use std::path::{Path, PathBuf};
+
+use rustix::process::Pid;
+use xenon_plan::SqlError;
+use xenon_plan::observation::ServerState;
+
+use super::record::{ProcessRecord, is_mysqld};
+use crate::{Defaults, Mysqld, MysqldOptions};
+
+impl Mysqld {
+    /// Finds the running mysqld. Tries the agent's record, the PID file that the server reports, the PID file of the
+    /// option file, and the processes in the data directory. `observation` is awaited only if the record does not match.
+    pub async fn find(
+        options: &MysqldOptions,
+        observation: impl Future<Output = Result<ServerState, SqlError>>,
+    ) -> Option<Self> {
+        if let Some(found) = Self::find_by_record(options).await {
+            return Some(found);
+        }
+        let (from_server, server_data_dir) = match observation.await {
+            Ok(state) => {
+                let folder = PathBuf::from(&state.data_dir);
+                (Some(folder.join(&state.pid_file)), Some(folder))
+            }
+            Err(_) => (None, None),
+        };
+        let options = options.clone();
+        let work = move || {
+            let defaults = Defaults::of(&options).ok();
+            let log = defaults.as_ref().and_then(Defaults::error_log).unwrap_or_else(|| options.out_path());
+            let in_file = defaults.as_ref().and_then(Defaults::pid_file);
+            let data_dir = defaults
+                .as_ref()
+                .and_then(Defaults::data_dir)
+                .or(server_data_dir)
+                .or_else(|| options.data_dir.clone());
+            let by_pid_file = from_server
+                .into_iter()
+                .chain(in_file)
+                .find_map(|path| hold_by_pid_file(&path))
+                // A pid file may be old, and its number a neighbour's by now.
+                .filter(|mysqld| data_dir.as_deref().is_none_or(|folder| works_in(mysqld.raw_pid(), folder)));
+            let mut mysqld = by_pid_file.or_else(|| hold_by_folder(data_dir.as_deref()?))?;
+            let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
+            if let Err(error) = record.save(&options.record_path()) {
+                tracing::warn!(%error, path = %options.record_path().display(), "cannot note which mysqld is the \
+                                                                                 agent's");
+            }
+            mysqld.log = Some((log, 0));
+            Some(mysqld)
+        };
+        tokio::task::spawn_blocking(work).await.ok().flatten()
+    }
+
+    /// The mysqld of the agent's own record, if that very process still runs.
+    pub(super) async fn find_by_record(options: &MysqldOptions) -> Option<Self> {
+        let options = options.clone();
+        let work = move || {
+            let record = ProcessRecord::load(&options.record_path())?;
+            let mut mysqld = Self::hold(record.pid).ok()?;
+            if mysqld.start_ticks() != record.start_ticks || !record.is_running() {
+                return None;
+            }
+            let log = Defaults::of(&options)
+                .ok()
+                .and_then(|defaults| defaults.error_log())
+                .unwrap_or_else(|| options.out_path());
+            mysqld.log = Some((log, 0));
+            Some(mysqld)
+        };
+        tokio::task::spawn_blocking(work).await.ok().flatten()
+    }
+}
+
+/// The file is the server's own and may be old: the process must run and be a mysqld.
+fn hold_by_pid_file(path: &PathBuf) -> Option<Mysqld> {
+    let pid = std::fs::read_to_string(path).ok()?.trim().parse().ok().and_then(Pid::from_raw)?;
+    let mysqld = Mysqld::hold(pid).ok()?;
+    (mysqld.is_alive() && is_mysqld(pid)).then_some(mysqld)
+}
+
+/// The mysqld that works in this data directory: it changes into it at its start. Finds one that answers nobody, too.
+pub fn hold_by_folder(data_dir: &Path) -> Option<Mysqld> {
+    all_in_folder(data_dir).find_map(|pid| Mysqld::hold(pid).ok().filter(Mysqld::is_alive))
+}
+
+/// The process id of a mysqld that works in this data directory, living or dying. Blocking.
+pub fn works_in_folder(data_dir: &Path) -> Option<i32> {
+    all_in_folder(data_dir).next().map(|pid| pid.as_raw_nonzero().get())
+}
+
+fn all_in_folder(data_dir: &Path) -> impl Iterator<Item = Pid> {
+    // Resolved once: that takes a call for each part of the path, and a host has thousands of processes.
+    let folder = std::fs::canonicalize(data_dir).ok();
+    processes().filter(move |pid| folder.is_some() && working_folder(*pid) == folder && is_mysqld(*pid))
+}
+
+/// Every mysqld that works somewhere below `folder`, in one that was removed meanwhile, too. Blocking.
+pub fn hold_all_below(folder: &Path) -> Vec<Mysqld> {
+    let Ok(folder) = std::fs::canonicalize(folder) else { return Vec::new() };
+    let below = |pid: Pid| working_folder(pid).is_some_and(|cwd| cwd.starts_with(&folder));
+    processes()
+        .filter(|pid| below(*pid) && is_mysqld(*pid))
+        .filter_map(|pid| {
+            Mysqld::hold(pid).ok().filter(|mysqld| mysqld.is_alive() && below(mysqld.raw_pid()))
+        })
+        .collect()
+}
+
+fn works_in(pid: Pid, data_dir: &Path) -> bool {
+    std::fs::canonicalize(data_dir).is_ok_and(|folder| working_folder(pid) == Some(folder))
+}
+
+fn processes() -> impl Iterator<Item = Pid> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw))
+}
+
+fn working_folder(pid: Pid) -> Option<PathBuf> {
+    std::fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero())).ok()
+}

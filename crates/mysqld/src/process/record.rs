@@ -1,0 +1,91 @@
+//! `mysqld.pid` in the agent's directory: identifies the agent's mysqld, even if a later process has the same number.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use rustix::process::Pid;
+use xenon_host::read_stat;
+
+use crate::options::print_defaults::PRINT_DEFAULTS;
+
+/// Which process was started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ProcessRecord {
+    pub(super) pid: Pid,
+    /// Clock ticks since boot.
+    pub(super) start_ticks: u64,
+    /// The boot ID, because ticks restart at each boot.
+    pub(super) boot: String,
+}
+
+impl ProcessRecord {
+    pub(super) fn of(pid: Pid, start_ticks: u64) -> Self {
+        Self { pid, start_ticks, boot: boot_id() }
+    }
+
+    /// Written beside, then renamed: a crash in between leaves the old one. Blocking.
+    pub(super) fn save(&self, path: &Path) -> io::Result<()> {
+        let beside = path.with_extension("pid.new");
+        let mut file = std::fs::File::create(&beside)?;
+        writeln!(file, "{} {} {}", self.pid.as_raw_nonzero(), self.start_ticks, self.boot)?;
+        file.sync_all()?;
+        std::fs::rename(&beside, path)
+    }
+
+    /// `None` when there is none that can be read. Blocking.
+    pub(super) fn load(path: &Path) -> Option<Self> {
+        let text = std::fs::read_to_string(path).ok()?;
+        let mut fields = text.split_ascii_whitespace();
+        Some(Self {
+            pid: Pid::from_raw(fields.next()?.parse().ok()?)?,
+            start_ticks: fields.next()?.parse().ok()?,
+            boot: fields.next()?.to_owned(),
+        })
+    }
+
+    /// The very process still runs.
+    pub(super) fn is_running(&self) -> bool {
+        self.boot == boot_id()
+            && read_stat(self.pid)
+                .is_some_and(|stat| stat.start_ticks == self.start_ticks && !stat.is_exiting())
+            && is_mysqld(self.pid)
+    }
+}
+
+/// The process looks like a MySQL server, by its name or by its command line (which has the name when it was started
+/// through a loader).
+pub(super) fn is_mysqld(pid: Pid) -> bool {
+    let read =
+        |name: &str| std::fs::read(format!("/proc/{}/{name}", pid.as_raw_nonzero())).unwrap_or_default();
+    let has = |text: &[u8]| {
+        [&b"mysqld"[..], b"mariadbd"].iter().any(|name| text.windows(name.len()).any(|w| w == *name))
+    };
+    let command_line = read("cmdline");
+    let only_prints = command_line.split(|byte| *byte == 0).any(|word| word == PRINT_DEFAULTS.as_bytes());
+    !only_prints && (has(&read("comm")) || has(&command_line))
+}
+
+fn boot_id() -> String {
+    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let text = text.trim();
+    if text.is_empty() { "unknown".to_owned() } else { text.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_comes_back_and_another_process_is_not_taken_for_it() {
+        let folder = tempfile::tempdir().expect("folder");
+        let path = folder.path().join("mysqld.pid");
+        let own = rustix::process::getpid();
+        let record = ProcessRecord::of(own, read_stat(own).expect("stat").start_ticks);
+        record.save(&path).expect("save");
+        assert_eq!(ProcessRecord::load(&path), Some(record.clone()));
+        let other = ProcessRecord { start_ticks: record.start_ticks + 1, ..record };
+        assert!(!other.is_running());
+        std::fs::write(&path, "garbage").expect("write");
+        assert_eq!(ProcessRecord::load(&path), None);
+    }
+}

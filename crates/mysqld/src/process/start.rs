@@ -1,0 +1,450 @@
+//! Starting mysqld: directly, read-only, with replication not started (L5).
+
+use std::ffi::OsString;
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use rustix::process::Pid;
+use tokio::process::{Child, Command};
+use tokio::sync::watch;
+use xenon_plan::SqlError;
+
+use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
+use super::capabilities::without_capabilities;
+use super::record::ProcessRecord;
+use super::{mariadb, mysql57};
+use crate::mount_record::{is_hidden_by_disk, noted_folder};
+use crate::options::mysqld_safe::SafeSection;
+use crate::options::persisted;
+use crate::{Defaults, Dialect, Family, Mysqld, MysqldOptions, RewindError, ServerVersion, start_options};
+
+/// What mysqld prints is kept up to this size; a larger file is moved to `mysqld.out.1` at the next start.
+const OUT_BYTES: u64 = 16 * 1024 * 1024;
+
+/// How long `mysqld --version` may take, and `--help`.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Variables of the agent's own environment that would change what mysqld does: it would take itself for the child of
+/// a monitor (another exit code after CLONE), speak to systemd in the agent's name, or read other option files.
+pub(crate) const NOT_INHERITED: [&str; 10] = [
+    "MYSQLD_PARENT_PID",
+    "NOTIFY_SOCKET",
+    "LISTEN_PID",
+    "LISTEN_FDS",
+    "WATCHDOG_PID",
+    "WATCHDOG_USEC",
+    "MYSQL_HOME",
+    "MYSQL_GROUP_SUFFIX",
+    "MARIADB_HOME",
+    "MARIADB_GROUP_SUFFIX",
+];
+
+/// How long the C library waits for a name server, unless the agent's own environment sets it. mysqld looks up the
+/// name of each client's host before it answers (unless `skip_name_resolve` is on), and a replica that of its source:
+/// with the library's own five seconds, a silent name server would hold up a failover for ten (seen on 9.7.4).
+const NAMES: (&str, &str) = ("RES_OPTIONS", "timeout:1 attempts:2");
+
+/// Why mysqld was not started.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The program cannot be run.
+    #[error("cannot run {program}: {source}; check mysql.basedir")]
+    Program {
+        /// The program.
+        program: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+    /// Its version is not supported or not understood.
+    #[error("{program}: {source}")]
+    Version {
+        /// The program.
+        program: PathBuf,
+        /// What is wrong with it.
+        source: SqlError,
+    },
+    /// The option file cannot be read.
+    #[error("cannot read {path}: {source}; check mysql.defaults-file")]
+    DefaultsFile {
+        /// The option file.
+        path: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+    /// The agent is root and nothing says as whom mysqld is to run.
+    #[error(
+        "mysqld does not run as root by itself; put user=mysql into [mysqld] of {path}, or name a datadir there that \
+         its user owns"
+    )]
+    NoUser {
+        /// The option file.
+        path: PathBuf,
+    },
+    /// There is nothing in the data directory, or not even a directory.
+    #[error("the data folder {data_dir} holds no data; bring it back, mount its disk, or rebuild this node")]
+    NoData {
+        /// The data directory.
+        data_dir: PathBuf,
+    },
+    /// The disk of the data directory is not mounted, and below it lies the data of another server.
+    #[error(
+        "the data folder {data_dir} holds another server's data, since the disk that was mounted at {mounted_at} is \
+         missing; mount it"
+    )]
+    NotMounted {
+        /// The data directory.
+        data_dir: PathBuf,
+        /// Where its disk is to be.
+        mounted_at: PathBuf,
+    },
+    /// Persisted variables cannot be read or corrected, so the server might start writable.
+    #[error(
+        "mysqld is not started, since it might start writable: {path}: {why}; correct the file, or move it away and \
+         repeat the SET PERSIST statements"
+    )]
+    Persisted {
+        /// `mysqld-auto.cnf`.
+        path: PathBuf,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// Its `init_file` opens it for writes before an agent may.
+    #[error("mysqld is not started, since its init_file {path} switches read_only off; remove that from it")]
+    InitFile {
+        /// That file.
+        path: PathBuf,
+    },
+    /// The agent's saved `server_id` or rewind plan cannot be read.
+    #[error("mysqld is not started, since its server_id may have changed: {0}")]
+    Noted(#[from] RewindError),
+    /// One started earlier runs.
+    #[error("mysqld runs already, as process {pid}")]
+    Running {
+        /// Its process id.
+        pid: i32,
+    },
+    /// The file for its messages cannot be opened.
+    #[error("cannot write {path}: {source}")]
+    Output {
+        /// The file.
+        path: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+}
+
+/// All that must be known and open before the program is run.
+struct Prepared {
+    defaults: Defaults,
+    user: Option<String>,
+    out: File,
+    err: File,
+    log: (PathBuf, u64),
+    safe: SafeSection,
+}
+
+impl Mysqld {
+    /// Starts mysqld and returns at once: whether it serves is observed through the client.
+    ///
+    /// It is always read-only, does not start replication, and has both semi-sync plugins, whatever its own config
+    /// says (L5). It runs in a process group of its own, so that neither a Ctrl-C on the agent's terminal nor the
+    /// agent's end touches it (under systemd: `KillMode=process`). A task on the current runtime reaps it.
+    ///
+    /// # Errors
+    /// See [`StartError`]. A mysqld that starts and then gives up is no error here: [`Mysqld::wait_exit`] and
+    /// [`Mysqld::exit_record`] tell.
+    pub async fn start(options: &MysqldOptions) -> Result<Self, StartError> {
+        if let Some(running) = Self::find_by_record(options).await {
+            return Err(StartError::Running { pid: running.pid() });
+        }
+        let dialect = version_of(&options.mysqld).await?;
+        let prepared = prepare(options).await?;
+        let named = prepared.defaults.data_dir();
+        if let Some(data_dir) = named.clone().or_else(|| options.data_dir.clone()) {
+            if !holds_data(&data_dir) {
+                return Err(StartError::NoData { data_dir });
+            }
+            if let Some(mounted_at) = is_hidden_by_disk(options, &data_dir) {
+                return Err(StartError::NotMounted { data_dir, mounted_at });
+            }
+            // InnoDB would wait for the lock of the one that runs, and be taken for it meanwhile.
+            if let Some(running) = super::find::hold_by_folder(&data_dir) {
+                return Err(StartError::Running { pid: running.pid() });
+            }
+        } else if let Some(data_dir) = noted_folder(options)
+            && let Some(mounted_at) = is_hidden_by_disk(options, &data_dir)
+        {
+            // After a restart of the host its disk may be missing, and another server's data lie below.
+            return Err(StartError::NotMounted { data_dir, mounted_at });
+        }
+        ensure_read_only_start(options, &dialect, &prepared.defaults, named.clone()).await?;
+        let mut arguments = vec![joined("--defaults-file=", &options.defaults_file)];
+        // The server knows these in front of all others only.
+        let (first, others): (Vec<_>, Vec<_>) =
+            options.extra_args.iter().partition(|argument| argument.starts_with("--defaults-"));
+        arguments.extend(first.into_iter().map(OsString::from));
+        // Where it was, and where a rebuild has put the copy: another program may have started it with other options.
+        let said = options.data_dir.as_deref().filter(|_| named.is_none());
+        arguments.extend(said.map(|data_dir| joined("--datadir=", data_dir)));
+        arguments.extend(applier_workers(&dialect, &prepared.defaults).map(OsString::from));
+        arguments.extend(dependency_tracking(&dialect, &prepared.defaults).map(OsString::from));
+        arguments.extend(prepared.safe.argument(&prepared.defaults).map(OsString::from));
+        let translate_argument = |given: &String| {
+            OsString::from(match dialect.family {
+                Family::MariaDb => mariadb::translate_argument(given),
+                Family::V57 => mysql57::translate_argument(given),
+                Family::V80 | Family::V84 => given,
+            })
+        };
+        arguments.extend(others.into_iter().map(translate_argument));
+        arguments.extend(forced_arguments(&dialect, &prepared.defaults).into_iter().map(OsString::from));
+        let data_dir = named.or_else(|| options.data_dir.clone()).or_else(|| noted_folder(options));
+        let persisted = data_dir.and_then(|folder| persisted::value(&folder, "gtid_mode"));
+        arguments.extend(
+            same_server_id_argument(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
+        );
+        if dialect.is_mariadb() || dialect.is_57() {
+            let meta = options.meta_dir.clone();
+            let noted = tokio::task::spawn_blocking(move || start_options(&meta)).await;
+            let noted = noted.unwrap_or_else(|error| {
+                Err(RewindError::Io {
+                    doing: "read",
+                    path: options.meta_dir.clone(),
+                    source: io::Error::other(error),
+                })
+            });
+            arguments.extend(noted?.into_iter().map(OsString::from));
+        }
+        arguments.extend(prepared.user.map(|user| format!("--user={user}").into()));
+        let Prepared { out, err, log, safe, .. } = prepared;
+        let mysqld = spawn(&options.mysqld, &arguments, out, err, log, &safe)?;
+        note(options, &mysqld).await;
+        Ok(mysqld)
+    }
+}
+
+/// Ensures that neither `init_file` nor persisted variables make the server start writable (L5).
+async fn ensure_read_only_start(
+    options: &MysqldOptions,
+    dialect: &Dialect,
+    defaults: &Defaults,
+    named: Option<PathBuf>,
+) -> Result<(), StartError> {
+    if let Some(path) = defaults.value("init_file").map(PathBuf::from)
+        && std::fs::read_to_string(&path).is_ok_and(|text| opens(&text))
+    {
+        return Err(StartError::InitFile { path });
+    }
+    if !dialect.keeps_variables() {
+        return Ok(());
+    }
+    let data_dir = match named.or_else(|| options.data_dir.clone()).or_else(|| noted_folder(options)) {
+        Some(data_dir) => data_dir,
+        None => built_in_data_dir(&options.mysqld).await?,
+    };
+    for corrected in persisted::correct(&data_dir)? {
+        tracing::warn!(
+            folder = %data_dir.display(),
+            "{corrected} was persisted (SET PERSIST) and is corrected: a server starts read-only and without replication, and the agent \
+             opens the primary"
+        );
+    }
+    Ok(())
+}
+
+/// The statements of an `init_file` make the server writable.
+fn opens(text: &str) -> bool {
+    let plain = text.to_ascii_lowercase().replace([':', '\'', '"'], "");
+    let joined = plain.split('=').map(str::trim).collect::<Vec<_>>().join("=");
+    let is_off = |word: &str| {
+        let value = word.strip_prefix("super_").unwrap_or(word).strip_prefix("read_only=");
+        matches!(value, Some("0" | "off" | "false"))
+    };
+    joined.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '=')).any(is_off)
+}
+
+/// The program's default data directory.
+async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
+    let said = program_output(program, &["--no-defaults", "--verbose", "--help"]).await?;
+    let line = said.lines().find_map(|line| line.strip_prefix("datadir "));
+    let none = || StartError::Program {
+        program: program.to_owned(),
+        source: io::Error::other("it names no data folder; set datadir in its option file"),
+    };
+    line.map(|folder| PathBuf::from(folder.trim())).ok_or_else(none)
+}
+
+/// A server that is started without its system tables ends at once, with an error that speaks of other things. MySQL
+/// has them in `mysql.ibd`, MariaDB in the directory `mysql`. Where that cannot be seen, the server itself must
+/// tell.
+pub(super) fn holds_data(data_dir: &Path) -> bool {
+    let is_there = |name: &str| data_dir.join(name).try_exists().unwrap_or(true);
+    is_there("mysql.ibd") || is_there("mysql")
+}
+
+/// Runs the program and takes hold of its process. A task on the current runtime reaps it.
+pub fn spawn(
+    program: &Path,
+    arguments: &[OsString],
+    out: File,
+    err: File,
+    log: (PathBuf, u64),
+    safe: &SafeSection,
+) -> Result<Mysqld, StartError> {
+    let program_error = |source| StartError::Program { program: program.to_owned(), source };
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0).kill_on_drop(false);
+    NOT_INHERITED.iter().for_each(|name| {
+        command.env_remove(name);
+    });
+    if std::env::var_os(NAMES.0).is_none() {
+        command.env(NAMES.0, NAMES.1);
+    }
+    command.envs(safe.environment());
+    let child = without_capabilities(move || command.spawn()).map_err(program_error)?;
+    let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+    let Some(pid) = pid else {
+        return Err(program_error(io::Error::other("it ended at once")));
+    };
+    // Held before it can be reaped, so that the number cannot have been given to another process.
+    let mut mysqld = Mysqld::hold(pid).map_err(program_error)?;
+    safe.apply(pid);
+    mysqld.reaped = Some(reap(child));
+    mysqld.log = Some(log);
+    Ok(mysqld)
+}
+
+/// The version that a mysqld program reports.
+///
+/// # Errors
+/// [`StartError::Program`] and [`StartError::Version`].
+pub async fn mysqld_version(program: &Path) -> Result<ServerVersion, StartError> {
+    version_of(program).await.map(|dialect| dialect.version)
+}
+
+pub async fn version_of(program: &Path) -> Result<Dialect, StartError> {
+    let text = program_output(program, &["--no-defaults", "--version"]).await?;
+    // "…/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", "mariadbd  Ver 10.11.14-MariaDB-log for Linux …"
+    let version = text.split_once("Ver ").map(|(_, rest)| rest).unwrap_or_default();
+    let version = version.split_ascii_whitespace().next().unwrap_or_default();
+    Dialect::of(version).map_err(|source| StartError::Version { program: program.to_owned(), source })
+}
+
+/// Runs the program and returns its standard output. Empty output is an error.
+async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
+    let program_error = |source| StartError::Program { program: program.to_owned(), source };
+    let asked = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
+    let output = match tokio::time::timeout(ANSWER_TIMEOUT, asked).await {
+        Ok(output) => output.map_err(program_error)?,
+        Err(_) => {
+            let what = format!("{} does not answer", arguments.join(" "));
+            return Err(program_error(io::Error::new(io::ErrorKind::TimedOut, what)));
+        }
+    };
+    let text = String::from_utf8_lossy(&output.stdout);
+    if text.trim().is_empty() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        let said = said.lines().next().unwrap_or("it prints nothing").to_owned();
+        return Err(program_error(io::Error::other(said)));
+    }
+    Ok(text.into_owned())
+}
+
+async fn prepare(options: &MysqldOptions) -> Result<Prepared, StartError> {
+    let options = options.clone();
+    let failed = StartError::Output {
+        path: options.out_path(),
+        source: io::Error::other("the worker thread is gone"),
+    };
+    tokio::task::spawn_blocking(move || prepare_blocking(&options)).await.unwrap_or(Err(failed))
+}
+
+fn prepare_blocking(options: &MysqldOptions) -> Result<Prepared, StartError> {
+    let defaults = Defaults::of(options)
+        .map_err(|source| StartError::DefaultsFile { path: options.defaults_file.clone(), source })?;
+    let user = user(options, &defaults)?;
+    let path = options.out_path();
+    let output_error = |source| StartError::Output { path: path.clone(), source };
+    let out = open_output(&path).map_err(output_error)?;
+    let err = out.try_clone().map_err(output_error)?;
+    let log = defaults.error_log().unwrap_or_else(|| path.clone());
+    let length = std::fs::metadata(&log).map_or(0, |meta| meta.len());
+    Ok(Prepared { defaults, user, out, err, log: (log, length), safe: SafeSection::of(options) })
+}
+
+/// Chooses mysqld's `--user`, which is possible and required only for root.
+pub fn user(options: &MysqldOptions, defaults: &Defaults) -> Result<Option<String>, StartError> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(None);
+    }
+    if options.user.is_some() {
+        return Ok(options.user.clone());
+    }
+    if defaults.value("user").is_some() {
+        return Ok(None);
+    }
+    let owner = defaults.data_dir().and_then(|folder| std::fs::metadata(folder).ok()).map(|meta| meta.uid());
+    match owner {
+        Some(0) => Ok(Some("root".to_owned())),
+        Some(uid) => Ok(Some(uid.to_string())),
+        None => Err(StartError::NoUser { path: options.defaults_file.clone() }),
+    }
+}
+
+fn open_output(path: &Path) -> io::Result<File> {
+    if std::fs::metadata(path).is_ok_and(|meta| meta.len() > OUT_BYTES) {
+        std::fs::rename(path, path.with_extension("out.1"))?;
+    }
+    OpenOptions::new().create(true).append(true).open(path)
+}
+
+/// Reaps the child whenever it ends, so that no zombie keeps its successor from starting.
+fn reap(mut child: Child) -> watch::Receiver<Option<ExitStatus>> {
+    let (tell, reaped) = watch::channel(None);
+    tokio::spawn(async move {
+        match child.wait().await {
+            Ok(status) => drop(tell.send(Some(status))),
+            Err(error) => tracing::warn!(%error, "cannot reap mysqld"),
+        }
+    });
+    reaped
+}
+
+/// Records the process identity. A failure (a full disk) is not fatal, because the server can report its PID file.
+async fn note(options: &MysqldOptions, mysqld: &Mysqld) {
+    let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
+    let path = options.record_path();
+    let saved = tokio::task::spawn_blocking(move || record.save(&path)).await;
+    if let Err(error) = saved.unwrap_or_else(|e| Err(io::Error::other(e))) {
+        tracing::warn!(%error, path = %options.record_path().display(), "cannot note which mysqld is the agent's");
+    }
+}
+
+pub fn joined(prefix: &str, path: &Path) -> OsString {
+    let mut argument = OsString::from(prefix);
+    argument.push(path);
+    argument
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_init_file_that_opens_the_server_is_known() {
+        for (text, is_open) in [
+            ("SET GLOBAL super_read_only = OFF;", true),
+            ("set @@global.read_only:=0", true),
+            ("SET GLOBAL read_only='OFF';", true),
+            ("SET GLOBAL super_read_only = 1;\nSET GLOBAL max_connections = 0;", false),
+            ("SET GLOBAL transaction_read_only = 0;", false),
+            ("", false),
+        ] {
+            assert_eq!(opens(text), is_open, "{text}");
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! A handle to a mysqld process: detects its exit promptly, and signals it safely despite PID reuse.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use rustix::process::{
+    Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, pidfd_open, pidfd_send_signal, waitid,
+};
+use tokio::io::unix::AsyncFd;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+use xenon_host::{StatFile, read_stat};
+
+use super::{OBSERVE_INTERVAL, thread};
+
+/// Pause between two checks whether a dead process is reaped.
+const GONE_CHECK_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Pause between two searches for a thread whose end would show that of the process, while there is none.
+const CHOOSE_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause between two checks of a process whose threads show its end.
+const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
+/// Checks, a millisecond apart, when a thread has ended.
+const ENDING_READS: u32 = 20;
+
+/// The mechanism that detected a process exit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SeenBy {
+    /// The end of one of its threads, and its flags then: at once.
+    Thread,
+    /// Its flags or state in `/proc`: it is on its way out, its memory may not be freed yet.
+    ProcStat,
+    /// Its pidfd: it has ended.
+    PidFd,
+}
+
+/// Waits for the end of a thread; for ever when there is none to wait for.
+async fn ended(thread: Option<&AsyncFd<OwnedFd>>) {
+    match thread {
+        // An error says that the runtime ends.
+        Some(thread) => drop(thread.readable().await),
+        None => std::future::pending().await,
+    }
+}
+
+/// The process has ended or is about to; it serves no client any more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ExitSeen {
+    /// The mechanism that detected the exit.
+    pub how: SeenBy,
+}
+
+/// At least one, which is the resolution of tokio's clock.
+fn millis(pause: Duration) -> u64 {
+    u64::try_from(pause.as_millis()).unwrap_or(u64::MAX).max(1)
+}
+
+/// A mysqld process, started by this agent or found.
+///
+/// Dropping it leaves the process alone.
+#[derive(Debug)]
+pub struct Mysqld {
+    pid: Pid,
+    start_ticks: u64,
+    pidfd: OwnedFd,
+    stat: StatFile,
+    /// Pause between two checks where no thread shows the end, milliseconds; changed while it is being watched.
+    observe_every_ms: AtomicU64,
+    /// The exit status, once the child is reaped; `None` when the process is not our child.
+    pub(super) reaped: Option<watch::Receiver<Option<ExitStatus>>>,
+    /// Its error log, and how long the file was when it started (0 when it was found).
+    pub(super) log: Option<(PathBuf, u64)>,
+}
+
+impl Mysqld {
+    /// Takes hold of a process. Fails when it is gone.
+    pub(super) fn hold(pid: Pid) -> io::Result<Self> {
+        // The pidfd first: if the number were given to another process in between, the start time read afterwards is
+        // that of the other one, and whoever compares it with a record sees the difference.
+        let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
+        let stat = StatFile::open(pid)?;
+        let Some(seen) = stat.read()? else {
+            return Err(io::Error::new(io::ErrorKind::NotFound, "the process has ended"));
+        };
+        Ok(Self {
+            pid,
+            start_ticks: seen.start_ticks,
+            pidfd,
+            stat,
+            observe_every_ms: AtomicU64::new(millis(OBSERVE_INTERVAL)),
+            reaped: None,
+            log: None,
+        })
+    }
+
+    /// This agent has started it, so it began read-only (L5).
+    pub fn is_child(&self) -> bool {
+        self.reaped.is_some()
+    }
+
+    /// Process id.
+    pub fn pid(&self) -> i32 {
+        self.pid.as_raw_nonzero().get()
+    }
+
+    /// Tells this process from every other of this boot, one with the same number included.
+    pub fn start_id(&self) -> String {
+        format!("{} {}", self.pid(), self.start_ticks)
+    }
+
+    pub(super) fn raw_pid(&self) -> Pid {
+        self.pid
+    }
+
+    pub(super) fn start_ticks(&self) -> u64 {
+        self.start_ticks
+    }
+
+    /// How often [`Mysqld::wait_exit`] looks where the kernel cannot tell of threads; 10 ms at first. Tokio's clock
+    /// has a resolution of 1 ms.
+    pub fn observe_every(&self, every: Duration) {
+        self.observe_every_ms.store(millis(every), Ordering::Relaxed);
+    }
+
+    /// Returns whether the process runs and is not exiting, with one cheap system call.
+    pub fn is_alive(&self) -> bool {
+        matches!(self.stat.read(), Ok(Some(stat)) if !stat.is_exiting())
+    }
+
+    /// Returns as soon as the process is seen ending: the end of one of its threads tells that at once. Where the
+    /// kernel cannot tell of threads (before Linux 6.9), its flags in `/proc` are looked at every few milliseconds;
+    /// and its pidfd tells in any case. Cancel-safe.
+    ///
+    /// # Errors
+    /// When the system cannot be asked (no file descriptors left).
+    pub async fn wait_exit(&self) -> io::Result<ExitSeen> {
+        self.wait_exit_by(thread::oldest).await
+    }
+
+    /// [`Mysqld::wait_exit`] as it is on kernels that cannot tell of threads.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn wait_exit_by_polling(&self) -> io::Result<ExitSeen> {
+        self.wait_exit_by(|_| None).await
+    }
+
+    async fn wait_exit_by(&self, choose: fn(Pid) -> Option<AsyncFd<OwnedFd>>) -> io::Result<ExitSeen> {
+        let pidfd = self.async_pidfd()?;
+        // A server that has just been started has no other threads yet; it gets some within milliseconds.
+        let mut thread = None;
+        let mut choose_at = Instant::now();
+        loop {
+            if thread.is_none() && Instant::now() >= choose_at {
+                thread = choose(self.pid);
+                choose_at = Instant::now() + CHOOSE_INTERVAL;
+            }
+            let pause = match thread {
+                Some(_) => FALLBACK_INTERVAL,
+                None => Duration::from_millis(self.observe_every_ms.load(Ordering::Relaxed)),
+            };
+            tokio::select! {
+                biased;
+                () = sleep(pause) => {
+                    if !self.is_alive() {
+                        return Ok(ExitSeen { how: SeenBy::ProcStat });
+                    }
+                }
+                () = ended(thread.as_ref()) => {
+                    thread = None;
+                    if self.is_ending().await {
+                        return Ok(ExitSeen { how: SeenBy::Thread });
+                    }
+                }
+                ready = pidfd.readable() => {
+                    drop(ready?);
+                    return Ok(ExitSeen { how: SeenBy::PidFd });
+                }
+            }
+        }
+    }
+
+    /// Asked when a thread has ended: was it the process, or only this thread? Each thread sees the signal for itself,
+    /// and the first one, whose flags are read, may be the last to do so.
+    async fn is_ending(&self) -> bool {
+        for _ in 0..ENDING_READS {
+            if !self.is_alive() {
+                return true;
+            }
+            sleep(Duration::from_millis(1)).await;
+        }
+        false
+    }
+
+    /// SIGKILL. Does nothing when it has ended.
+    pub fn kill(&self) -> io::Result<()> {
+        self.signal(Signal::KILL)
+    }
+
+    /// Sends SIGTERM, which starts a clean shutdown. An idle server may need a connection to notice the signal.
+    pub fn terminate(&self) -> io::Result<()> {
+        self.signal(Signal::TERM)
+    }
+
+    fn signal(&self, signal: Signal) -> io::Result<()> {
+        match pidfd_send_signal(&self.pidfd, signal) {
+            Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Waits until nothing is left of the process: ended, and reaped by its parent. A new mysqld refuses to start on
+    /// the same data directory while its predecessor is a zombie (MY-010259).
+    ///
+    /// # Errors
+    /// `TimedOut` when it still runs, or is a zombie whose parent doesn't reap it, after `deadline`.
+    pub async fn gone(&self, deadline: Duration) -> io::Result<()> {
+        let until = sleep(deadline).deadline();
+        let late = |state: &str| {
+            io::Error::new(io::ErrorKind::TimedOut, format!("mysqld, process {}, {state}", self.pid()))
+        };
+        let pidfd = self.async_pidfd()?;
+        match timeout_at(until, pidfd.readable()).await {
+            Ok(ready) => drop(ready?),
+            Err(_) => return Err(late("still runs")),
+        }
+        if let Some(reaped) = &self.reaped {
+            let mut reaped = reaped.clone();
+            // An error says that the reaping task is gone, with the runtime; then the loop below sees for itself.
+            match timeout_at(until, reaped.wait_for(Option::is_some)).await {
+                Ok(Ok(_)) => return Ok(()),
+                Ok(Err(_)) => {}
+                Err(_) => return Err(late("has ended and is not reaped")),
+            }
+        }
+        while self.is_unreaped() {
+            // A process that we found may be ours to reap all the same: as process 1 of a container we inherit
+            // orphans.
+            if self.reaped.is_none() {
+                let _ = waitid(
+                    WaitId::PidFd(std::os::fd::AsFd::as_fd(&self.pidfd)),
+                    WaitIdOptions::EXITED | WaitIdOptions::NOHANG,
+                );
+            }
+            if Instant::now() + GONE_CHECK_INTERVAL >= until {
+                return Err(late("has ended, but its parent does not reap it"));
+            }
+            sleep(GONE_CHECK_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    fn async_pidfd(&self) -> io::Result<AsyncFd<OwnedFd>> {
+        thread::watched(self.pidfd.try_clone()?)
+    }
+
+    fn is_unreaped(&self) -> bool {
+        read_stat(self.pid).is_some_and(|stat| stat.start_ticks == self.start_ticks)
+    }
+}

@@ -1,0 +1,416 @@
+//! Truncates the binary log of a stopped mysqld (W1).
+//!
+//! What is to be done is written down first ([`Rewind::save`]); from then on it is carried out to its end, however
+//! often the agent is killed meanwhile ([`Rewind::load`]): every step is harmless by itself, and safe to repeat. In
+//! order:
+//!
+//! 1. The new `server_uuid`. A server that somebody starts now has its tail still, and makes no GTID twice (I4).
+//! 2. The in-use flag of the file that is to be the last: without it the server would look for nothing to recover, beside
+//!    what InnoDB has prepared.
+//! 3. The index names no later file. They are in the quarantine already.
+//! 4. The cut.
+//! 5. The later files go.
+//!
+//! MariaDB, started with `--init-rpl-role=SLAVE`, truncates prepared row transactions itself and keeps committed ones,
+//! but fails to start if another kind of transaction follows them. So the agent truncates only from the first marker or
+//! similar transaction, and [`start_options`] enables that recovery. Transactions that InnoDB had not made durable are
+//! dropped, acknowledged or not, and replicated back. This needs a new `server_id`, because a replica skips its own
+//! events.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use xenon_binlog::written_by;
+use xenon_gtid::{GtidSet, Uuid, mariadb};
+use xenon_host::replace_file;
+use xenon_plan::LogPaths;
+
+use crate::logs::files::{beginning, listed};
+use crate::logs::position::{server_uuid_in, trusted_binlog};
+use crate::process::not_running::must_be_dead;
+use crate::{BinlogTail, DiskError};
+
+/// In the agent's state directory.
+const FILE: &str = "mysqld.rewind";
+/// Version of its form.
+const VERSION: u32 = 1;
+/// In the agent's state directory: the `server_id` of its server of MariaDB or MySQL 5.7, when that is not the one of its options.
+const SERVER_ID: &str = "mysqld.server-id";
+/// Limits the starts with truncating recovery, because MariaDB fails to start on a tail that it cannot truncate.
+const RECOVERIES_MAX: u32 = 2;
+/// The server's own name and number.
+const AUTO_CNF: &str = "auto.cnf";
+/// The longest one that is read, bytes.
+const AUTO_CNF_BYTES_MAX: u64 = 64 * 1024;
+/// The flags of a file's first event, bytes from the start of the file: magic, time, type, server, length, position.
+const FLAGS_AT: u64 = 4 + 4 + 1 + 4 + 4 + 4;
+/// The server has it open, or died with it open.
+const IN_USE: u8 = 1;
+/// One of its steps.
+type CutStep = fn(&Rewind) -> Result<(), RewindError>;
+/// How many steps it has.
+pub const REWIND_STEPS: usize = 5;
+
+/// The persistent plan for truncating a binlog tail.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rewind {
+    version: u32,
+    /// `@@datadir`.
+    pub data_dir: PathBuf,
+    index: PathBuf,
+    file: PathBuf,
+    start: u64,
+    /// The file's length before truncation, used to detect outside changes.
+    file_bytes: u64,
+    later_files: Vec<PathBuf>,
+    /// The `server_uuid` before the rewind.
+    pub old_server_uuid: Uuid,
+    /// The `server_uuid` after the rewind.
+    pub new_server_uuid: Uuid,
+    /// The GTIDs to remove.
+    pub gtids: GtidSet,
+    /// The expected `gtid_executed` after the rewind.
+    pub expected: GtidSet,
+    /// Where the tail is kept.
+    pub quarantine: PathBuf,
+    /// All steps are done; the server has yet to confirm it.
+    pub cut: bool,
+    /// A server of MariaDB has been started so often to cut off the rest.
+    #[serde(default)]
+    recoveries: u32,
+}
+
+/// A rewind that was begun cannot be carried out.
+#[derive(Debug, thiserror::Error)]
+pub enum RewindError {
+    /// The server runs, or its files do not tell.
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+    /// Somebody else has changed the files since: most likely a mysqld was started there.
+    #[error(
+        "{path}: {what}; a mysqld was started there meanwhile, so the tail is committed and is not cut off any more"
+    )]
+    Changed {
+        /// The file.
+        path: PathBuf,
+        /// The detected change.
+        what: &'static str,
+    },
+    /// Only one of the old and new identities is a MariaDB identity.
+    #[error("a server named {old} cannot go on as {new}")]
+    Name {
+        /// Its `server_uuid`.
+        old: Uuid,
+        /// Its new one.
+        new: Uuid,
+    },
+    /// A file cannot be written.
+    #[error("cannot {doing} {path}: {source}")]
+    Io {
+        /// The operation that failed.
+        doing: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+}
+
+fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RewindError {
+    let path = path.to_owned();
+    move |source| RewindError::Io { doing, path, source }
+}
+
+impl Rewind {
+    /// Plans the truncation of `tail` without changing anything. Blocking.
+    ///
+    /// # Errors
+    /// The files cannot be read.
+    pub fn of(
+        places: &LogPaths,
+        tail: &BinlogTail,
+        old_server_uuid: Uuid,
+        new_server_uuid: Uuid,
+        quarantine: PathBuf,
+    ) -> Result<Rewind, RewindError> {
+        if is_mariadb(&old_server_uuid) != is_mariadb(&new_server_uuid) {
+            return Err(RewindError::Name { old: old_server_uuid, new: new_server_uuid });
+        }
+        let files: Vec<PathBuf> = tail.files().cloned().collect();
+        let (number, start) = match (&tail.without_rows, is_mariadb(&old_server_uuid)) {
+            (_, false) => (0, tail.start),
+            (Some((number, transaction)), true) => (*number, transaction.start),
+            (None, true) => (files.len() - 1, tail.complete_until),
+        };
+        let file = files.get(number).unwrap_or(&tail.file);
+        let meta = std::fs::metadata(file).map_err(io_error("read", file))?;
+        Ok(Rewind {
+            version: VERSION,
+            data_dir: places.data_dir.clone(),
+            index: trusted_binlog(places)?.to_owned(),
+            file: file.clone(),
+            start,
+            file_bytes: meta.len(),
+            later_files: files.get(number + 1..).unwrap_or_default().to_vec(),
+            old_server_uuid,
+            new_server_uuid,
+            gtids: tail.gtids.clone(),
+            expected: tail.remaining.clone(),
+            quarantine,
+            cut: false,
+            recoveries: 0,
+        })
+    }
+
+    /// Loads the pending rewind, if any. Blocking.
+    ///
+    /// # Errors
+    /// There is one that cannot be read: mysqld must not be started before an operator has checked.
+    pub fn load(meta_dir: &Path) -> Result<Option<Rewind>, RewindError> {
+        let path = meta_dir.join(FILE);
+        let bytes = match std::fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(source) => return Err(RewindError::Io { doing: "read", path, source }),
+        };
+        match serde_json::from_slice::<Rewind>(&bytes) {
+            Ok(rewind) if rewind.version == VERSION => Ok(Some(rewind)),
+            Ok(_) | Err(_) => {
+                Err(RewindError::Io { doing: "understand", path, source: ErrorKind::InvalidData.into() })
+            }
+        }
+    }
+
+    /// Persists the plan, which commits the agent to completing it. Blocking.
+    ///
+    /// # Errors
+    /// It cannot be written down; then nothing may be changed.
+    pub fn save(&self, meta_dir: &Path) -> Result<(), RewindError> {
+        if let Some((_, server_id)) = mariadb::server_of(&self.new_server_uuid) {
+            keep_server_id(meta_dir, server_id)?;
+        }
+        let path = meta_dir.join(FILE);
+        let text =
+            serde_json::to_vec_pretty(self).map_err(io::Error::other).map_err(io_error("write", &path))?;
+        replace(&path, &text, None)
+    }
+
+    /// Deletes the plan, once the rewind is verified or has become impossible. Blocking.
+    ///
+    /// # Errors
+    /// The file cannot be removed.
+    pub fn forget(meta_dir: &Path) -> Result<(), RewindError> {
+        let path = meta_dir.join(FILE);
+        match std::fs::remove_file(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", &path)(error)),
+            _ => sync_parent(&path),
+        }
+    }
+
+    /// The same, with all steps done: to be verified.
+    #[must_use]
+    pub fn done(&self) -> Rewind {
+        Rewind { cut: true, ..self.clone() }
+    }
+
+    /// Does all steps, or those that are left. Blocking.
+    ///
+    /// # Errors
+    /// See [`RewindError`]. After [`RewindError::Io`] it may be tried again.
+    pub fn carry_out(&self) -> Result<(), RewindError> {
+        self.carry_out_first(REWIND_STEPS)
+    }
+
+    /// Does only so many steps, as an agent does that is killed behind them: for tests.
+    ///
+    /// # Errors
+    /// As [`Rewind::carry_out`].
+    pub fn carry_out_first(&self, steps: usize) -> Result<(), RewindError> {
+        must_be_dead(&self.data_dir)?;
+        self.must_be_unchanged()?;
+        let all: [CutStep; REWIND_STEPS] =
+            [Self::rename_server, Self::flag, Self::shorten_index, Self::cut, Self::remove_later];
+        all.iter().take(steps).try_for_each(|step| step(self))
+    }
+
+    fn must_be_unchanged(&self) -> Result<(), RewindError> {
+        let changed = |path: &Path, what| Err(RewindError::Changed { path: path.to_owned(), what });
+        let uuid = match mariadb::server_of(&self.old_server_uuid) {
+            Some((domain, _)) => written_by(&beginning(&self.file).map_err(io_error("read", &self.file))?)
+                .map(|server_id| mariadb::uuid_of(domain, server_id)),
+            None => server_uuid_in(&self.data_dir)?,
+        };
+        if uuid != Some(self.old_server_uuid) && uuid != Some(self.new_server_uuid) {
+            return changed(&self.data_dir.join(AUTO_CNF), "it has another server_uuid");
+        }
+        let files = listed(&self.index, &self.data_dir)?;
+        let behind = files.iter().position(|path| *path == self.file).and_then(|at| files.get(at + 1..));
+        match behind {
+            Some([]) => {}
+            Some(later) if later == self.later_files => {}
+            _ => return changed(&self.index, "it names other files than it did"),
+        }
+        let bytes = std::fs::metadata(&self.file).map_err(io_error("read", &self.file))?.len();
+        if bytes != self.start && bytes != self.file_bytes {
+            return changed(&self.file, "its length is another one");
+        }
+        Ok(())
+    }
+
+    fn rename_server(&self) -> Result<(), RewindError> {
+        match is_mariadb(&self.new_server_uuid) {
+            // MariaDB gets its new server_id on the command line at each start.
+            true => Ok(()),
+            false => name_server(&self.data_dir, self.new_server_uuid),
+        }
+    }
+
+    fn flag(&self) -> Result<(), RewindError> {
+        let flagged = || {
+            let file = OpenOptions::new().read(true).write(true).open(&self.file)?;
+            let mut flags = [0];
+            file.read_exact_at(&mut flags, FLAGS_AT)?;
+            let [low] = flags;
+            if low & IN_USE == 0 {
+                file.write_all_at(&[low | IN_USE], FLAGS_AT)?;
+                file.sync_all()?;
+            }
+            Ok(())
+        };
+        flagged().map_err(io_error("flag", &self.file))
+    }
+
+    fn shorten_index(&self) -> Result<(), RewindError> {
+        if self.later_files.is_empty() {
+            return Ok(());
+        }
+        let path = &self.index;
+        let text = std::fs::read_to_string(path).map_err(io_error("read", path))?;
+        let files = listed(path, &self.data_dir)?;
+        let keep = files.iter().position(|file| *file == self.file).map_or(0, |at| at + 1);
+        // In the server's own words, line by line.
+        let shortened: String = text.lines().take(keep).map(|line| format!("{line}\n")).collect();
+        if shortened == text {
+            return Ok(());
+        }
+        let meta = std::fs::metadata(path).map_err(io_error("read", path))?;
+        replace(path, shortened.as_bytes(), Some(&meta))
+    }
+
+    fn cut(&self) -> Result<(), RewindError> {
+        let cut = || {
+            let file = OpenOptions::new().write(true).open(&self.file)?;
+            file.set_len(self.start)?;
+            file.sync_all()
+        };
+        cut().map_err(io_error("cut", &self.file))?;
+        remove_positions(&self.file)
+    }
+
+    fn remove_later(&self) -> Result<(), RewindError> {
+        for path in &self.later_files {
+            match std::fs::remove_file(path) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(io_error("remove", path)(error));
+                }
+                _ => sync_parent(path)?,
+            }
+            remove_positions(path)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the arguments to append for MariaDB or MySQL 5.7: the `server_id` from [`keep_server_id`], and the recovery
+/// mode during a rewind. Blocking.
+///
+/// # Errors
+/// The agent's notes cannot be read or written: then it must not be started.
+pub fn start_options(meta_dir: &Path) -> Result<Vec<String>, RewindError> {
+    let mut options = Vec::new();
+    let path = meta_dir.join(SERVER_ID);
+    match std::fs::read_to_string(&path) {
+        Ok(text) => {
+            let server_id: u32 =
+                text.trim().parse().map_err(io::Error::other).map_err(io_error("understand", &path))?;
+            options.push(format!("--server-id={server_id}"));
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        Err(source) => return Err(RewindError::Io { doing: "read", path, source }),
+    }
+    let rewind = Rewind::load(meta_dir)?.filter(|rewind| rewind.cut && is_mariadb(&rewind.new_server_uuid));
+    if let Some(rewind) = rewind.filter(|rewind| rewind.recoveries < RECOVERIES_MAX) {
+        Rewind { recoveries: rewind.recoveries + 1, ..rewind }.save(meta_dir)?;
+        options.push("--init-rpl-role=SLAVE".to_owned());
+    }
+    Ok(options)
+}
+
+/// The server of MariaDB or MySQL 5.7 beside this agent has another `server_id` from its next start on. After a rewind, and on a copy of
+/// another's data: there it has to get back what it had written under its old one. Blocking.
+///
+/// # Errors
+/// It cannot be written down.
+pub fn keep_server_id(meta_dir: &Path, server_id: u32) -> Result<(), RewindError> {
+    replace(&meta_dir.join(SERVER_ID), format!("{server_id}\n").as_bytes(), None)
+}
+
+fn is_mariadb(server_uuid: &Uuid) -> bool {
+    mariadb::server_of(server_uuid).is_some()
+}
+
+/// MariaDB 11 finds GTIDs in a binary log by a file beside it, and makes that anew.
+fn remove_positions(binlog: &Path) -> Result<(), RewindError> {
+    let mut path = binlog.as_os_str().to_owned();
+    path.push(".idx");
+    let path = PathBuf::from(path);
+    match std::fs::remove_file(&path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", &path)(error)),
+        _ => Ok(()),
+    }
+}
+
+fn replace(path: &Path, bytes: &[u8], like: Option<&std::fs::Metadata>) -> Result<(), RewindError> {
+    replace_file(path, bytes, like).map_err(io_error("replace", path))
+}
+
+fn sync_parent(path: &Path) -> Result<(), RewindError> {
+    let Some(folder) = path.parent() else { return Ok(()) };
+    File::open(folder).and_then(|folder| folder.sync_all()).map_err(io_error("make durable", folder))
+}
+
+/// I4: the dead server of this directory goes on under another `server_uuid`, and gives out no GTID that it gave out
+/// before. Blocking.
+///
+/// # Errors
+/// It runs, or its `auto.cnf` cannot be read or replaced.
+pub fn rename_server(data_dir: &Path, new_server_uuid: Uuid) -> Result<(), RewindError> {
+    must_be_dead(data_dir)?;
+    name_server(data_dir, new_server_uuid)
+}
+
+fn name_server(data_dir: &Path, server_uuid: Uuid) -> Result<(), RewindError> {
+    let path = data_dir.join(AUTO_CNF);
+    let mut text = String::new();
+    let read = File::open(&path).and_then(|file| file.take(AUTO_CNF_BYTES_MAX).read_to_string(&mut text));
+    read.map_err(io_error("read", &path))?;
+    let is_uuid = |line: &str| {
+        let name = line.split('=').next().unwrap_or_default().trim();
+        name == "server-uuid" || name == "server_uuid"
+    };
+    let renamed: String = text
+        .lines()
+        .map(|line| match is_uuid(line) {
+            true => format!("server-uuid={server_uuid}\n"),
+            false => format!("{line}\n"),
+        })
+        .collect();
+    if renamed == text {
+        return Ok(());
+    }
+    let meta = std::fs::metadata(&path).map_err(io_error("read", &path))?;
+    replace(&path, renamed.as_bytes(), Some(&meta))
+}
