@@ -4,15 +4,11 @@
 //! The leader polls its server every few seconds. Followers fetch and persist the result, because they need it after
 //! the leader has died.
 
-use crate::action::{Action, Note, NoteFile};
-use crate::report::follow_up::FollowUp;
-use crate::{Context, Out};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use crate::{Action, Context, DutiesOutcome, FollowUp, Known, Note, NoteFile, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Refusal, Reply, Response};
 use xenon_election::NodeId;
-use xenon_plan::duties::{Duties, ServerActivity, take_over};
+use xenon_plan::duties::{Duties, take_over};
 use xenon_plan::readers::{MemberServers, Readers, failover_note};
 use xenon_plan::xa::UnfinishedXa;
 use xenon_plan::{Code, Warning};
@@ -21,34 +17,6 @@ use xenon_plan::{Code, Warning};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Gives a new primary's first clients priority.
 const AFTER_PROMOTION_DELAY: Duration = Duration::from_secs(1);
-
-/// The duties of one primary.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
-    /// The primary.
-    pub of: NodeId,
-    /// Its duties.
-    pub duties: Duties,
-}
-
-/// The result of polling or taking over duties.
-#[derive(Debug, Clone, Default)]
-pub struct DutiesOutcome {
-    /// The primary's duties.
-    pub known: Option<Known>,
-    /// The former primary whose duties this node has taken over.
-    pub taken_up: Option<Known>,
-    /// The local server's current activities.
-    pub here: Option<ServerActivity>,
-    /// The XA transactions that are prepared on this server, if it is the primary.
-    pub prepared_xa: BTreeSet<String>,
-    /// Descriptions of the duties that were taken over.
-    pub done: Vec<String>,
-    /// The steps that an operator must perform.
-    pub by_hand: Vec<String>,
-    /// The errors from taking over duties.
-    pub failed: Vec<String>,
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LastObservation {

@@ -8,61 +8,17 @@ pub(crate) mod inspection;
 mod messages;
 mod seen;
 
-use crate::action::Action;
 use crate::rng::Chance;
-use crate::{Asker, Caller, Context, CoreRequest, Out};
+use crate::{Action, Asker, Caller, Context, CoreRequest, Entry, KnownCluster, Newcomers, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
-use xenon_election::{NodeId, Request as Ask, Term};
-use xenon_gtid::Uuid;
+use xenon_election::{NodeId, Request as Ask};
 
 /// The time allowed for a new cluster's first election. Voters are staggered, so that only one of them inspects.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 const STAGGER_DELAY: Duration = Duration::from_secs(4);
 /// Between two inspections of a cluster without a leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
-/// This node's view of the cluster, as input for an inspection.
-#[derive(Debug, Clone)]
-pub struct KnownCluster {
-    /// This node.
-    pub me: NodeId,
-    /// The cluster that they are to join; `None`: they are to form one.
-    pub joins: Option<Uuid>,
-    /// The leader.
-    pub leader: Option<NodeId>,
-    /// The current members.
-    pub members: Vec<NodeId>,
-}
-
-/// Nodes that are to join or form a cluster.
-#[derive(Debug, Clone)]
-pub struct Newcomers {
-    /// Their names.
-    pub nodes: Vec<NodeId>,
-    /// They replicate for ever, and never lead.
-    pub idle: bool,
-    /// The node whose data a new cluster starts with, if an operator has named one.
-    pub keep: Option<NodeId>,
-    /// The caller.
-    pub reply: Caller,
-}
-
-/// How nodes come into a cluster.
-#[derive(Debug, Clone)]
-pub enum Entry {
-    /// They join the cluster that this node leads.
-    Join,
-    /// They form a cluster with this node, and all vote at once.
-    Together,
-    /// This node forms a cluster alone, and they join it.
-    Around {
-        /// A description of the cluster's initial data.
-        what: String,
-        /// The newest term that one of them has been in.
-        after: Term,
-    },
-}
 
 /// The largest number of voters for which the primary and one acknowledgement make a quorum.
 const SINGLE_ACK_VOTERS_MAX: usize = 3;

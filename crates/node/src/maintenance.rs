@@ -5,11 +5,9 @@
 //! chosen as a successor. Without a leader it is eligible with the lowest priority, so transactions that only it has
 //! survive and the cluster can still elect a primary.
 
-use crate::action::{
-    Action, NoteFile, {self},
-};
+use crate::action::{self};
 use crate::out::done;
-use crate::{Asker, Caller, Context, CoreRequest, Out};
+use crate::{Action, Asker, Caller, Context, CoreRequest, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -140,10 +138,10 @@ impl MaintenanceWatch {
     }
 
     /// Stores the state and returns the file to write.
-    fn set_note(&mut self, note: Note) -> action::Note {
+    fn set_note(&mut self, note: Note) -> crate::Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.note = Some(note);
-        action::Note::new(NoteFile::Maintenance, text)
+        crate::Note::new(NoteFile::Maintenance, text)
     }
 
     /// Ends maintenance. Returns `None` if it was not active.
@@ -151,7 +149,7 @@ impl MaintenanceWatch {
     pub(crate) fn end(&mut self, cx: &Context, out: &mut Out, why: &str) -> Option<Change> {
         let note = self.note.take()?;
         out.set_in_maintenance(false);
-        out.act(Action::Note(action::Note::removed(NoteFile::Maintenance)));
+        out.act(Action::Note(crate::Note::removed(NoteFile::Maintenance)));
         out.log(EventKind::Operator, format!("maintenance is over: {why}"));
         self.notify(cx, out, 0);
         self.next_handover = None;

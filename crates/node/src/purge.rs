@@ -3,8 +3,7 @@
 //! Each node decides for its own server (`xenon_plan::purge`). Purging runs in the background on its own connection, so
 //! it delays neither failovers nor observations.
 
-use crate::action::Action;
-use crate::{Context, Out};
+use crate::{Action, Context, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Response, Warning};

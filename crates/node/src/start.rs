@@ -1,9 +1,7 @@
 //! The configuration and persisted state from which a node starts.
 
-use crate::address::AddressFound;
 use crate::rebuild::LeftRebuild;
-use crate::recovery::rewind::Rewind;
-use crate::server::local::Mysqld;
+use crate::{AddressFound, Mysqld, Rewind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use xenon_api::TimingStatus;

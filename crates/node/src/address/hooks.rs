@@ -1,8 +1,7 @@
 //! Runs `leader-start-command` when this node becomes the primary, and `leader-stop-command` when it stops being one.
 
-use super::{HookFailure, ServiceAddress};
-use crate::action::Action;
-use crate::{Context, MemberServer, Out};
+use super::ServiceAddress;
+use crate::{Action, Context, HookCommand, HookFailure, Out};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_config::Hook;
@@ -10,20 +9,6 @@ use xenon_plan::{Address, AfterFailure, StartCommand};
 
 /// The retry interval for a stop command that did not complete.
 const HOOK_RETRY_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The program that serves as a start or stop hook.
-#[derive(Debug, Clone)]
-pub enum HookCommand {
-    /// A command line for `bash -c`.
-    Shell(String),
-    /// MHA's `master_ip_failover_script`.
-    Mha {
-        /// The command line without MHA's arguments.
-        script: String,
-        /// The last leader other than this node, if known.
-        previous: Option<MemberServer>,
-    },
-}
 
 impl ServiceAddress {
     pub(super) fn run_hook(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {

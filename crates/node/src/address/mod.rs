@@ -1,14 +1,9 @@
 //! Moves the service address natively (`address.service-address`), with hooks, or both. With both, the hook runs after
 //! the native move.
 
-mod event;
 mod hooks;
 
-pub use event::{AddressEvent, AddressFound, HookFailure};
-pub use hooks::HookCommand;
-
-use crate::action::{Action, AddressRequest, Note, NoteFile};
-use crate::{Context, MemberServer, Out};
+use crate::{Action, AddressEvent, AddressFound, AddressRequest, Context, MemberServer, Note, NoteFile, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, EventKind, ServiceAddressStatus};
 use xenon_config::Config;

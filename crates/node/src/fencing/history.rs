@@ -1,7 +1,6 @@
 //! The leaderships that may still need fencing. They are saved and exchanged, so that they survive elections and restarts.
 
-use crate::action::{Action, Note, NoteFile};
-use crate::{Context, Out};
+use crate::{Action, Context, Note, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use xenon_api::{Envelope, Leadership, Leaderships};
 use xenon_election::{Election, Message, NodeId, State, Term};

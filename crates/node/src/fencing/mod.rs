@@ -3,7 +3,7 @@
 mod history;
 
 use crate::out::done;
-use crate::{Action, Context, Out};
+use crate::{Action, Context, FenceAction, FenceEvent, MemberServer, Out};
 use history::LeaderHistory;
 use std::time::{Duration, Instant};
 use xenon_api::{Code, Command, Envelope, EventKind, Leaderships, Reply, Warning};
@@ -12,56 +12,6 @@ use xenon_election::{Election, NodeId, Term};
 
 /// The pause after a failed attempt under [`FencePolicy::Wait`].
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-
-/// A member's database server, as external commands are told of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemberServer {
-    /// The endpoint of its agent.
-    pub node: NodeId,
-    /// The port of its mysqld.
-    pub mysql_port: u16,
-}
-
-/// A fencing task for the driver.
-#[derive(Debug, Clone)]
-pub enum FenceAction {
-    /// Ping an agent, and report [`FenceEvent::Probed`].
-    Probe {
-        /// The attempt's number.
-        attempt: u64,
-        /// The former leader.
-        node: NodeId,
-        /// The time allowed for an answer.
-        timeout: Duration,
-    },
-    /// Run the fencing commands, and report [`FenceEvent::Finished`].
-    Run {
-        /// The attempt's number.
-        attempt: u64,
-        /// The former leader.
-        target: MemberServer,
-        /// This leader's term.
-        term: Term,
-        /// The commands must be killed at this time, even if the agent hangs or has died.
-        until: Instant,
-    },
-    /// Move the time at which the commands are killed.
-    Extend(Instant),
-    /// Kill the commands now.
-    Kill,
-}
-
-/// The result of a [`FenceAction`].
-#[derive(Debug)]
-pub enum FenceEvent {
-    /// The ping has ended.
-    Probed {
-        /// The agent has answered.
-        reachable: bool,
-    },
-    /// The commands have ended, with the reason if one failed.
-    Finished(Result<(), String>),
-}
 
 #[derive(Debug, Clone, Copy)]
 enum Phase {

@@ -4,10 +4,9 @@
 pub(crate) mod throttle;
 mod voters;
 
-use crate::action::Action;
-use crate::{Check, Context, Out};
+use crate::{Action, Check, Context, Out, ThrottleOutcome};
 use std::time::{Duration, Instant};
-use throttle::{Throttle, ThrottleOutcome};
+use throttle::Throttle;
 use voters::Voters;
 use xenon_api::{Envelope, EventKind, FlowStatus};
 use xenon_election::{Message, NodeId};

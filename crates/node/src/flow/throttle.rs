@@ -1,7 +1,6 @@
 //! Makes the server delay commits as the controller wants, and removes the delay afterwards.
 
-use crate::Out;
-use crate::action::Action;
+use crate::{Action, Out, ThrottleOutcome, ThrottleStep};
 use std::time::{Duration, Instant};
 use xenon_plan::flow::{GroupCommit, Lever, Override, hold_cycle};
 
@@ -9,31 +8,6 @@ use xenon_plan::flow::{GroupCommit, Lever, Override, hold_cycle};
 const CHANGE_INTERVAL: Duration = Duration::from_millis(150);
 /// The pause after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// One step of throttling. Only one runs at a time.
-#[derive(Debug, Clone, Copy)]
-pub enum ThrottleStep {
-    /// Reads the group commit variables.
-    Read,
-    /// Saves the change as [`NoteFile::Throttle`](crate::NoteFile::Throttle), executes it, and reads the variables.
-    Change(Override),
-    /// Executes a change back to the operator's values, and reads the variables. This works on a full disk.
-    Restore(Override),
-    /// Removes the saved change.
-    Forget,
-    /// Holds all commits for this time. The server ends the hold by itself.
-    Hold(Duration),
-}
-
-impl ThrottleStep {
-    /// Returns the text in which a change is saved.
-    pub fn note(change: &Override) -> Vec<u8> {
-        serde_json::to_vec(change).unwrap_or_default()
-    }
-}
-
-/// The variables that a step has read, or its error message.
-pub type ThrottleOutcome = Result<Option<GroupCommit>, String>;
 
 #[derive(Default)]
 pub(super) struct Throttle {

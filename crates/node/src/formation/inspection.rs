@@ -2,9 +2,8 @@
 
 use super::messages::{around, choose};
 use super::seen::{Seen, misfits, refusal};
-use super::{Entry, KnownCluster, Newcomers};
-use crate::Input;
 use crate::host::{CallError, Host};
+use crate::{Entry, Input, KnownCluster, Newcomers};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};

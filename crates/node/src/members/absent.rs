@@ -3,8 +3,7 @@
 //! The leader queries each server directly. An open replication connection proves nothing, because it can outlive a
 //! lost host by many minutes.
 
-use crate::action::Action;
-use crate::{Context, Out};
+use crate::{Action, Context, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::AgentDown;

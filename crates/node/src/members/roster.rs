@@ -1,7 +1,6 @@
 //! The list of members in a file, for operators, and for xenoncli while this agent does not run.
 
-use crate::action::{Action, Note, NoteFile};
-use crate::{Context, Out};
+use crate::{Action, Context, Note, NoteFile, Out};
 use xenon_election::ConfigId;
 
 /// The members file.

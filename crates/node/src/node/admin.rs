@@ -1,48 +1,11 @@
 //! Passes administrative requests and donor queries to the agent, with the node state needed to answer them.
 
 use super::Node;
-use crate::Caller;
-use crate::action::Action;
 use crate::context::{context, server_context};
-use std::net::IpAddr;
+use crate::{Action, Caller, DonorRequest, Snapshot};
 use std::path::PathBuf;
-use xenon_api::{DonorFacts, NodeStatus, Refusal, Reply, Request};
-use xenon_election::{NodeId, State};
-use xenon_plan::Seen;
-
-/// The node state that administrative requests need.
-#[derive(Debug, Clone)]
-pub struct Snapshot {
-    /// The node's status.
-    pub status: NodeStatus,
-    /// The node leads.
-    pub leads: bool,
-    /// The other members, each with its likeliest address if one is known.
-    pub members: Vec<(NodeId, Option<IpAddr>)>,
-    /// Voters that have data.
-    pub data_voters: usize,
-    /// The planner's input.
-    pub seen: Seen,
-    /// The settings and conditions that risk data loss on this node.
-    pub dangers: Vec<xenon_plan::Danger>,
-    /// Its cluster has never had a leader.
-    pub never_led: bool,
-    /// The error of the last observation, if the server rejected the agent's account.
-    pub access_denied: Option<String>,
-    /// The data directory that the server reported.
-    pub data_dir: Option<PathBuf>,
-}
-
-/// The node state needed to describe this node as a donor.
-#[derive(Debug, Clone)]
-pub struct DonorRequest {
-    /// The facts, as far as the node knows them.
-    pub facts: DonorFacts,
-    /// The data directory.
-    pub data_dir: PathBuf,
-    /// The recipient also supports streamed copies.
-    pub streams: bool,
-}
+use xenon_api::{DonorFacts, Refusal, Reply, Request};
+use xenon_election::State;
 
 impl Node {
     pub(super) fn on_people_call(&mut self, request: Request, caller: Caller) {

@@ -2,13 +2,12 @@
 
 use super::Node;
 use crate::context::{context, server_context};
-use crate::formation::{Newcomers, inspect_newcomers};
+use crate::formation::inspect_newcomers;
 use crate::members::majority::force_majority;
 use crate::out::done;
-use crate::report::follow_up::FollowUp;
 use crate::switchover::Wanted;
 use crate::switchover::pause::cannot_end_then;
-use crate::{Action, Asker, Caller, Context};
+use crate::{Action, Asker, Caller, Context, FollowUp, Newcomers};
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{NodeId, Request as Ask, State};
 

@@ -3,13 +3,12 @@
 use super::Node;
 use crate::context::{context, server_context};
 use crate::maintenance::Change;
-use crate::members::majority::{SurvivorAnswer, SurvivorQuestion, on_survivors};
+use crate::members::majority::on_survivors;
 use crate::out::done;
 use crate::rebuild::ForRebuild;
 use crate::recovery::ForRecovery;
-use crate::recovery::gtid_reuse::NumbersOutcome;
-use crate::server::op::Op;
 use crate::switchover::stop::ToStop;
+use crate::{NumbersOutcome, Op, SurvivorAnswer, SurvivorQuestion};
 use std::collections::BTreeMap;
 use xenon_api::Reply;
 use xenon_election::{Event, Message, NodeId, State};

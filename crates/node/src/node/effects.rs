@@ -1,13 +1,10 @@
 //! Feeds events to the election core and executes its effects.
 
 use super::Node;
-use crate::action::Action;
 use crate::context::{context, server_context};
 use crate::formation::on_formed;
 use crate::out::done;
-use crate::recovery::Rescue;
-use crate::server::op::Op;
-use crate::{Asker, CoreRequest};
+use crate::{Action, Asker, CoreRequest, Op, Rescue};
 use std::collections::VecDeque;
 use std::net::IpAddr;
 use xenon_api::{Envelope, PROTOCOL_VERSION, Reply};

@@ -2,10 +2,8 @@
 
 use super::Node;
 use crate::context::{context, server_context};
-use crate::server::harmless::Reading;
-use crate::server::local::Mysqld;
-use crate::server::op::{Done, Op, OperationOutcome, StepReport};
 use crate::server::steps::AfterStep;
+use crate::{Done, Mysqld, Op, OperationOutcome, Reading, StepReport};
 use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::Code;

@@ -1,9 +1,8 @@
 //! Authorizes other agents' requests for binlog tails, checksums and data copies.
 
 use super::Node;
-use crate::Caller;
-use crate::action::{Action, ServedStream};
 use crate::context::{context, server_context};
+use crate::{Action, Caller, ServedStream};
 use std::path::PathBuf;
 use xenon_api::{EventKind, StreamRequest, Wanted};
 

@@ -1,7 +1,7 @@
 //! The audit log: records each mutating request, its caller and its result, including refusals.
 
-use super::{Caller, Out};
-use crate::action::Action;
+use super::Out;
+use crate::{Action, Caller};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, Reply, Request, Response};

@@ -1,29 +1,14 @@
 //! The node's output: the queue of actions, answers to callers, and the trace of the current failover.
 
-use xenon_api::Response;
-mod audit;
-
-use crate::action::Action;
-use crate::report::follow_up::{FollowUp, WAITING_MAX};
+use crate::report::follow_up::WAITING_MAX;
 use crate::report::trace::FailoverTrace;
+use crate::{Action, FollowUp};
 use audit::Audit;
 use std::collections::VecDeque;
 use std::time::Instant;
-use xenon_api::{EventKind, Reply};
+use xenon_api::{EventKind, Reply, Response};
 use xenon_election::NodeId;
-
-/// Identifies a caller that waits for an answer. The driver assigns numbers from [`Caller::FIRST`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Caller(pub u64);
-
-impl Caller {
-    /// The node itself, for a scheduled switchover.
-    pub(crate) const SCHEDULED_SWITCHOVER: Caller = Caller(0);
-    /// The node itself, for a cluster that has never had a leader.
-    pub(crate) const FORMATION: Caller = Caller(1);
-    /// The first number that a driver may give.
-    pub const FIRST: u64 = 2;
-}
+mod audit;
 
 /// The output buffer, which the node fills during a turn and the driver drains.
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use super::bytes;
 use super::member_status::{Polled, being_rebuilt, candidates, cluster_seen, leader_of};
-use super::work::{CheckRequest, Checked};
 use crate::host::{DiskSpace, Host, status_of};
+use crate::{CheckRequest, Checked};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, DonorFacts, Refusal, Reply, Request, Response};
 use xenon_election::NodeId;

@@ -3,68 +3,11 @@
 //! The agent persists the destination, so that it can remove a partial backup after a crash.
 
 use super::{Progress, Rebuild, bytes};
-use crate::action::Action;
-use crate::{Caller, Context, Out};
+use crate::{Action, BackupEvent, BackupOutcome, BackupRequest, Caller, Context, Out};
 use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::{BackupOptions, EventKind, JobKind, JobState, JobStatus, Reply, Response};
 use xenon_election::NodeId;
-use xenon_gtid::{GtidSet, Uuid};
-
-/// The parameters of a backup.
-#[derive(Debug, Clone)]
-pub struct BackupRequest {
-    /// The backup's number.
-    pub number: u64,
-    /// The destination directory.
-    pub to: PathBuf,
-    /// The limit in MiB a second; 0: none.
-    pub throttle_mib_per_s: u32,
-    /// The data directory that the server reported.
-    pub data_dir: Option<PathBuf>,
-    /// This node's cluster.
-    pub cluster: Option<Uuid>,
-    /// Why this node's data may not be the cluster's.
-    pub possible_loss: Option<String>,
-}
-
-/// A report about a backup.
-#[derive(Debug, Clone)]
-pub struct BackupEvent {
-    /// The backup's number.
-    pub number: u64,
-    /// The progress or result.
-    pub what: BackupOutcome,
-}
-
-/// The progress or the end of a backup.
-#[derive(Debug, Clone)]
-pub enum BackupOutcome {
-    /// The estimated size in bytes, or the reason why the backup cannot start.
-    Checked(Result<u64, String>),
-    /// The phase, and how far it is.
-    At {
-        /// The phase's name.
-        phase: &'static str,
-        /// Bytes done.
-        done: u64,
-        /// Bytes in all.
-        total: u64,
-    },
-    /// The backup is complete and verified.
-    Done {
-        /// Its size, bytes.
-        bytes: u64,
-        /// The number of its files.
-        files: usize,
-        /// The GTID set that it has.
-        executed: GtidSet,
-    },
-    /// The backup was cancelled.
-    Cancelled,
-    /// The backup failed, and why.
-    Failed(String),
-}
 
 /// The running or most recent backup.
 #[derive(Default)]

@@ -1,11 +1,9 @@
 //! Starts and cancels rebuilds, and runs their admission checks.
 
-use super::work::{CheckRequest, Dropped, PhaseRequest, Work};
 use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
-use crate::action::Action;
 use crate::rebuild::follow::follows_well;
 use crate::rebuild::restore::is_counted_on;
-use crate::{Caller, Context, Out};
+use crate::{Action, Caller, CheckRequest, Context, Dropped, Out, PhaseRequest, Work};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOptions, Reply, Response};
 use xenon_election::{LeaderInfo, State};

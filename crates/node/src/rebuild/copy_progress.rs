@@ -2,8 +2,7 @@
 //! CLONE, and for a stream the donor knows only the bytes sent.
 
 use super::{Job, Rebuild};
-use crate::action::Action;
-use crate::{Context, Out};
+use crate::{Action, Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{CopyMethod, GivenCopy, Reply, Request, Response};
 use xenon_election::NodeId;

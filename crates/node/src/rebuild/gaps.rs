@@ -4,13 +4,12 @@
 //! compared periodically and only warn, because the difference may be intended.
 
 use super::unlogged::Unlogged;
-use crate::action::Action;
-use crate::{Context, Out};
+use crate::{Action, Context, Lacked, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::State;
-use xenon_gtid::{GtidSet, Uuid};
+use xenon_gtid::Uuid;
 use xenon_plan::rebuild::Need;
 
 /// The interval between comparisons. A table created during one comparison has replicated by the next.
@@ -29,17 +28,6 @@ const UNANSWERED_MAX: u32 = 30;
 const UNSTABLE_MAX: u32 = 30;
 /// The number of names listed in a message.
 const NAMES_SHOWN: usize = 3;
-
-/// The leader's data that a server lacks and cannot get by replication.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Lacked {
-    /// Databases, and tables as `database.table`.
-    pub names: BTreeSet<String>,
-    /// Why tables were not compared; `None` when they were.
-    pub not_compared: Option<String>,
-    /// The part of the leader's `gtid_purged` that the server has not executed. If there is any, no names are compared.
-    pub purged: GtidSet,
-}
 
 /// Tracks the data that this server lacks despite a complete GTID set.
 #[derive(Default)]

@@ -1,6 +1,6 @@
 //! W5: checks for data that was, or is being, imported into the primary without the binary log.
 
-use super::gaps::Lacked;
+use crate::Lacked;
 use crate::host::{Host, status_of};
 use std::time::Duration;
 use xenon_api::{DataSummary, Refusal, Reply, Request, Response};

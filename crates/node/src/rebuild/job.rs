@@ -1,8 +1,7 @@
 //! One rebuild: its journal, the work under way, and its progress.
 
 use super::blocked::Obstacle;
-use super::work::Told;
-use crate::Caller;
+use crate::{Caller, Told};
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,8 +1,7 @@
 //! The rebuild lock: the leader allows one rebuild at a time in a cluster.
 
 use super::Rebuild;
-use crate::action::Action;
-use crate::{Context, Out};
+use crate::{Action, Context, Out};
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};
 use xenon_election::NodeId;

@@ -1,6 +1,6 @@
 //! Derives the inputs for rebuild admission and donor selection from the other members' statuses.
 
-use super::work::CheckRequest;
+use crate::CheckRequest;
 use xenon_api::{JobKind, JobStatus, NodeStatus};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;

@@ -20,20 +20,17 @@ mod phase_results;
 mod restore;
 pub(crate) mod status;
 mod unlogged;
-pub(crate) mod work;
 
 pub use job::bytes;
 pub(crate) use job::{Job, Progress};
 
-use crate::action::Action;
 use crate::rebuild::restore::is_counted_on;
-use crate::{Context, Out};
+use crate::{Action, Context, Lacked, Out, Work};
 use backup::Backups;
-use gaps::{Gaps, Lacked};
+use gaps::Gaps;
 use job::{Attempt, START_TIMEOUT};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use work::Work;
 use xenon_api::{EventKind, GivenCopy, Maintenance};
 use xenon_election::{Event, NodeId, Replaced, State};
 use xenon_plan::health::Verdict;

@@ -1,10 +1,8 @@
 //! Handles the progress and result of each rebuild phase, and chooses the next phase.
 
-use super::work::{Checked, PhaseEvent, PhaseOutcome};
 use super::{ForRebuild, Rebuild, job};
 use crate::rebuild::lock::report_lock;
-use crate::report::follow_up::FollowUp;
-use crate::{Context, Out};
+use crate::{Checked, Context, FollowUp, Out, PhaseEvent, PhaseOutcome};
 use std::time::{Duration, Instant};
 use xenon_api::{BlockedRepair, EventKind, Reply, Response};
 use xenon_election::Event;

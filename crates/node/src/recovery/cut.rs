@@ -1,11 +1,9 @@
 //! W1, W3: executes a rewind. Quarantines the binlog tail, truncates the binlog and verifies the restarted server.
 
-use super::rewind::{Job, NotCut, Rewind};
+use super::rewind::Job;
 use super::{ForRecovery, Recovery};
-use crate::action::Action;
-use crate::report::follow_up::FollowUp;
 use crate::rng::Chance;
-use crate::{Context, Out};
+use crate::{Action, Context, FollowUp, NotCut, Out, Rewind};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};

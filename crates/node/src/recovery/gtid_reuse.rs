@@ -5,9 +5,8 @@
 //! leads with a new `server_uuid`, and the lost transactions correctly become errant on the nodes that have them.
 
 use super::{ForRecovery, Recovery};
-use crate::action::Action;
 use crate::rng::Chance;
-use crate::{Context, Out};
+use crate::{Action, Context, NumbersOutcome, Out};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};
 use xenon_gtid::{Uuid, mariadb};
@@ -22,23 +21,6 @@ pub(crate) enum Numbers {
     /// This new `server_uuid` is being saved in the record.
     Renaming(Uuid),
     Settled,
-}
-
-/// The result of a step that prevents GTID reuse.
-#[derive(Debug, Clone)]
-pub enum NumbersOutcome {
-    /// How mysqld ended last.
-    Ended {
-        /// It ended by a shutdown.
-        in_order: bool,
-    },
-    /// The result of changing the `server_uuid`.
-    Renamed {
-        /// The new `server_uuid`.
-        server_uuid: Uuid,
-        /// The error, if the change failed.
-        result: Result<(), String>,
-    },
 }
 
 impl Recovery {

@@ -6,16 +6,13 @@ mod relay_logs;
 pub(crate) mod rewind;
 pub(crate) mod table_comparison;
 
-use xenon_api::{PROTOCOL_VERSION, StreamRequest, Wanted};
-use xenon_election::NodeId;
-use xenon_gtid::GtidSet;
-
-use crate::{Context, Out};
+use crate::{Comparison, Context, Out, Rescue};
 use relay_logs::RelayLogs;
 use rewind::CrashRecovery;
-use table_comparison::{Comparison, Comparisons};
-use xenon_election::{Election, Event};
-use xenon_gtid::Uuid;
+use table_comparison::Comparisons;
+use xenon_api::{PROTOCOL_VERSION, StreamRequest, Wanted};
+use xenon_election::{Election, Event, NodeId};
+use xenon_gtid::{GtidSet, Uuid};
 
 /// W2: the size limit of a rescue. A node that lacks more is rebuilt instead.
 const RESCUE_BYTES_MAX: u64 = 256 << 20;
@@ -67,19 +64,6 @@ impl Recovery {
     pub(crate) fn warning(&self, me: &NodeId) -> Option<String> {
         self.comparisons.warning(me)
     }
-}
-
-/// W2: an order to fetch transactions from a voter that cannot lead, and to execute them here.
-#[derive(Debug, Clone)]
-pub struct Rescue {
-    /// The node whose agent has them.
-    pub from: NodeId,
-    /// The request to that agent.
-    pub request: StreamRequest,
-    /// This node's received set, which must be applied before the fetched transactions.
-    pub received: GtidSet,
-    /// The transactions to fetch.
-    pub lacks: GtidSet,
 }
 
 impl Rescue {

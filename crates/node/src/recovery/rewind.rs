@@ -5,11 +5,9 @@
 
 use super::gtid_reuse::Numbers;
 use super::{ForRecovery, Recovery};
-use crate::action::{Action, TailFound};
 use crate::rng::Chance;
 use crate::server::history::SHUT_DOWN;
-use crate::{Context, Out};
-use std::path::PathBuf;
+use crate::{Action, Context, Out, Rewind, RewindOutcome, TailFound};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{NodeId, Reserves, State};
@@ -61,47 +59,12 @@ pub(super) enum Job {
     Cutting,
 }
 
-/// A pending or completed binlog truncation.
-#[derive(Debug, Clone)]
-pub struct Rewind {
-    /// W3: the quarantine directory.
-    pub quarantine: PathBuf,
-    /// The transactions that are cut off.
-    pub gtids: GtidSet,
-    /// The server's `gtid_executed` after that.
-    pub expected: GtidSet,
-    /// I4: the server's new `server_uuid`.
-    pub new_server_uuid: Uuid,
-    /// The binlog has been truncated.
-    pub cut: bool,
-    /// The total bytes and directories in quarantine, including this one.
-    pub kept: (u64, usize),
-}
-
 /// The result of comparing the binlog with a leader's GTID set.
 #[derive(Debug)]
 struct Comparison {
     found: TailFound,
     leader_uuid: Uuid,
     term: u64,
-}
-
-/// Why a tail could not be cut off.
-#[derive(Debug, Clone)]
-pub struct NotCut {
-    /// The reason.
-    pub why: String,
-    /// The cause was a disk error, so a retry may succeed.
-    pub may_repeat: bool,
-}
-
-/// The result of a step of a rewind.
-#[derive(Debug, Clone)]
-pub enum RewindOutcome {
-    /// The tail is quarantined, or why not.
-    Kept(Result<Box<Rewind>, String>),
-    /// The tail is cut off, or why not.
-    Cut(Result<(), NotCut>),
 }
 
 impl Recovery {

@@ -3,9 +3,7 @@
 //!
 //! Comparisons run in the background, and pending ones do not survive an agent restart.
 
-use crate::action::Action;
-use crate::report::follow_up::FollowUp;
-use crate::{Context, Out};
+use crate::{Action, Comparison, Context, FollowUp, Out};
 use std::borrow::Borrow;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -26,19 +24,6 @@ const TRIES_MAX: u32 = 8;
 const COMPARISONS_MIN: u32 = 2;
 /// The highest replication lag at which a comparison starts.
 const LAG_MAX_US: u64 = 200_000;
-
-/// The result of a comparison.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Comparison {
-    /// Tables that are the same.
-    pub same: Vec<String>,
-    /// Tables that differ.
-    pub other: Vec<String>,
-    /// Tables that could not be compared, and why.
-    pub left_out: Vec<String>,
-    /// The leader was in the middle of a commit.
-    pub vague: bool,
-}
 
 /// The comparisons that this node has to make, and those that it serves.
 #[derive(Default)]

@@ -2,27 +2,14 @@
 
 use super::Reports;
 use super::recorder::back_from;
-use crate::action::Action;
-use crate::{Context, Out};
+use crate::{Action, Context, FollowUp, Out};
 use xenon_api::{Reply, Report, ReportHead, ReportOutcome, Response};
 use xenon_election::NodeId;
-use xenon_gtid::GtidSet;
 
 /// The limit on follow-ups that wait for a leader or a report.
 pub(crate) const WAITING_MAX: usize = 16;
 /// The limit on follow-ups in one report.
 const FOLLOW_UPS_MAX: usize = 50;
-
-/// An addition to a failover report about the former primary.
-#[derive(Debug, Clone, Default)]
-pub struct FollowUp {
-    /// The message.
-    pub what: String,
-    /// W3: the transactions that were quarantined.
-    pub quarantined: GtidSet,
-    /// An operator must review the message or the quarantined transactions.
-    pub decide: bool,
-}
 
 impl FollowUp {
     /// Returns whether the report describes a promotion that replaced `node`.

@@ -1,12 +1,9 @@
 //! Builds failover reports from local events and from metadata on election messages. No decision depends on this data.
 
 use super::Reports;
-use super::follow_up::FollowUp;
-use crate::{Context, Out};
-
 use super::trace::{Ending, FailoverTrace, HandedOver, Told, timing_of};
-use crate::action::Action;
 use crate::members::majority::Decision;
+use crate::{Action, Context, FollowUp, Out};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::{Envelope, EventKind, ReportOutcome, ReportVote, TraceMetadata};

@@ -1,8 +1,7 @@
 //! T5: watches a promotion that waits for the applier, for the election core and for the status.
 
 use super::Server;
-use crate::action::{Action, Question};
-use crate::{Out, ServerContext};
+use crate::{Action, Out, Question, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::PromotionProgress;
 use xenon_election::{Backlog, Event};

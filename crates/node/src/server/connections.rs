@@ -2,8 +2,7 @@
 //! the node's role is by then.
 
 use super::Server;
-use crate::action::{Action, Question};
-use crate::{Out, ServerContext};
+use crate::{Action, Out, Question, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_plan::{Connections, Room, SqlError, is_too_many_connections};

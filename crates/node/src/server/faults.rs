@@ -1,11 +1,10 @@
 //! L6: collects the faults that probes do not detect, such as a full disk or stalled commits, for the planner.
 
 use super::Server;
-use super::disk::{DiskAttempt, Target, WatchedDisk};
+use super::disk::WatchedDisk;
 use super::space_waiters::SpaceWaiters;
-use crate::action::{Action, Question};
 use crate::report::warnings::{LastingWarnings, WarningChange};
-use crate::{Out, ServerContext};
+use crate::{Action, DiskAttempt, Out, Question, ServerContext, Target};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;

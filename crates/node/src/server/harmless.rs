@@ -4,8 +4,7 @@
 //! node classifies new transactions from the binary log before it reports them to the election core.
 
 use super::Server;
-use crate::action::Action;
-use crate::{Out, ServerContext};
+use crate::{Action, Out, Reading, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
@@ -76,15 +75,6 @@ struct Own {
     /// The binlog end positions at the last two observations, oldest first. The GTID set is read before the position,
     /// so a transaction that is missing from the set may precede that position.
     ends: Option<(BinlogPosition, BinlogPosition)>,
-}
-
-/// How much of the binary log is read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reading {
-    /// The part written since the last observation. A vote may wait for this scan.
-    Soon,
-    /// Every file that may contain the transactions.
-    Thorough,
 }
 
 impl Harmless {

@@ -5,10 +5,8 @@
 //! can become true. A fact that permits one may be saved late.
 
 use super::Server;
-use crate::Out;
-use crate::action::{
-    Action, NoteFile, Question, {self},
-};
+use crate::action::{self};
+use crate::{Action, NoteFile, Out, Question};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
@@ -317,7 +315,7 @@ impl Server {
         let urgent = self.history.is_urgent();
         let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
         self.history.sent = self.history.note.clone();
-        let note = action::Note::new(NoteFile::RunHistory, text);
+        let note = crate::Note::new(NoteFile::RunHistory, text);
         // An urgent save delays the remaining actions of this turn until it is on disk or times out.
         out.act(Action::Note(if urgent { note.awaited() } else { note }));
     }

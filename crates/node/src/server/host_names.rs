@@ -1,8 +1,7 @@
 //! Supplies known host addresses to plan steps, so that replicas and new primaries need not wait for DNS.
 
 use super::Server;
-use super::op::Surroundings;
-use crate::ServerContext;
+use crate::{ServerContext, Surroundings};
 use xenon_api::Code;
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;

@@ -1,6 +1,6 @@
 //! The in-memory state of the local server: role, process, last observation and running operation.
 
-use super::op::DRAIN_TIMEOUT;
+use crate::{DRAIN_TIMEOUT, Mysqld};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -119,17 +119,6 @@ pub(crate) struct Local {
     pub(super) served: Option<Instant>,
     /// The position that the last freeze has read.
     pub(super) frozen: Option<GtidSet>,
-}
-
-/// The process of the local server.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mysqld {
-    /// Its process ID.
-    pub pid: i32,
-    /// Identifies the process even if its ID is reused.
-    pub start_id: String,
-    /// This agent has started the process.
-    pub is_child: bool,
 }
 
 /// The agent's knowledge of the mysqld process.

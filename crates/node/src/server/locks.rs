@@ -1,10 +1,8 @@
 //! L2: kills sessions whose locks block a promotion, and reports sessions that block all writes on the primary.
 
-use crate::action::{Action, Question};
-
 use crate::server::donor::depends_on_copy;
 use crate::server::local::Local;
-use crate::{Out, ServerContext};
+use crate::{Action, Out, Question, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Warning};
 use xenon_gtid::GtidSet;

@@ -1,8 +1,7 @@
 //! V4: persists the log paths of a running mysqld, so that its position can be read from the files after a crash.
 
 use super::Server;
-use crate::action::{Action, Note, NoteFile, Question};
-use crate::{Out, ServerContext};
+use crate::{Action, Note, NoteFile, Out, Question, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;

@@ -1,8 +1,7 @@
 //! L4: detects semi-sync replicas that acknowledge commits but are not voters.
 
 use super::local::Local;
-use crate::action::{Action, Question};
-use crate::{Out, ServerContext};
+use crate::{Action, Out, Question, ServerContext};
 use std::time::Instant;
 use xenon_api::{Code, EventKind, Warning};
 use xenon_plan::observation::ServerState;

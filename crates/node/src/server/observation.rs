@@ -2,8 +2,7 @@
 
 use super::Server;
 use super::local::ProcessState;
-use crate::action::Action;
-use crate::{Out, ServerContext};
+use crate::{Action, Out, ServerContext};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_config::Config;

@@ -2,11 +2,9 @@
 
 use super::Server;
 use super::faults::ask_paths;
-use super::local::{Mysqld, ProcessState};
-use crate::action::Action;
-use crate::report::follow_up::FollowUp;
+use super::local::ProcessState;
 use crate::server::tail;
-use crate::{Out, ServerContext};
+use crate::{Action, FollowUp, Mysqld, Out, ServerContext};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;

@@ -2,10 +2,9 @@
 
 use super::Server;
 use super::local::ProcessState;
-use crate::action::Action;
 use crate::out::done;
 use crate::server::local::Restart;
-use crate::{Asker, Caller, CoreRequest, Out, ServerContext};
+use crate::{Action, Asker, Caller, CoreRequest, Out, ServerContext};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Request as Ask, State};
 

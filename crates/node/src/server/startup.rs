@@ -2,8 +2,7 @@
 //! systemd, a kubelet or an operator starts it.
 
 use super::local::Local;
-use crate::Out;
-use crate::action::{Action, Question};
+use crate::{Action, Out, Question};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_config::Config;

@@ -3,8 +3,7 @@
 use super::Server;
 use super::donor::depends_on_copy;
 use super::local::{CLIENTS_FIRST_WINDOW, MarkerPatience};
-use super::op::{Done, OperationOutcome, StepOutcome, StepReport};
-use crate::{Out, ServerContext};
+use crate::{Done, OperationOutcome, Out, ServerContext, StepOutcome, StepReport};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::Event;

@@ -1,12 +1,12 @@
 //! W2, the donor's side: decides which transactions a candidate gets from the logs of this server.
 
 use super::Server;
-use crate::{Out, ServerContext};
+use crate::{Out, ServerContext, TailOrder, TailSource};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::{Message, Refusal};
 use xenon_gtid::GtidSet;
-use xenon_plan::{LogPaths, dangers};
+use xenon_plan::dangers;
 
 /// The longest time that a log transfer delays the start of mysqld.
 pub const SERVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -17,31 +17,6 @@ const VOTE_GRACE: Duration = Duration::from_secs(10);
 const REQUEST_GRACE: Duration = Duration::from_secs(1);
 /// Refused votes delay the restart for at most this long after mysqld exits.
 pub(super) const HOLD_WINDOW: Duration = Duration::from_secs(15);
-
-/// An order to send a candidate the transactions that it lacks.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TailOrder {
-    /// The paths of the logs.
-    pub places: LogPaths,
-    /// The transactions that are not sent.
-    pub skipped: GtidSet,
-    /// The size limit in bytes.
-    pub bytes_max: u64,
-    /// The logs to read.
-    pub source: TailSource,
-}
-
-/// The logs that a tail is read from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TailSource {
-    /// The binary log of a dead server.
-    DeadServer,
-    /// The binary log and relay log of a running replica that cannot apply.
-    Replica {
-        /// Nothing is sent unless the logs hold all of these transactions.
-        required: GtidSet,
-    },
-}
 
 impl Server {
     /// Returns the order for a candidate that has `received`, or the reason why the logs may not be read.

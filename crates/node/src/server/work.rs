@@ -2,11 +2,8 @@
 
 use super::Server;
 use super::donor::depends_on_copy;
-use super::freeze::Freeze;
 use super::local::{Kind, Running, SESSIONS_GRACE};
-use super::op::Op;
-use crate::action::Action;
-use crate::{Out, ServerContext};
+use crate::{Action, Freeze, Op, Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, Warning};
 use xenon_election::{Directive, Election, Event, Ticket};

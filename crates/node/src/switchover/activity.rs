@@ -1,23 +1,12 @@
 //! Client activity that outlasts single statements, and its description in the plan of a switchover.
 
+use crate::ClientActivity;
 use std::collections::BTreeSet;
 use xenon_api::{PinnedSession, Refusal};
-use xenon_election::NodeId;
 use xenon_plan::xa::list_xids;
 
 /// Further sessions are counted and not listed.
 const LISTED_MAX: usize = 20;
-
-/// Long-lived client activity that a switchover would interrupt.
-#[derive(Debug, Clone, Default)]
-pub struct ClientActivity {
-    /// Prepared XA transactions that the primary would still commit after it is closed.
-    pub prepared_xa: BTreeSet<String>,
-    /// Sessions that cannot move, with the node of their client port. Collected for a dry run only.
-    pub pinned: Vec<(NodeId, PinnedSession)>,
-    /// Helper tables of online schema change tools. Collected for a dry run only.
-    pub schema_changes: Vec<String>,
-}
 
 impl ClientActivity {
     /// Returns the notes for a dry run.

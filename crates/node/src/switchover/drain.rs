@@ -3,9 +3,8 @@
 //! The drain only spares clients an error. Safety does not depend on it, so every wait has a bound and a port that does
 //! not answer is ignored.
 
-use crate::action::Action;
 use crate::clock::HANDOVER_TIMEOUT;
-use crate::{Caller, Context, Out};
+use crate::{Action, Caller, Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{DrainId, EventKind, Request};
 use xenon_election::{NodeId, Ticket};

@@ -9,10 +9,9 @@ mod preparing;
 mod scheduled_switchover;
 pub(crate) mod stop;
 
-use crate::action::Action;
 use crate::flow::Flow;
-use crate::{Asker, Caller, Context, CoreRequest, Out};
-use activity::{ClientActivity, xa_blocker};
+use crate::{Action, Asker, Caller, Context, CoreRequest, Out, Preflight};
+use activity::xa_blocker;
 use disable::Disabling;
 use pause::{PauseEnd, Pausing};
 use preparing::Preparing;
@@ -71,19 +70,6 @@ impl Wanted {
             prepared_xa: None,
         }
     }
-}
-
-/// The facts that decide whether a switchover can begin.
-#[derive(Debug)]
-pub struct Preflight {
-    /// The sessions at the primary.
-    pub work: Result<Vec<Work>, SqlError>,
-    /// The error with which the target's server refuses the replication account.
-    pub login: Option<SqlError>,
-    /// The GTIDs that the target has purged, if outside readers may need them.
-    pub purged: GtidSet,
-    /// Client activity that outlasts single statements.
-    pub activity: ClientActivity,
 }
 
 /// The state of planned handovers and pauses.

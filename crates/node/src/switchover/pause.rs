@@ -7,11 +7,9 @@
 //! during a pause, and no timeout tells them that it has stopped.
 
 use super::Switchover;
-use crate::action::{
-    Action, NoteFile, {self},
-};
+use crate::action::{self};
 use crate::maintenance::until;
-use crate::{Asker, Caller, Context, CoreRequest, Out};
+use crate::{Action, Asker, Caller, Context, CoreRequest, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Refusal, Reply, Response};
@@ -141,8 +139,8 @@ impl Switchover {
         let text = note.as_ref().map(|note| serde_json::to_vec(note).unwrap_or_default());
         self.pause_end.note = note;
         out.act(Action::Note(match text {
-            Some(text) => action::Note::new(NoteFile::PauseEnd, text),
-            None => action::Note::removed(NoteFile::PauseEnd),
+            Some(text) => crate::Note::new(NoteFile::PauseEnd, text),
+            None => crate::Note::removed(NoteFile::PauseEnd),
         }));
     }
 }

@@ -3,10 +3,8 @@
 //! The schedule survives an agent restart but not an election, because the new primary may already be the desired one.
 
 use super::{Switchover, WAIT_MAX, Wanted};
-use crate::action::{
-    Action, NoteFile, {self},
-};
-use crate::{Caller, Context, Out};
+use crate::action::{self};
+use crate::{Action, Caller, Context, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Reply, Request, Response};
@@ -121,22 +119,22 @@ impl ScheduledSwitchover {
 
 impl Switchover {
     /// Stores the schedule and returns the file to write.
-    fn set_scheduled_switchover(&mut self, note: Note) -> action::Note {
+    fn set_scheduled_switchover(&mut self, note: Note) -> crate::Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.scheduled.note = note;
         // An outdated file would start a cancelled switchover.
-        action::Note::new(NoteFile::Planned, text)
+        crate::Note::new(NoteFile::Planned, text)
     }
 
     /// Forgets the scheduled switchover, which is over one way or the other.
-    fn clear_scheduled_switchover(&mut self, out: &mut Out) -> action::Note {
+    fn clear_scheduled_switchover(&mut self, out: &mut Out) -> crate::Note {
         // Cancel the pending request too, or it would start when its blockers clear.
         if let Some(wanted) = self.wanted.take_if(|wanted| wanted.reply == Caller::SCHEDULED_SWITCHOVER) {
             out.answer(wanted.reply, Reply::refused("it is no longer scheduled", "schedule it again"));
         }
         self.scheduled.under_way = None;
         self.scheduled.note = Note::default();
-        action::Note::removed(NoteFile::Planned)
+        crate::Note::removed(NoteFile::Planned)
     }
 
     /// Validates and saves a schedule. Client activity is checked only at the scheduled time.

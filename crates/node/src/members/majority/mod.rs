@@ -3,9 +3,8 @@
 
 mod plan;
 
-use crate::action::Action;
 use crate::members::Members;
-use crate::{Asker, Caller, Context, CoreRequest, Out};
+use crate::{Action, Asker, Caller, Context, CoreRequest, Out, SurvivorAnswer, SurvivorQuestion};
 use plan::Left;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,35 +24,12 @@ const MISSING_TIMEOUT: Duration = Duration::from_secs(300);
 /// A node that was given up runs again if it was heard within this. It asks every second or two, until it knows.
 const RETURNED_WINDOW: Duration = Duration::from_secs(60);
 
-/// What an operator has asked for.
-#[derive(Debug, Clone)]
-pub struct SurvivorQuestion {
-    /// The members that are to be given up.
-    lost: Vec<NodeId>,
-    /// Only the plan is wanted.
-    dry_run: bool,
-    /// Who asks.
-    by: String,
-    caller: Caller,
-}
-
 /// An operator goes on without the lost members.
 pub(crate) struct Decision {
     pub(crate) plan: MajorityPlan,
     /// Their names, for a sentence.
     pub(crate) lost: String,
     pub(crate) by: String,
-}
-
-/// What came of asking a member.
-#[derive(Debug, Clone)]
-pub enum SurvivorAnswer {
-    /// It is left, and knows this.
-    Facts(Box<SurvivorFacts>),
-    /// Its agent does not answer, and how that shows.
-    Silent(String),
-    /// It answers, and does not understand the question.
-    Older,
 }
 
 /// What the node remembers for the day on which a majority is gone.

@@ -1,6 +1,7 @@
 //! Who is left, who has the most, and what may be lost.
 
-use super::{SurvivorAnswer, names};
+use super::names;
+use crate::SurvivorAnswer;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,8 @@
-//! The work that a rebuild gives to the agent, one phase at a time, and the results.
+//! The work that rebuilds, restores and backups give to the agent, and its results.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
-use xenon_api::BlockedRepair;
+use xenon_api::{BlockedRepair, DonorFacts};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Permit, Recipient};
@@ -159,4 +160,81 @@ pub struct PhaseEvent {
     pub work: u64,
     /// The progress or result.
     pub what: PhaseOutcome,
+}
+
+/// The node state needed to describe this node as a donor.
+#[derive(Debug, Clone)]
+pub struct DonorRequest {
+    /// The facts, as far as the node knows them.
+    pub facts: DonorFacts,
+    /// The data directory.
+    pub data_dir: PathBuf,
+    /// The recipient also supports streamed copies.
+    pub streams: bool,
+}
+
+/// The parameters of a backup.
+#[derive(Debug, Clone)]
+pub struct BackupRequest {
+    /// The backup's number.
+    pub number: u64,
+    /// The destination directory.
+    pub to: PathBuf,
+    /// The limit in MiB a second; 0: none.
+    pub throttle_mib_per_s: u32,
+    /// The data directory that the server reported.
+    pub data_dir: Option<PathBuf>,
+    /// This node's cluster.
+    pub cluster: Option<Uuid>,
+    /// Why this node's data may not be the cluster's.
+    pub possible_loss: Option<String>,
+}
+
+/// A report about a backup.
+#[derive(Debug, Clone)]
+pub struct BackupEvent {
+    /// The backup's number.
+    pub number: u64,
+    /// The progress or result.
+    pub what: BackupOutcome,
+}
+
+/// The progress or the end of a backup.
+#[derive(Debug, Clone)]
+pub enum BackupOutcome {
+    /// The estimated size in bytes, or the reason why the backup cannot start.
+    Checked(Result<u64, String>),
+    /// The phase, and how far it is.
+    At {
+        /// The phase's name.
+        phase: &'static str,
+        /// Bytes done.
+        done: u64,
+        /// Bytes in all.
+        total: u64,
+    },
+    /// The backup is complete and verified.
+    Done {
+        /// Its size, bytes.
+        bytes: u64,
+        /// The number of its files.
+        files: usize,
+        /// The GTID set that it has.
+        executed: GtidSet,
+    },
+    /// The backup was cancelled.
+    Cancelled,
+    /// The backup failed, and why.
+    Failed(String),
+}
+
+/// The leader's data that a server lacks and cannot get by replication.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Lacked {
+    /// Databases, and tables as `database.table`.
+    pub names: BTreeSet<String>,
+    /// Why tables were not compared; `None` when they were.
+    pub not_compared: Option<String>,
+    /// The part of the leader's `gtid_purged` that the server has not executed. If there is any, no names are compared.
+    pub purged: GtidSet,
 }

@@ -1,6 +1,6 @@
 //! V2, V3, V5: the order in which a running server is frozen for a vote.
 
-use super::op::OperationOutcome;
+use crate::OperationOutcome;
 use std::time::Duration;
 use xenon_gtid::Uuid;
 
@@ -11,7 +11,7 @@ pub struct Freeze {
     pub drain: Duration,
     /// A receiver that is connected to this server keeps running (V3).
     pub spare: Option<Uuid>,
-    pub(super) is_primary: bool,
+    pub(crate) is_primary: bool,
 }
 
 /// One statement of a freeze.

@@ -1,18 +1,12 @@
 //! The side effects that a node requests. The agent or simulator executes them in order, makes no decisions, and
 //! reports each result as an [`Input`](crate::Input).
 
-use crate::Caller;
-use crate::formation::{KnownCluster, Newcomers};
-use crate::members::majority::SurvivorQuestion;
-use crate::node::admin::{DonorRequest, Snapshot};
-use crate::rebuild::backup::BackupRequest;
-use crate::rebuild::work::{CheckRequest, PhaseRequest, Work};
-use crate::report::follow_up::FollowUp;
-use crate::server::disk::Target;
-use crate::server::harmless::Reading;
-use crate::server::op::Op;
+use crate::{
+    AddressRequest, BackupRequest, Caller, CheckRequest, DonorRequest, FollowUp, KnownCluster, Newcomers, Op,
+    PhaseRequest, Reading, Snapshot, SurvivorQuestion, Target, Work,
+};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use xenon_api::{CopyMethod, DrainId, Envelope, EventKind, Reply, Report, Request};
 use xenon_election::{GroupConfig, NodeId, Record};
 use xenon_gtid::{GtidSet, Uuid};
@@ -279,7 +273,7 @@ pub enum Action {
         /// The leader to ask; `None`: this node is the primary.
         leader: Option<NodeId>,
         /// The last known duties.
-        known: Option<crate::duties::Known>,
+        known: Option<crate::Known>,
     },
     /// C6: ask the other members what they have, and what they know of those that may be lost.
     AskSurvivors {
@@ -395,34 +389,6 @@ pub enum Question {
         /// Where the logs are.
         places: Option<Box<LogPaths>>,
     },
-}
-
-/// A request to the address worker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AddressRequest {
-    /// Find out which host has the address, because this node may need it soon.
-    Prepare,
-    /// Take the address and hold it until the deadline.
-    Take {
-        /// The address is dropped then, unless it was extended.
-        until: Instant,
-    },
-    /// Extend the deadline.
-    Hold {
-        /// The address is dropped then, unless it was extended.
-        until: Instant,
-    },
-    /// Drop the address.
-    Drop,
-}
-
-/// The result of comparing a dead server's binary log with the leader's GTID set.
-#[derive(Debug, Clone)]
-pub struct TailFound {
-    /// The transactions outside that set, if any, or the read error.
-    pub tail: Result<Option<Tail>, String>,
-    /// The server's log shows that an orderly shutdown had begun, possibly while no agent was running.
-    pub shut_down: bool,
 }
 
 /// The files that the node keeps in the agent's state directory.

@@ -1,22 +1,10 @@
 //! The events that the driver delivers to a node.
 
-use crate::Caller;
-use crate::action::TailFound;
-use crate::address::{AddressEvent, HookFailure};
-use crate::duties::DutiesOutcome;
-use crate::formation::{Entry, Newcomers};
-use crate::members::majority::{SurvivorAnswer, SurvivorQuestion};
-use crate::rebuild::backup::BackupEvent;
-use crate::rebuild::gaps::Lacked;
-use crate::rebuild::work::PhaseEvent;
-use crate::recovery::gtid_reuse::NumbersOutcome;
-use crate::recovery::rewind::RewindOutcome;
-use crate::recovery::table_comparison::Comparison;
-use crate::server::disk::DiskAttempt;
-use crate::server::harmless::Reading;
-use crate::server::local::Mysqld;
-use crate::server::op::{Done, StepReport};
-use crate::switchover::Preflight;
+use crate::{
+    AddressEvent, BackupEvent, Comparison, DiskAttempt, Done, DutiesOutcome, Entry, HookFailure, Lacked,
+    Mysqld, Newcomers, NumbersOutcome, PhaseEvent, Preflight, Reading, RewindOutcome, StepReport,
+    SurvivorAnswer, SurvivorQuestion, TailFound,
+};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -226,4 +214,17 @@ pub enum Input {
     Survivors(SurvivorQuestion, BTreeMap<NodeId, SurvivorAnswer>),
     /// SIGTERM or SIGINT.
     Stop,
+}
+
+/// Identifies a caller that waits for an answer. The driver assigns numbers from [`Caller::FIRST`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Caller(pub u64);
+
+impl Caller {
+    /// The node itself, for a scheduled switchover.
+    pub(crate) const SCHEDULED_SWITCHOVER: Caller = Caller(0);
+    /// The node itself, for a cluster that has never had a leader.
+    pub(crate) const FORMATION: Caller = Caller(1);
+    /// The first number that a driver may give.
+    pub const FIRST: u64 = 2;
 }

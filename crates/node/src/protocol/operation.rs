@@ -1,7 +1,6 @@
 //! Operations at the local server: one at a time, carried out by the agent or the simulator.
 
-use super::freeze::Freeze;
-use crate::recovery::Rescue;
+use crate::{Freeze, Rescue};
 use std::time::Duration;
 use xenon_election::Ticket;
 use xenon_gtid::GtidSet;
@@ -10,7 +9,7 @@ use xenon_plan::observation::ServerState;
 use xenon_plan::{Ensured, LogPaths, Planned, Step};
 
 /// D1: how long writes may take to drain at a deposition, before D3.
-pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The context that plan steps need in addition to their arguments.
 #[derive(Debug, Clone)]
@@ -45,7 +44,7 @@ pub enum Op {
 impl Op {
     /// Returns whether a channel left by a rescue must be removed first. Its applier would change a position after it
     /// was read (V3), or mix with a leader's transactions (F2, L2). A primary removed it before it wrote its marker.
-    pub(super) fn conflicts_with_rescue(&self) -> bool {
+    pub(crate) fn conflicts_with_rescue(&self) -> bool {
         match self {
             Op::Freeze(_, freeze) => !freeze.is_primary,
             Op::Steps(steps, _) => steps.iter().any(|planned| {

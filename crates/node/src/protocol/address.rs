@@ -1,4 +1,6 @@
-//! The agent's reports about the service address.
+//! Requests and reports about the service address and its hooks.
+
+use std::time::Instant;
 
 /// How a hook failed.
 #[derive(Debug, Clone)]
@@ -78,4 +80,37 @@ pub struct AddressFound {
     pub hooked: bool,
     /// Messages to log as events.
     pub told: Vec<String>,
+}
+
+/// The program that serves as a start or stop hook.
+#[derive(Debug, Clone)]
+pub enum HookCommand {
+    /// A command line for `bash -c`.
+    Shell(String),
+    /// MHA's `master_ip_failover_script`.
+    Mha {
+        /// The command line without MHA's arguments.
+        script: String,
+        /// The last leader other than this node, if known.
+        previous: Option<MemberServer>,
+    },
+}
+
+/// A request to the address worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AddressRequest {
+    /// Find out which host has the address, because this node may need it soon.
+    Prepare,
+    /// Take the address and hold it until the deadline.
+    Take {
+        /// The address is dropped then, unless it was extended.
+        until: Instant,
+    },
+    /// Extend the deadline.
+    Hold {
+        /// The address is dropped then, unless it was extended.
+        until: Instant,
+    },
+    /// Drop the address.
+    Drop,
 }

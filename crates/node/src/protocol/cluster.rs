@@ -1,0 +1,189 @@
+//! Requests and results that involve other members: formation, quorum loss, fencing and switchovers.
+
+use crate::Caller;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+use xenon_api::{PinnedSession, SurvivorFacts};
+use xenon_election::{NodeId, Term};
+use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::duties::{Duties, ServerActivity};
+use xenon_plan::{SqlError, Work};
+
+/// This node's view of the cluster, as input for an inspection.
+#[derive(Debug, Clone)]
+pub struct KnownCluster {
+    /// This node.
+    pub me: NodeId,
+    /// The cluster that they are to join; `None`: they are to form one.
+    pub joins: Option<Uuid>,
+    /// The leader.
+    pub leader: Option<NodeId>,
+    /// The current members.
+    pub members: Vec<NodeId>,
+}
+
+/// Nodes that are to join or form a cluster.
+#[derive(Debug, Clone)]
+pub struct Newcomers {
+    /// Their names.
+    pub nodes: Vec<NodeId>,
+    /// They replicate for ever, and never lead.
+    pub idle: bool,
+    /// The node whose data a new cluster starts with, if an operator has named one.
+    pub keep: Option<NodeId>,
+    /// The caller.
+    pub reply: Caller,
+}
+
+/// How nodes come into a cluster.
+#[derive(Debug, Clone)]
+pub enum Entry {
+    /// They join the cluster that this node leads.
+    Join,
+    /// They form a cluster with this node, and all vote at once.
+    Together,
+    /// This node forms a cluster alone, and they join it.
+    Around {
+        /// A description of the cluster's initial data.
+        what: String,
+        /// The newest term that one of them has been in.
+        after: Term,
+    },
+}
+
+/// What an operator has asked for.
+#[derive(Debug, Clone)]
+pub struct SurvivorQuestion {
+    /// The members that are to be given up.
+    pub(crate) lost: Vec<NodeId>,
+    /// Only the plan is wanted.
+    pub(crate) dry_run: bool,
+    /// Who asks.
+    pub(crate) by: String,
+    pub(crate) caller: Caller,
+}
+
+/// What came of asking a member.
+#[derive(Debug, Clone)]
+pub enum SurvivorAnswer {
+    /// It is left, and knows this.
+    Facts(Box<SurvivorFacts>),
+    /// Its agent does not answer, and how that shows.
+    Silent(String),
+    /// It answers, and does not understand the question.
+    Older,
+}
+
+/// A member's database server, as external commands are told of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberServer {
+    /// The endpoint of its agent.
+    pub node: NodeId,
+    /// The port of its mysqld.
+    pub mysql_port: u16,
+}
+
+/// A fencing task for the driver.
+#[derive(Debug, Clone)]
+pub enum FenceAction {
+    /// Ping an agent, and report [`FenceEvent::Probed`].
+    Probe {
+        /// The attempt's number.
+        attempt: u64,
+        /// The former leader.
+        node: NodeId,
+        /// The time allowed for an answer.
+        timeout: Duration,
+    },
+    /// Run the fencing commands, and report [`FenceEvent::Finished`].
+    Run {
+        /// The attempt's number.
+        attempt: u64,
+        /// The former leader.
+        target: MemberServer,
+        /// This leader's term.
+        term: Term,
+        /// The commands must be killed at this time, even if the agent hangs or has died.
+        until: Instant,
+    },
+    /// Move the time at which the commands are killed.
+    Extend(Instant),
+    /// Kill the commands now.
+    Kill,
+}
+
+/// The result of a [`FenceAction`].
+#[derive(Debug)]
+pub enum FenceEvent {
+    /// The ping has ended.
+    Probed {
+        /// The agent has answered.
+        reachable: bool,
+    },
+    /// The commands have ended, with the reason if one failed.
+    Finished(Result<(), String>),
+}
+
+/// The facts that decide whether a switchover can begin.
+#[derive(Debug)]
+pub struct Preflight {
+    /// The sessions at the primary.
+    pub work: Result<Vec<Work>, SqlError>,
+    /// The error with which the target's server refuses the replication account.
+    pub login: Option<SqlError>,
+    /// The GTIDs that the target has purged, if outside readers may need them.
+    pub purged: GtidSet,
+    /// Client activity that outlasts single statements.
+    pub activity: ClientActivity,
+}
+
+/// Long-lived client activity that a switchover would interrupt.
+#[derive(Debug, Clone, Default)]
+pub struct ClientActivity {
+    /// Prepared XA transactions that the primary would still commit after it is closed.
+    pub prepared_xa: BTreeSet<String>,
+    /// Sessions that cannot move, with the node of their client port. Collected for a dry run only.
+    pub pinned: Vec<(NodeId, PinnedSession)>,
+    /// Helper tables of online schema change tools. Collected for a dry run only.
+    pub schema_changes: Vec<String>,
+}
+
+/// The duties of one primary.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Known {
+    /// The primary.
+    pub of: NodeId,
+    /// Its duties.
+    pub duties: Duties,
+}
+
+/// The result of polling or taking over duties.
+#[derive(Debug, Clone, Default)]
+pub struct DutiesOutcome {
+    /// The primary's duties.
+    pub known: Option<Known>,
+    /// The former primary whose duties this node has taken over.
+    pub taken_up: Option<Known>,
+    /// The local server's current activities.
+    pub here: Option<ServerActivity>,
+    /// The XA transactions that are prepared on this server, if it is the primary.
+    pub prepared_xa: BTreeSet<String>,
+    /// Descriptions of the duties that were taken over.
+    pub done: Vec<String>,
+    /// The steps that an operator must perform.
+    pub by_hand: Vec<String>,
+    /// The errors from taking over duties.
+    pub failed: Vec<String>,
+}
+
+/// An addition to a failover report about the former primary.
+#[derive(Debug, Clone, Default)]
+pub struct FollowUp {
+    /// The message.
+    pub what: String,
+    /// W3: the transactions that were quarantined.
+    pub quarantined: GtidSet,
+    /// An operator must review the message or the quarantined transactions.
+    pub decide: bool,
+}

@@ -1,0 +1,21 @@
+//! The interface between a node and its driver: inputs, actions and their payloads. It depends on no component.
+
+mod action;
+mod address;
+mod cluster;
+mod freeze;
+mod input;
+mod operation;
+mod rebuild;
+mod recovery;
+mod server;
+
+pub use action::*;
+pub use address::*;
+pub use cluster::*;
+pub use freeze::*;
+pub use input::*;
+pub use operation::*;
+pub use rebuild::*;
+pub use recovery::*;
+pub use server::*;
