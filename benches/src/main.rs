@@ -116,7 +116,8 @@ fn main() -> Result<()> {
         );
     }
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
-    let options = Options::new(3, Base::for_workspace(Family::MySql, workspace)?, Bins::find()?);
+    let options =
+        Options::new(3, xenon_testkit::find_or_fetch_server(Family::MySql, workspace)?, Bins::find()?);
     let usual = if arguments.only.is_empty() { "docs/bench.md" } else { "target/bench.md" };
     let out = arguments.out.clone().unwrap_or_else(|| usual.into());
     // The clients under measurement have runtimes of their own.

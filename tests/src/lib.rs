@@ -387,7 +387,8 @@ pub fn options(nodes: usize) -> Result<Options> {
 /// As there.
 pub fn options_of(family: Family, nodes: usize) -> Result<Options> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
-    let mut options = Options::new(nodes, Base::for_workspace(family, workspace)?, Bins::find()?);
+    let mut options =
+        Options::new(nodes, xenon_testkit::find_or_fetch_server(family, workspace)?, Bins::find()?);
     if family == Family::MySql {
         options.server_lines = vec![FEW_APPLIERS.to_owned()];
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use xenon_api::{EventPage, Reply, Request, Response};
-use xenon_testkit::{LocalCluster, Node};
+use xenon_playground::{Cluster, Node};
 
 /// How long an agent holds a request until there is an event, milliseconds.
 const WAIT_MS: u64 = 8_000;
@@ -47,7 +47,7 @@ impl Stream {
     }
 
     /// Prints until the process ends.
-    pub(super) async fn run(mut self, cluster: &LocalCluster) -> Outcome {
+    pub(super) async fn run(mut self, cluster: &Cluster) -> Outcome {
         let mut tick = interval(MERGE_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut waiting: Vec<Line> = Vec::new();

@@ -4,7 +4,7 @@ use crate::failure::Outcome;
 use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
-use xenon_testkit::State;
+use xenon_playground::State;
 
 /// Time for the owner to exit after it closes the pipe.
 const OWNER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,5 +19,5 @@ pub(super) fn run(folder: &Path) -> Outcome {
     if state.owner.is_some_and(|owner| !owner.wait_dead(OWNER_EXIT_TIMEOUT)) {
         return Ok(());
     }
-    Ok(state.end_abandoned(folder)?)
+    Ok(state.shut_down(folder)?)
 }

@@ -5,7 +5,7 @@ use super::{dir_option, quoted};
 use crate::commands::status;
 use crate::session::{Answer, Session};
 use std::path::Path;
-use xenon_testkit::{Base, Bins, Node};
+use xenon_playground::{Base, Bins, Node};
 
 /// The status table and what to try with these nodes.
 pub(super) async fn text(
@@ -26,7 +26,7 @@ fn hints(folder: &Path, base: &Base, bins: &Bins, nodes: &[Node], answers: &[Ans
     let mut others = nodes.iter().filter(|node| node.name != primary.name);
     let (next, last) = (others.next().unwrap_or(primary), others.next_back().unwrap_or(primary));
     let pid =
-        |process: Option<xenon_testkit::Process>| process.map_or("PID".to_owned(), |p| p.pid.to_string());
+        |process: Option<xenon_playground::Process>| process.map_or("PID".to_owned(), |p| p.pid.to_string());
     let (cli, mysql) = (quoted(&bins.xenoncli), quoted(&base.client("mysql")));
     let clients = last.clients();
     let (host, port) = clients.rsplit_once(':').unwrap_or((&clients, ""));

@@ -13,7 +13,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::Output;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
-use xenon_testkit::{Family, Node, State};
+use xenon_playground::{Family, Node, State};
 
 #[derive(Debug, Args)]
 #[command(

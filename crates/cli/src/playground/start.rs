@@ -11,7 +11,7 @@ use crate::session::Session;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use xenon_testkit::{Base, Bins, Family, LocalCluster, Node, Options, State, random_text};
+use xenon_playground::{Base, Bins, Cluster, Family, Node, Options, Settings, State, random_text};
 
 /// The file with the agents' tokens for the HTTP API, beside their configuration.
 const TOKENS: &str = "tokens";
@@ -23,8 +23,8 @@ pub(super) async fn run(folder: PathBuf, arguments: StartArguments) -> Outcome {
     let mut stop = ShutdownSignals::listen(arguments.background)?;
     let mut progress = Progress::new();
     let Base { family, version, .. } = &options.base;
-    progress.step(format!("making {} data folders for {family} {version}", options.nodes));
-    let made = tokio::task::spawn_blocking(move || LocalCluster::create(options)).await;
+    progress.step(format!("making {} data folders for {family} {version}", arguments.nodes));
+    let made = tokio::task::spawn_blocking(move || Cluster::create(arguments.nodes.into(), options)).await;
     let cluster = match made {
         Ok(Ok(cluster)) => cluster,
         Ok(Err(error)) => return Err(Failure::from(error)),
@@ -66,15 +66,17 @@ pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Opti
         Some(dir) => of_family(family, Base::at(dir)?)?,
         None => Base::from_environment(family)?.ok_or_else(|| none_found(family))?,
     };
-    let mut options = Options::new(usize::from(arguments.nodes), base, Bins::find()?);
-    options.dir = Some(folder.to_owned());
-    options.keep = arguments.keep;
-    options.has_client_ports = true;
-    options.cluster_name = Some("playground".to_owned());
-    // The dashboard of each node; like everything else it listens on loopback addresses only.
-    options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
-    options.agent_keys.push(("server".to_owned(), "api-tokens-file".to_owned(), TOKENS.into()));
-    Ok(options)
+    let settings = Settings {
+        has_client_ports: true,
+        cluster_name: Some("playground".to_owned()),
+        // Enable each node's dashboard, which listens on the node's loopback address.
+        agent: vec![
+            ("server".to_owned(), "enable-apis".to_owned(), true.into()),
+            ("server".to_owned(), "api-tokens-file".to_owned(), TOKENS.into()),
+        ],
+        ..Settings::default()
+    };
+    Ok(Options { dir: folder.to_owned(), keep: arguments.keep, base, bins: Bins::find()?, settings })
 }
 
 /// Rejects an installation of the wrong server family.
@@ -117,7 +119,7 @@ pub(super) fn dashboard(node: &Node) -> String {
     format!("http://{}/{token}", node.http())
 }
 
-async fn live(cluster: &LocalCluster, mut progress: Progress, arguments: &StartArguments) -> Outcome {
+async fn live(cluster: &Cluster, mut progress: Progress, arguments: &StartArguments) -> Outcome {
     come_up(cluster, &mut progress).await?;
     drop(progress);
     let nodes = cluster.nodes();
@@ -129,11 +131,11 @@ async fn live(cluster: &LocalCluster, mut progress: Progress, arguments: &StartA
     Stream::begin(&nodes, session).await.run(cluster).await
 }
 
-async fn come_up(cluster: &LocalCluster, progress: &mut Progress) -> Outcome {
+async fn come_up(cluster: &Cluster, progress: &mut Progress) -> Outcome {
     let nodes = cluster.nodes();
     let mut step = |what: &str| -> Outcome {
         progress.step(what);
-        Ok(cluster.note(what, false)?)
+        Ok(cluster.set_phase(what, false)?)
     };
     step("starting the agents, which start the servers")?;
     write_tokens(&nodes)?;
@@ -150,7 +152,7 @@ async fn come_up(cluster: &LocalCluster, progress: &mut Progress) -> Outcome {
         cluster.wait_for_successor(START_TIMEOUT).await?;
     }
     progress.finish();
-    Ok(cluster.note("serving", true)?)
+    Ok(cluster.set_phase("serving", true)?)
 }
 
 /// Opens a session with the first node's configuration.

@@ -8,7 +8,7 @@ use crate::table::Table;
 use serde_json::json;
 use std::path::Path;
 use xenon_api::NodeStatus;
-use xenon_testkit::{Node, State};
+use xenon_playground::{Node, State};
 
 const COLUMNS: &[&str] = &["Node", "ID", "Raft", "Mysql", "Address", "Agent", "Mysqld", "Folder"];
 
@@ -55,7 +55,8 @@ pub(super) async fn run(folder: &Path, output: Output) -> Outcome {
 }
 
 fn row(node: &Node, status: Option<&NodeStatus>) -> Vec<String> {
-    let pid = |process: Option<xenon_testkit::Process>| process.map_or("-".to_owned(), |p| p.pid.to_string());
+    let pid =
+        |process: Option<xenon_playground::Process>| process.map_or("-".to_owned(), |p| p.pid.to_string());
     vec![
         node.name.clone(),
         node.endpoint.clone(),

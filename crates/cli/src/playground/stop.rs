@@ -5,7 +5,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use std::path::Path;
 use std::time::Duration;
-use xenon_testkit::{Signal, State};
+use xenon_playground::{Signal, State};
 
 /// Time for the owner to stop the playground, including clean server shutdowns.
 const STOP_TIMEOUT: Duration = Duration::from_secs(100);
@@ -34,7 +34,7 @@ pub(super) fn run(folder: &Path, remove: bool, output: Output) -> Outcome {
         if remove {
             left.keep = false;
         }
-        left.end_abandoned(folder)?;
+        left.shut_down(folder)?;
     }
     let message = match State::read(folder)? {
         Some(_) => format!("the playground has ended; its data is kept in {}", folder.display()),

@@ -3,70 +3,23 @@
 //! The faults are real. A full disk returns `ENOSPC` during a transaction, a stalled disk blocks writers even against
 //! SIGKILL, and a read-only disk rejects writes to files that are already open.
 
-use crate::state::State;
+use crate::State;
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
-use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use xenon_playground::volume::{Volume, mount_points, unmount};
 
-/// Time for a killed process to close its files.
-const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(20);
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The file that takes up the free space of a full disk.
 const FILLER: &str = "filler";
-
-/// Data that can have a disk of its own.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Volume {
-    /// The server's data, and its binlog when that has no disk of its own.
-    Data,
-    /// The server's binlog.
-    Binlog,
-    /// The agent's durable record.
-    Record,
-}
-
-impl Volume {
-    /// All volumes.
-    pub const ALL: [Self; 3] = [Self::Data, Self::Binlog, Self::Record];
-
-    /// The name of the volume's directory.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Data => "data",
-            Self::Binlog => "binlog",
-            Self::Record => "meta",
-        }
-    }
-
-    /// Large enough for a test, and small enough to create quickly.
-    fn size_mib(self) -> u64 {
-        match self {
-            Self::Data | Self::Binlog => 2048,
-            // Quarantined transactions accumulate here.
-            Self::Record => 500,
-        }
-    }
-
-    fn mount_point(self, folder: &Path) -> PathBuf {
-        folder.join(format!("{}-disk", self.name()))
-    }
-
-    /// Returns the volume's path when it has a separate disk.
-    pub(crate) fn on_disk(self, folder: &Path) -> PathBuf {
-        self.mount_point(folder).join(self.name())
-    }
-}
 
 /// Faults of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Damage {
-    /// No byte is free.
+    /// Writes fail with `ENOSPC`.
     Full,
-    /// Writes wait.
+    /// Writes block.
     Stalled,
     /// The file system is read-only after an error. The repair remounts it, so no process may be using it.
     ReadOnly,
@@ -87,7 +40,13 @@ impl Disk {
     /// Formats and mounts the disk image.
     pub(crate) fn create(&self) -> Result<()> {
         let image = self.image();
-        File::create(&image)?.set_len(self.volume.size_mib() << 20)?;
+        // Large enough for a test, and small enough to create quickly.
+        let size_mib = match self.volume {
+            Volume::Data | Volume::Binlog => 2048,
+            // Quarantined transactions accumulate here.
+            Volume::Record => 500,
+        };
+        File::create(&image)?.set_len(size_mib << 20)?;
         // Reserve no blocks for root, which fills the disk here, and skip writing the inode tables.
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-E", "lazy_itable_init=1"]).arg(&image))?;
         fs::create_dir(self.place())?;
@@ -176,28 +135,6 @@ impl Disk {
     }
 }
 
-/// Mount points below a directory, the innermost first.
-pub(crate) fn mounts_below(folder: &Path) -> Vec<PathBuf> {
-    let mut points: Vec<PathBuf> =
-        mount_points().into_iter().filter(|point| point != folder && point.starts_with(folder)).collect();
-    points.reverse();
-    points
-}
-
-/// All mount points, in the order in which they were mounted.
-pub(crate) fn mount_points() -> Vec<PathBuf> {
-    let text = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    text.lines().filter_map(|line| line.split(' ').nth(4)).map(PathBuf::from).collect()
-}
-
-/// Ends the stall of all disks below a directory: a process that waits for one cannot even be killed.
-pub(crate) fn thaw_below(folder: &Path) {
-    for point in mounts_below(folder) {
-        // The command fails harmlessly on a disk that is not frozen.
-        let _ = Command::new("fsfreeze").arg("--unfreeze").arg(&point).output();
-    }
-}
-
 /// Cleans up abandoned clusters with disks. Their mounts outlive both the owner and the guard.
 pub(crate) fn sweep() {
     for point in mount_points() {
@@ -206,28 +143,12 @@ pub(crate) fn sweep() {
             && !state.is_owned()
         {
             // A failure does not affect the new cluster, and the next sweep retries.
-            let _ = state.end_abandoned(folder);
+            let _ = state.shut_down(folder);
         }
     }
 }
 
-/// Unmounts all disks below a directory.
-pub(crate) fn unmount_below(folder: &Path) -> Result<()> {
-    mounts_below(folder).iter().try_for_each(|point| unmount(point))
-}
-
-/// Unmounts with retries: a killed process looks dead before its last thread has closed its files.
-fn unmount(point: &Path) -> Result<()> {
-    let until = Instant::now() + UNMOUNT_TIMEOUT;
-    loop {
-        match run(Command::new("umount").arg(point)) {
-            Err(_) if Instant::now() < until => std::thread::sleep(RETRY_INTERVAL),
-            outcome => return outcome,
-        }
-    }
-}
-
-/// The name of the device that is mounted at a place.
+/// Returns the device name of a mount point.
 fn device(place: &Path) -> Result<String> {
     let text = fs::read_to_string("/proc/self/mountinfo")?;
     let line = text
@@ -253,6 +174,7 @@ fn run(command: &mut Command) -> Result<()> {
 mod tests {
     use super::*;
     use std::io::ErrorKind;
+    use xenon_playground::volume::{mounts_below, thaw_below, unmount_below};
 
     /// Unmounts the disk when the test fails, too.
     struct UnmountGuard(PathBuf);

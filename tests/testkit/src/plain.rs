@@ -1,11 +1,6 @@
 //! A single writable server without an agent.
 
-use crate::address::Block;
-use crate::data::{LOOPBACK, REDO_CAPACITY, Template};
-use crate::family::Family;
-use crate::files::own_tmpdir;
-use crate::node::Account;
-use crate::programs::Base;
+use crate::{Account, Base, Family};
 use anyhow::{Result, ensure};
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -13,6 +8,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use xenon_playground::{AddressBlock, REDO_CAPACITY, Template, own_tmpdir};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -25,7 +21,7 @@ pub struct PlainServer {
     /// An account with all privileges.
     pub admin: Account,
     child: Child,
-    _block: Block,
+    _block: AddressBlock,
     directory: TempDir,
 }
 
@@ -36,11 +32,12 @@ impl PlainServer {
     /// The server does not start. The error includes its log.
     pub fn start(base: &Base) -> Result<Self> {
         let (directory, block) =
-            (tempfile::Builder::new().prefix("xenon-plain-").tempdir()?, Block::choose(1)?);
+            (tempfile::Builder::new().prefix("xenon-plain-").tempdir()?, AddressBlock::on_loopback()?);
         let path = directory.path();
-        let template = Template::obtain(base, LOOPBACK, path)?;
+        let template = Template::obtain(base, block.client_subnet, path)?;
         template.copy_to(&path.join("data"))?;
-        let (address, log) = (SocketAddr::from((block.address(0), block.mysql_port)), path.join("error.log"));
+        let (address, log) =
+            (SocketAddr::from((block.address(0)?, block.mysql_port)), path.join("error.log"));
         let redo_option = match base.family {
             Family::MySql => "loose-innodb-redo-log-capacity",
             Family::MariaDb => "innodb-log-file-size",

@@ -1,11 +1,10 @@
 //! A MySQL connection with a timeout on every operation. A timeout closes the connection.
 
+use crate::{Account, Node};
 use anyhow::{Context, Result, anyhow};
 use mysql_async::prelude::{FromRow, Queryable};
 use mysql_async::{Conn, Opts, OptsBuilder};
 use std::time::Duration;
-
-use crate::node::{Account, Node};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -21,7 +20,7 @@ impl Sql {
     /// Connects to a node's server.
     ///
     /// # Errors
-    /// It is not there, refuses the account, or takes longer than three seconds.
+    /// The server is unreachable, rejects the account, or takes longer than three seconds.
     pub async fn connect(node: &Node, account: &Account) -> Result<Self> {
         Self::connect_within(node, account, CONNECT_TIMEOUT)
             .await
@@ -33,19 +32,16 @@ impl Sql {
         account: &Account,
         bound: Duration,
     ) -> mysql_async::Result<Self> {
-        let mut conn = Hangup(None);
-        match tokio::time::timeout(bound, Conn::new(options(node, account))).await {
-            Ok(Ok(opened)) => conn.0 = Some(opened),
-            Ok(Err(error)) => return Err(error),
-            Err(_) => return Err(timed_out()),
-        }
-        Ok(Self { conn: conn.0.take(), name: node.name.clone() })
+        let conn = tokio::time::timeout(bound, Conn::new(options(node, account)))
+            .await
+            .map_err(|_| timed_out())??;
+        Ok(Self { conn: Some(conn), name: node.name.clone() })
     }
 
-    /// The rows of one statement.
+    /// Runs a query and returns its rows.
     ///
     /// # Errors
-    /// The server refuses it, the connection breaks, or the deadline passes: the connection is then unusable.
+    /// The server returns an error, the connection breaks, or the deadline passes. The last two close the connection.
     pub async fn rows<T: FromRow + Send + 'static>(
         &mut self,
         statement: &str,
@@ -54,10 +50,10 @@ impl Sql {
         self.ask(statement, deadline).await.map_err(|error| anyhow!("{}: {statement}: {error}", self.name))
     }
 
-    /// The first row of one statement.
+    /// Runs a query and returns its first row.
     ///
     /// # Errors
-    /// As [`Sql::rows`], and when there is none.
+    /// The query fails or returns no row.
     pub async fn row<T: FromRow + Send + 'static>(
         &mut self,
         statement: &str,
@@ -67,18 +63,18 @@ impl Sql {
         rows.into_iter().next().ok_or_else(|| anyhow!("{}: {statement}: no row", self.name))
     }
 
-    /// One or more statements without rows.
+    /// Runs one or more statements and discards their results.
     ///
     /// # Errors
-    /// As [`Sql::rows`].
+    /// See [`Sql::rows`].
     pub async fn run(&mut self, statement: &str, deadline: Duration) -> Result<()> {
         self.rows::<mysql_async::Row>(statement, deadline).await.map(drop)
     }
 
-    /// From where the server replicates, and whether it is connected there: `127.0.1.2:3306 ON`.
+    /// Returns the replication source and the receiver's state, such as `127.0.1.2:3306 ON`.
     ///
     /// # Errors
-    /// It is no replica; else as [`Sql::rows`].
+    /// The query fails, or the server is not a replica.
     pub async fn source(&mut self, deadline: Duration) -> Result<String> {
         let row: mysql_async::Row = self.row("SHOW REPLICA STATUS", deadline).await?;
         // Column names differ between servers, but their positions do not.
@@ -87,16 +83,16 @@ impl Sql {
         Ok(format!("{host}:{port} {}", if receives == "Yes" { "ON" } else { "OFF" }))
     }
 
-    /// As [`Sql::rows`], with the error as the server gave it.
+    /// Like [`Sql::rows`], but returns the driver's error, which has the server's error code.
     ///
     /// # Errors
-    /// As [`Sql::rows`].
+    /// See [`Sql::rows`].
     pub async fn ask<T: FromRow + Send + 'static>(
         &mut self,
         statement: &str,
         deadline: Duration,
     ) -> mysql_async::Result<Vec<T>> {
-        // Out of `self` while it runs, so that a dropped future leaves no half-used connection behind.
+        // Take the connection out of `self`, so that a cancelled query closes it.
         let Some(mut conn) = self.conn.take().map(|conn| Hangup(Some(conn))) else {
             return Err(mysql_async::DriverError::ConnectionClosed.into());
         };

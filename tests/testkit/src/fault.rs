@@ -1,11 +1,10 @@
 //! Injects and heals network, process, disk and client faults in a local cluster.
 
 use crate::cluster::LocalCluster;
-use crate::disk::{Damage, Disk, Volume};
+use crate::disk::{Damage, Disk};
 use crate::network::{Network, Reach, Way};
-use crate::node::Node;
-use crate::process::{Process, Signal};
 use crate::sql::Sql;
+use crate::{Node, Process, Signal, Volume};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::fmt;
 use std::path::PathBuf;
@@ -20,7 +19,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of attempts to remove a running server's data directory.
 const REMOVAL_PASSES_MAX: usize = 20;
 
-/// Processes of a node.
+/// The processes of a node that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Whom {
     /// The server.
@@ -40,7 +39,7 @@ pub enum Fault {
     Stop(usize, Whom),
     /// Processes are killed. Healing restarts the agent, which starts the server.
     Kill(usize, Whom),
-    /// A disk fails. Needs disks.
+    /// A disk fails. The volume must be listed in `Options::disks`.
     Disk(usize, Volume, Damage),
     /// The data directory is moved away under the running server, and later back.
     DataMoved(usize),
@@ -53,7 +52,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The node.
+    /// Returns the index of the affected node.
     pub fn node(&self) -> usize {
         match *self {
             Self::Cut(node, ..)
@@ -88,13 +87,13 @@ impl fmt::Display for Fault {
         let text = match self {
             Self::Cut(_, way, reach) => {
                 let way = match way {
-                    Way::Both => "hears nobody, heard by nobody",
-                    Way::Incoming => "hears nobody",
-                    Way::Outgoing => "heard by nobody",
+                    Way::Both => "all packets dropped",
+                    Way::Incoming => "incoming packets dropped",
+                    Way::Outgoing => "outgoing packets dropped",
                 };
                 let reach = match reach {
-                    Reach::Nodes => "among the nodes",
-                    Reach::Everybody => "at all",
+                    Reach::Nodes => "(nodes only)",
+                    Reach::Everybody => "(nodes and clients)",
                 };
                 format!("{way} {reach}")
             }
@@ -235,14 +234,14 @@ impl LocalCluster {
                 drop(held);
                 Ok(())
             }
-            (fault, held) => bail!("{fault} cannot be taken back with {held:?}"),
+            (fault, held) => bail!("{fault} cannot be healed with {held:?}"),
         }
     }
 
-    /// Ends all processes of a node, as a power switch does.
+    /// Kills all processes of a node.
     ///
     /// # Errors
-    /// It does not end.
+    /// A process does not exit.
     pub fn switch_off(&self, index: usize) -> Result<()> {
         let node = self.node(index)?;
         if node.agent().is_some() {
@@ -269,10 +268,10 @@ impl LocalCluster {
         disks.into_iter().try_for_each(|disk| disk.sync())
     }
 
-    /// Cuts the power of a node with disks of its own: its processes end, and the disks keep only durable data.
+    /// Simulates a power failure: the node's processes are killed, and its disks keep only durable data.
     ///
     /// # Errors
-    /// It has no disks, or something does not end.
+    /// The node has no separate disks, or a process does not exit.
     pub fn lose_power(&self, index: usize) -> Result<()> {
         let node = self.node(index)?;
         let disks: Vec<Disk> = node.disks.iter().map(|volume| Disk::of(*volume, &node.folder)).collect();
@@ -306,7 +305,7 @@ impl LocalCluster {
     }
 
     fn hosts(&self) -> Result<&Network> {
-        self.network().ok_or_else(|| anyhow!("the nodes of this cluster have no hosts of their own"))
+        self.network().ok_or_else(|| anyhow!("the nodes of this cluster do not run in network namespaces"))
     }
 
     fn processes(&self, node: &Node, whom: Whom) -> Result<Vec<Process>> {

@@ -1,4 +1,4 @@
-//! Processes, found by their arguments and identified by the moment of their start.
+//! Finds and signals processes through `/proc`.
 
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
 
-/// Between two checks of [`Process::wait_dead`].
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A process, identified by PID and start time to guard against PID reuse.
@@ -18,7 +17,7 @@ const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
 pub struct Process {
     /// The process ID.
     pub pid: i32,
-    /// When it started, clock ticks since boot.
+    /// The start time in clock ticks since boot.
     pub start_ticks: u64,
 }
 
@@ -33,7 +32,7 @@ impl Process {
         Self::of(rustix::process::getpid().as_raw_nonzero().get())
     }
 
-    /// All processes of these programs that work in a directory or below it.
+    /// Returns the processes of `programs` whose working directory is in or below `folder`.
     pub(crate) fn working_below(programs: &[&str], folder: &std::path::Path) -> Vec<Self> {
         let Ok(processes) = std::fs::read_dir("/proc") else { return Vec::new() };
         let pids = processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
@@ -67,10 +66,10 @@ impl Process {
         Stat::read(self.pid).is_some_and(|stat| stat.start_ticks == self.start_ticks && !stat.has_ended())
     }
 
-    /// Sends a signal to this process and to no other.
+    /// Sends a signal, unless the PID has been reused.
     ///
     /// # Errors
-    /// It is gone (`NotFound`), or it belongs to another user.
+    /// The process has exited (`NotFound`) or belongs to another user.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         let gone = || io::Error::new(io::ErrorKind::NotFound, format!("process {} is gone", self.pid));
         let pid = Pid::from_raw(self.pid).ok_or_else(gone)?;

@@ -4,10 +4,11 @@
 //! binlog, so no node starts with errant transactions. Their random passwords are stored in a private file beside the
 //! template, so all clusters of one user share them.
 
+use crate::directory::create_private_dir;
 use crate::family::Family;
 use crate::files::{own_tmpdir, random_text, write_private};
+use crate::installation::Base;
 use crate::node::Account;
-use crate::programs::Base;
 use anyhow::{Context, Result, anyhow, bail};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -17,14 +18,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
-/// The redo log's size, for making the data and for running on it; a smaller one makes initialising wait for its own
-/// checkpoints.
-pub(crate) const REDO_CAPACITY: &str = "32M";
+/// The redo log size during and after initialization. With a smaller log, initialization waits for checkpoints.
+pub const REDO_CAPACITY: &str = "32M";
 
 /// Version of the templates' content, so that an older template is not used.
 const LAYOUT: u32 = 1;
 const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(180);
-/// A half-made template this old was left behind by a process that is gone.
+/// An incomplete template of this age was left behind by a dead process.
 const ABANDONED_AGE: Duration = Duration::from_secs(900);
 /// Chunk size in bytes for detecting holes in a sparse copy.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -36,28 +36,27 @@ const SYSTEM_TABLES: [&str; 5] = [
     "maria_add_gis_sp_bootstrap.sql",
     "mysql_sys_schema.sql",
 ];
-/// Clients on this machine come from these addresses.
-pub(crate) const LOOPBACK: &str = "127.0.0.0/255.0.0.0";
 
 /// A directory with fresh data of one server version.
 #[derive(Debug, Clone)]
-pub(crate) struct Template {
+pub struct Template {
     folder: PathBuf,
     /// The accounts in it.
-    pub(crate) logins: Logins,
+    pub logins: Logins,
 }
 
 /// The accounts in a template.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Logins {
-    pub(crate) admin: Account,
+pub struct Logins {
+    /// The account with all privileges.
+    pub admin: Account,
     pub(crate) app: Account,
 }
 
 impl Template {
     /// Returns the cached template for this server and the account host `clients`, creating it if needed. Uses `spare`
     /// if there is no cache directory.
-    pub(crate) fn obtain(base: &Base, clients: &str, spare: &Path) -> Result<Self> {
+    pub fn obtain(base: &Base, clients: &str, spare: &Path) -> Result<Self> {
         let cache = cache_dir().filter(|cache| create_private_dir(cache).is_ok());
         let parent = cache.as_deref().unwrap_or(spare);
         let from = clients.split('/').next().unwrap_or_default();
@@ -74,16 +73,16 @@ impl Template {
         let making = tempfile::Builder::new()
             .prefix(&format!("{name}.making-"))
             .tempdir_in(parent)
-            .with_context(|| format!("{} cannot be written", parent.display()))?;
+            .with_context(|| format!("cannot write {}", parent.display()))?;
         make(base, clients, making.path())?;
-        // Another process may have made one meanwhile: either is as good.
+        // Another process may have created an equivalent template in the meantime.
         let made = making.keep();
         if fs::rename(&made, &folder).is_err() {
             let found = Self::at(&folder);
             if found.is_none() {
                 // An invalid template occupies the path.
                 let _ = fs::remove_dir_all(&folder);
-                fs::rename(&made, &folder).with_context(|| format!("{} cannot be made", folder.display()))?;
+                fs::rename(&made, &folder).with_context(|| format!("cannot create {}", folder.display()))?;
             } else {
                 let _ = fs::remove_dir_all(&made);
             }
@@ -99,7 +98,7 @@ impl Template {
     }
 
     /// Copies the data to a new directory.
-    pub(crate) fn copy_to(&self, data: &Path) -> Result<()> {
+    pub fn copy_to(&self, data: &Path) -> Result<()> {
         copy_dir(&self.folder.join("data"), data)
             .with_context(|| format!("the data folder {} cannot be filled", data.display()))
     }
@@ -111,10 +110,6 @@ fn cache_dir() -> Option<PathBuf> {
         .or_else(|| from("XDG_CACHE_HOME").map(|folder| folder.join("xenon")))
         .or_else(|| from("HOME").or_else(std::env::home_dir).map(|home| home.join(".cache/xenon")))
         .filter(|folder| folder.is_absolute())
-}
-
-fn create_private_dir(folder: &Path) -> std::io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
 fn remove_abandoned(parent: &Path, name: &str) {
@@ -142,7 +137,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         .arg(with_path("--datadir=", &data))
         .args(own_tmpdir(folder).map(|option| format!("--{option}")))
         .arg("--innodb-buffer-pool-size=64M")
-        // After a loss of power the directory is made again, so nothing has to be durable.
+        // An interrupted initialization is repeated, so its commits need not be durable.
         .arg("--innodb-flush-log-at-trx-commit=2");
     let what = match base.family {
         Family::MySql => {
@@ -165,13 +160,13 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         command.arg("--user=root");
     }
     let log = folder.join("initialize.log");
-    let said = File::create(&log).with_context(|| format!("{} cannot be written", log.display()))?;
+    let said = File::create(&log).with_context(|| format!("cannot write {}", log.display()))?;
     let mut child = command
         .arg(what)
         .stdout(said.try_clone()?)
         .stderr(said)
         .spawn()
-        .with_context(|| format!("{} does not run", base.mysqld.display()))?;
+        .with_context(|| format!("cannot run {}", base.mysqld.display()))?;
     let program = base.family.program();
     let until = Instant::now() + INITIALIZE_TIMEOUT;
     let status = loop {
@@ -189,7 +184,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         let said = fs::read_to_string(&log).unwrap_or_default();
         let last: Vec<&str> = said.lines().rev().take(8).collect();
         let last: Vec<&str> = last.into_iter().rev().collect();
-        bail!("{program} {what} failed ({status}); its last words:\n{}", last.join("\n"));
+        bail!("{program} {what} failed ({status}); the end of its log:\n{}", last.join("\n"));
     }
     // Each copy must generate its own server_uuid.
     fs::remove_file(data.join("auto.cnf")).ok();
@@ -214,7 +209,7 @@ fn system_tables(base: &Path) -> Result<String> {
                 )
             })?;
         statements +=
-            &fs::read_to_string(&file).with_context(|| format!("{} cannot be read", file.display()))?;
+            &fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
         statements.push('\n');
     }
     Ok(statements)
@@ -281,7 +276,7 @@ fn copy_file(from: &Path, to: &Path) -> Result<()> {
         File::options().write(true).create_new(true).mode(metadata.permissions().mode() & 0o777).open(to)?;
     target.set_len(metadata.size())?;
     let mut buffer = vec![0_u8; CHUNK_BYTES];
-    // Slices are compared by memcmp; a loop over bytes takes most of a second a node where it is not optimised.
+    // Comparing slices uses memcmp. In an unoptimised build, a loop over bytes takes almost a second per node.
     let zeros = buffer.clone();
     loop {
         let length = source.read(&mut buffer)?;

@@ -24,10 +24,10 @@ impl Guard {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            // A Ctrl-C or the test runner's signal to this process's group must not end it, too.
+            // A separate process group protects the guard from Ctrl-C and from the test runner's signals.
             .process_group(0)
             .spawn()
-            .with_context(|| format!("{} does not run", xenoncli.display()))?;
+            .with_context(|| format!("cannot run {}", xenoncli.display()))?;
         let line = child.stdin.take();
         Ok(Self { child, _line: line })
     }

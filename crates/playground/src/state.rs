@@ -1,10 +1,10 @@
-//! The state file of a local cluster, with which another process can show it and end it.
+//! The state file of a local cluster, which lets another process inspect and stop the cluster.
 
 use crate::directory::LOCK_FILE;
-use crate::disk;
 use crate::files::{Accounts, write_private};
 use crate::node::Node;
 use crate::process::{Process, Signal};
+use crate::volume;
 use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -38,21 +38,12 @@ pub struct State {
     pub basedir: PathBuf,
     /// The nodes.
     pub nodes: Vec<Node>,
-    /// Their accounts.
+    /// The accounts of the servers and agents.
     pub accounts: Accounts,
 }
 
-/// What becomes of the data when a cluster ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Data {
-    /// The servers are killed and their directories removed.
-    Removed,
-    /// The servers are stopped cleanly; everything stays.
-    Kept,
-}
-
 impl State {
-    pub(crate) fn new(basedir: &Path, nodes: Vec<Node>, accounts: Accounts, keep: bool) -> Self {
+    pub(crate) fn new(basedir: &Path, accounts: Accounts, keep: bool) -> Self {
         Self {
             version: VERSION,
             owner: Process::own(),
@@ -60,7 +51,7 @@ impl State {
             ready: false,
             keep,
             basedir: basedir.to_owned(),
-            nodes,
+            nodes: Vec::new(),
             accounts,
         }
     }
@@ -74,7 +65,7 @@ impl State {
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error).with_context(|| format!("{} cannot be read", path.display())),
+            Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
         };
         let state: Self = serde_json::from_str(&text).with_context(|| {
             format!(
@@ -95,24 +86,20 @@ impl State {
         write_private(&folder.join(STATE_FILE), &(serde_json::to_string_pretty(self)? + "\n"))
     }
 
-    /// Returns whether shutdown keeps or removes the data.
-    pub fn data(&self) -> Data {
-        if self.keep { Data::Kept } else { Data::Removed }
-    }
-
-    /// Ends what is left of a cluster whose owner is gone: its processes and, unless they are to be kept, its files.
+    /// Stops the cluster's processes and removes its files, unless `keep` is set.
     ///
     /// # Errors
-    /// Something cannot be ended or removed.
-    pub fn end_abandoned(&self, folder: &Path) -> Result<()> {
-        self.end_processes(self.data())?;
-        match self.data() {
-            Data::Removed => self.remove(folder),
-            Data::Kept => self.write_ended(folder),
-        }
+    /// A process does not exit, or a file cannot be removed.
+    pub fn shut_down(&self, folder: &Path) -> Result<()> {
+        self.stop_processes()?;
+        self.clean_up(folder)
     }
 
-    pub(crate) fn write_ended(&self, folder: &Path) -> Result<()> {
+    /// Removes the files of a stopped cluster, or records that they are kept.
+    pub(crate) fn clean_up(&self, folder: &Path) -> Result<()> {
+        if !self.keep {
+            return self.remove(folder);
+        }
         let phase = "ended; its data is kept".to_owned();
         Self { owner: None, ready: false, phase, ..self.clone() }.write(folder)
     }
@@ -127,20 +114,17 @@ impl State {
         self.nodes.iter().any(|node| node.agent().is_some() || node.mysqld().is_some())
     }
 
-    /// Stops all agents and servers.
-    ///
-    /// # Errors
-    /// A process cannot be stopped. The error names it.
-    pub fn end_processes(&self, data: Data) -> Result<()> {
+    /// Stops all agents and servers. Servers shut down cleanly if their data is kept.
+    pub(crate) fn stop_processes(&self) -> Result<()> {
         for node in &self.nodes {
-            disk::thaw_below(&node.folder);
+            volume::thaw_below(&node.folder);
         }
         // Kill the agents first, or they would restart their servers. A graceful stop would waste time on handovers.
         for agent in self.nodes.iter().filter_map(Node::agent) {
-            end(agent, Signal::KILL, "agent", KILL_TIMEOUT)?;
+            kill(agent, "agent")?;
         }
         let servers: Vec<Process> = self.nodes.iter().flat_map(Node::mysqlds).collect();
-        if data == Data::Kept {
+        if self.keep {
             for server in &servers {
                 // A server that hangs is killed below.
                 let _ = server.signal(Signal::TERM);
@@ -156,22 +140,19 @@ impl State {
             let _ = server.signal(Signal::KILL);
         }
         for server in servers.into_iter().chain(self.nodes.iter().flat_map(Node::scratch_servers)) {
-            end(server, Signal::KILL, "mysqld", KILL_TIMEOUT)?;
+            kill(server, "mysqld")?;
         }
         // Wait for the guards: each releases its address and writes into the node directory, which is removed next.
         for guard in self.nodes.iter().flat_map(Node::address_guards) {
             if !guard.wait_dead(GUARD_EXIT_TIMEOUT) {
-                end(guard, Signal::KILL, "the guard of the address", KILL_TIMEOUT)?;
+                kill(guard, "the guard of the address")?;
             }
         }
         Ok(())
     }
 
-    /// Removes what was made in a directory, and the directory when nothing else is in it.
-    ///
-    /// # Errors
-    /// Something cannot be removed.
-    pub fn remove(&self, folder: &Path) -> Result<()> {
+    /// Removes the cluster's files, and its directory if that is then empty.
+    fn remove(&self, folder: &Path) -> Result<()> {
         self.remove_files(folder)?;
         remove(fs::remove_file(folder.join(LOCK_FILE)), &folder.join(LOCK_FILE))?;
         // The directory stays if it contains unrelated files.
@@ -184,7 +165,7 @@ impl State {
         for node in &self.nodes {
             // Remove only direct children, because the state file may have been edited.
             if node.folder.parent() == Some(folder) {
-                disk::unmount_below(&node.folder)?;
+                volume::unmount_below(&node.folder)?;
                 remove(fs::remove_dir_all(&node.folder), &node.folder)?;
             }
         }
@@ -199,19 +180,15 @@ impl State {
 /// The log of a detached playground.
 pub const LOG_FILE: &str = "playground.log";
 
-fn end(process: Process, signal: Signal, what: &str, bound: Duration) -> Result<()> {
-    match process.signal(signal) {
+fn kill(process: Process, what: &str) -> Result<()> {
+    match process.signal(Signal::KILL) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(error).with_context(|| format!("{what}, process {}, cannot be ended", process.pid));
+            return Err(error).with_context(|| format!("cannot kill {what} (process {})", process.pid));
         }
         Ok(()) | Err(_) => {}
     }
-    if !process.wait_dead(bound) {
-        bail!(
-            "{what}, process {}, does not end, though it was killed {} s ago",
-            process.pid,
-            bound.as_secs()
-        );
+    if !process.wait_dead(KILL_TIMEOUT) {
+        bail!("{what} (process {}) is still running {} s after SIGKILL", process.pid, KILL_TIMEOUT.as_secs());
     }
     Ok(())
 }
@@ -219,7 +196,7 @@ fn end(process: Process, signal: Signal, what: &str, bound: Duration) -> Result<
 fn remove(outcome: std::io::Result<()>, path: &Path) -> Result<()> {
     match outcome {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("{} cannot be removed", path.display()))
+            Err(error).with_context(|| format!("cannot remove {}", path.display()))
         }
         Ok(()) | Err(_) => Ok(()),
     }

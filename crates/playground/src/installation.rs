@@ -14,13 +14,13 @@ const BIN_DIRS: [&str; 3] = ["bin", "sbin", "libexec"];
 /// A server's installation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Base {
-    /// Its base directory.
+    /// The base directory.
     pub dir: PathBuf,
     /// The server executable.
     pub mysqld: PathBuf,
     /// MySQL or MariaDB.
     pub family: Family,
-    /// Its version, such as `9.7.4`.
+    /// The version, such as `9.7.4`.
     pub version: String,
 }
 
@@ -30,7 +30,7 @@ impl Base {
     /// # Errors
     /// The server is missing, does not run, or is too old.
     pub fn at(dir: &Path) -> Result<Self> {
-        let dir = dir.canonicalize().with_context(|| format!("{} cannot be entered", dir.display()))?;
+        let dir = dir.canonicalize().with_context(|| format!("cannot access {}", dir.display()))?;
         let mut candidates =
             SERVERS.iter().flat_map(|name| BIN_DIRS.map(|folder| dir.join(folder).join(name)));
         let mysqld = candidates
@@ -77,26 +77,6 @@ impl Base {
         Ok(found)
     }
 
-    /// Like [`Base::from_environment`], but falls back to the workspace's download script.
-    ///
-    /// # Errors
-    /// The script fails. The error includes its output.
-    pub fn for_workspace(family: Family, workspace: &Path) -> Result<Self> {
-        if let Some(found) = Self::from_environment(family)? {
-            return Ok(found);
-        }
-        let script = workspace.join(family.script());
-        let output = Command::new(&script)
-            .arg("basedir")
-            .stdin(Stdio::null())
-            .output()
-            .with_context(|| format!("{} does not run", script.display()))?;
-        if !output.status.success() {
-            bail!("{} basedir failed: {}", script.display(), String::from_utf8_lossy(&output.stderr).trim());
-        }
-        Self::of(family, Path::new(String::from_utf8_lossy(&output.stdout).trim()))
-    }
-
     /// Returns whether the server is MySQL 5.7.
     pub fn is_57(&self) -> bool {
         self.family == Family::MySql && self.version.starts_with("5.7.")
@@ -111,7 +91,7 @@ impl Base {
         }
     }
 
-    /// One of the client programs, by MySQL's name for it: `mysql` or `mysqladmin`.
+    /// Returns the path of a client program, given its MySQL name: `mysql` or `mysqladmin`.
     pub fn client(&self, name: &str) -> PathBuf {
         let name = match (self.family, name.strip_prefix("mysql")) {
             (Family::MariaDb, Some("")) => "mariadb".to_owned(),
@@ -127,7 +107,7 @@ fn version_of(mysqld: &Path) -> Result<(Family, String)> {
         .args(["--no-defaults", "--version"])
         .stdin(Stdio::null())
         .output()
-        .with_context(|| format!("{} does not run", mysqld.display()))?;
+        .with_context(|| format!("cannot run {}", mysqld.display()))?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let Some((family, version)) = version_in(&text) else {
         let said = if text.is_empty() { String::from_utf8_lossy(&output.stderr).into_owned() } else { text };
@@ -160,11 +140,11 @@ pub struct Bins {
 }
 
 impl Bins {
-    /// `XENON_BIN_DIR`; else beside the running program; else the nearest directory above it that has them, which is
-    /// where cargo puts them for its tests.
+    /// Finds the executables in `XENON_BIN_DIR`. Without that variable, searches the directory of the running program
+    /// and its two parents, which covers cargo's test executables.
     ///
     /// # Errors
-    /// They are not there; the error names the directories that were searched.
+    /// An executable is missing. The error names the directories that were searched.
     pub fn find() -> Result<Self> {
         if let Some(dir) = std::env::var_os(XENON_BIN_DIR).filter(|dir| !dir.is_empty()) {
             return Self::at(Path::new(&dir)).ok_or_else(|| {

@@ -1,6 +1,7 @@
 //! The checker: compares the answers that clients got with the data on the servers.
 
 use crate::cluster::LocalCluster;
+use crate::dialect;
 use crate::history::{History, Outcome};
 use crate::sql::Sql;
 use crate::watch::Sighting;
@@ -86,7 +87,7 @@ pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
     let primary = cluster.wait_for_leader(bound).await?.value;
     let family = cluster.base().family;
     let executed: String =
-        cluster.admin(primary).await?.row(family.executed(), Duration::from_secs(5)).await?;
+        cluster.admin(primary).await?.row(dialect::executed(family), Duration::from_secs(5)).await?;
     let until = Instant::now() + bound;
     let mut tables = BTreeMap::new();
     let mut others = BTreeMap::new();
@@ -161,10 +162,10 @@ async fn wait_for(
     let Some(executed) = executed else { return Ok(sql) };
     let family = cluster.base().family;
     let left = until.saturating_duration_since(Instant::now());
-    let statement = family.wait_for(&executed.replace('\n', ""), left.as_secs().max(1));
+    let statement = dialect::wait_for(family, &executed.replace('\n', ""), left.as_secs().max(1));
     let waited: i8 = sql.row(&statement, left + Duration::from_secs(5)).await?;
     if waited != 0 {
-        let has: String = sql.row(family.applied(), Duration::from_secs(5)).await?;
+        let has: String = sql.row(dialect::applied(family), Duration::from_secs(5)).await?;
         bail!("it has not executed {executed}, only {has}");
     }
     Ok(sql)

@@ -1,9 +1,9 @@
 //! The files of a node: the server's option file, the agent's configuration, and logins for client programs.
 
-use crate::data::REDO_CAPACITY;
 use crate::family::Family;
+use crate::installation::Base;
 use crate::node::{Account, Node};
-use crate::programs::Base;
+use crate::template::REDO_CAPACITY;
 use anyhow::{Context, Result};
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -24,7 +24,7 @@ pub struct Accounts {
     pub secret: String,
 }
 
-/// A random text of letters and digits.
+/// Returns a random string of letters and digits.
 pub fn random_text(length: usize) -> String {
     const LETTERS: &[u8] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ23456789";
     (0..length)
@@ -41,32 +41,30 @@ pub(crate) fn write(node: &Node, accounts: &Accounts, base: &Base, settings: &Se
     write_private(&node.app_login(), &login(node, &accounts.app))
 }
 
-/// Settings that a caller may override.
+/// Additions to the default configuration of every node.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// More lines for the server's option file.
-    pub(crate) server: Vec<String>,
+    pub server: Vec<String>,
     /// More keys for the agent's configuration: section, key, value.
-    pub(crate) agent: Vec<(String, String, serde_json::Value)>,
-    /// Enables the agents' client ports.
-    pub(crate) has_client_ports: bool,
-    /// Variables of the agents' environment.
-    pub(crate) environment: Vec<(String, String)>,
-    /// The cluster's short name. If set, the nodes are named too.
-    pub(crate) cluster_name: Option<String>,
-    /// The user that runs agents and servers, if not the current one.
-    pub(crate) user: Option<u32>,
+    pub agent: Vec<(String, String, serde_json::Value)>,
+    /// Enables the agents' client ports: [`Node::clients`] and [`Node::readers`].
+    pub has_client_ports: bool,
+    /// The cluster's short name. If set, each agent is also configured with its [`Node::name`].
+    pub cluster_name: Option<String>,
+    /// Whether the caller starts the agents as another, unprivileged user.
+    pub drops_privileges: bool,
 }
 
 impl Settings {
     fn as_root(&self) -> bool {
-        self.user.is_none() && rustix::process::geteuid().is_root()
+        !self.drops_privileges && rustix::process::geteuid().is_root()
     }
 }
 
 /// Returns a private `tmpdir` option, because a starting server deletes all temporary tables in its `tmpdir`. Returns
 /// `None` for a path with a colon, which the server treats as a separator.
-pub(crate) fn own_tmpdir(folder: &Path) -> Option<String> {
+pub fn own_tmpdir(folder: &Path) -> Option<String> {
     folder.to_str().filter(|path| !path.contains(':')).map(|path| format!("tmpdir={path}"))
 }
 
@@ -172,9 +170,9 @@ fn login(node: &Node, account: &Account) -> String {
     )
 }
 
-/// Writes a file that only its owner can read, in place of what was there.
+/// Atomically replaces a file with one that only its owner can read.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<()> {
-    let context = || format!("{} cannot be written", path.display());
+    let context = || format!("cannot write {}", path.display());
     // Rename a private temporary file, so the change is atomic and the file is never world-readable.
     let beside = path.with_extension(format!("{}.tmp", rustix::process::getpid().as_raw_nonzero()));
     let mut file = OpenOptions::new()

@@ -7,10 +7,10 @@
 //! The client also probes the replicas with inserts. An OK from one of them reveals a split brain.
 
 use crate::cluster::LocalCluster;
-use crate::family::Family;
+use crate::dialect;
 use crate::history::{Attempt, History, Outcome};
-use crate::node::{Account, Node};
 use crate::sql::Sql;
+use crate::{Account, Family, Node};
 use anyhow::{Context, Result, anyhow};
 use mysql_async::Row;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -26,7 +26,7 @@ const RECONNECT_INTERVAL: Duration = Duration::from_millis(10);
 /// Short, so that a hung server does not block reconnection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Another table of the same shape may be there already.
+/// Several clients share this table.
 const SCHEMA: &str = "CREATE TABLE IF NOT EXISTS app.history (\
      id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, client INT UNSIGNED NOT NULL, seq BIGINT UNSIGNED NOT NULL, \
      written_by CHAR(36) NOT NULL, KEY (client, seq))";
@@ -35,12 +35,12 @@ const SCHEMA: &str = "CREATE TABLE IF NOT EXISTS app.history (\
 /// access denied.
 const REFUSALS: [u16; 7] = [1290, 1836, 1146, 1049, 3032, 1044, 1142];
 
-/// How a client inserts.
+/// The timing and behaviour of an [`Inserter`].
 #[derive(Debug, Clone)]
 pub struct InserterOptions {
     /// Pause between two inserts.
     pub every: Duration,
-    /// Pause between two rounds that ask all nodes.
+    /// Pause between two rounds of searching for the primary.
     pub search_every: Duration,
     /// Timeout of one insert, after which its outcome is unknown.
     pub patience: Duration,
@@ -132,7 +132,7 @@ impl Inserter {
     pub async fn wait_acknowledged(&self, more: u64, bound: Duration) -> Result<()> {
         let wanted = self.acknowledged() + more;
         let what = format!("{more} more inserts are acknowledged");
-        crate::wait::wait_until(bound, &what, async || (self.acknowledged() >= wanted).then_some(()))
+        crate::wait_until(bound, &what, async || (self.acknowledged() >= wanted).then_some(()))
             .await
             .map(drop)
     }
@@ -314,7 +314,7 @@ impl Worker {
                 let statement = format!(
                     "INSERT INTO app.history (client, seq, written_by) VALUES ({}, {seq}, {})",
                     self.client,
-                    self.family.server_name()
+                    dialect::server_name(self.family)
                 );
                 let start = Instant::now();
                 let answer = sql.ask::<Row>(&statement, self.patience).await;

@@ -1,6 +1,6 @@
-//! Waits for a condition within a bound, and shows the state of the cluster when the bound passes.
+//! Waits for cluster conditions. A timeout error includes the status and logs of all nodes.
 
-use crate::cluster::LocalCluster;
+use crate::cluster::Cluster;
 use anyhow::{Result, anyhow};
 use std::fmt::Write;
 use std::fs::File;
@@ -11,7 +11,7 @@ use xenon_api::{NodeStatus, Reply, Request};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// The end of each log that is shown, bytes.
+/// The length of the log tails in a timeout error.
 const TAIL_BYTES: u64 = 6_000;
 
 /// The result of a successful wait.
@@ -44,7 +44,7 @@ pub async fn wait_until<T>(
     }
 }
 
-impl LocalCluster {
+impl Cluster {
     /// As [`wait_until`]; the error shows the status of all nodes and the ends of their logs.
     ///
     /// # Errors
@@ -75,7 +75,7 @@ impl LocalCluster {
         .await
     }
 
-    /// Waits for a leader with writes open; gives the index of its node.
+    /// Waits for a writable leader and returns its index.
     ///
     /// # Errors
     /// The timeout expires.
@@ -107,7 +107,7 @@ impl LocalCluster {
         .await
     }
 
-    /// The node that leads now, if exactly so many others replicate from it.
+    /// Returns the leader's index if exactly `followers` nodes replicate from it.
     pub async fn followed_by(&self, followers: usize) -> Option<usize> {
         let statuses = self.statuses().await;
         let leader = leading(&statuses)?;
@@ -116,12 +116,12 @@ impl LocalCluster {
         (count == followers).then_some(leader)
     }
 
-    /// The node that leads with writes open, if there is exactly one now.
+    /// Returns the index of the writable leader, if there is exactly one.
     pub async fn leader(&self) -> Option<usize> {
         leading(&self.statuses().await)
     }
 
-    /// The status of every node, `None` for those that don't answer; all asked at once.
+    /// Queries all agents concurrently. An agent that does not answer yields `None`.
     pub async fn statuses(&self) -> Vec<Option<NodeStatus>> {
         let caller = self.caller();
         let asked: Vec<_> = self
@@ -163,8 +163,7 @@ impl LocalCluster {
     }
 }
 
-/// The one node that leads with writes open.
-pub(crate) fn leading(statuses: &[Option<NodeStatus>]) -> Option<usize> {
+fn leading(statuses: &[Option<NodeStatus>]) -> Option<usize> {
     let leads = |status: &NodeStatus| status.state == "LEADER" && status.mysql.alive && status.mysql.writable;
     let mut leaders = statuses
         .iter()
@@ -182,8 +181,8 @@ fn follows(status: &NodeStatus, source: &str) -> bool {
     !status.mysql.writable && replication.is_some_and(|r| r.io_running && r.sql_running && r.source == source)
 }
 
-/// The end of a file, from the beginning of a line.
-pub(crate) fn tail(path: &Path) -> String {
+/// Returns the last complete lines of a file.
+fn tail(path: &Path) -> String {
     let read = || -> std::io::Result<String> {
         let mut file = File::open(path)?;
         let length = file.metadata()?.len();

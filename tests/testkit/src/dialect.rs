@@ -1,5 +1,7 @@
 //! Translates the tests' SQL from current MySQL syntax for older versions and MariaDB.
 
+use crate::Family;
+
 /// The three numbers of a version. Those of MariaDB begin with 10 or more.
 type Version = (u16, u16, u16);
 
@@ -28,4 +30,44 @@ const ALWAYS: Version = (0, 0, 0);
 pub(crate) fn translate(server: Version, statements: &str) -> String {
     let lacked = RENAMED.iter().filter(|(since, ..)| server < *since || server.0 >= 10);
     lacked.fold(statements.to_owned(), |text, (_, today, before)| text.replace(today, before))
+}
+
+/// An expression that tells the servers of a cluster apart.
+pub(crate) fn server_name(family: Family) -> &'static str {
+    match family {
+        Family::MySql => "@@server_uuid",
+        Family::MariaDb => "@@server_id",
+    }
+}
+
+/// A query that returns `(0, 0)` on a writable server. MariaDB lacks `super_read_only`.
+pub(crate) fn read_only(family: Family) -> &'static str {
+    match family {
+        Family::MySql => "SELECT @@read_only, @@super_read_only",
+        Family::MariaDb => "SELECT @@read_only, @@read_only",
+    }
+}
+
+/// A query for the primary's GTID position, as input for [`wait_for`].
+pub(crate) fn executed(family: Family) -> &'static str {
+    match family {
+        Family::MySql => "SELECT @@GLOBAL.gtid_executed",
+        Family::MariaDb => "SELECT @@GLOBAL.gtid_binlog_pos",
+    }
+}
+
+/// A query for a replica's applied GTID position.
+pub(crate) fn applied(family: Family) -> &'static str {
+    match family {
+        Family::MySql => "SELECT @@GLOBAL.gtid_executed",
+        Family::MariaDb => "SELECT @@GLOBAL.gtid_slave_pos",
+    }
+}
+
+/// A query that waits for a replica to apply `executed`, and returns 0 on success.
+pub(crate) fn wait_for(family: Family, executed: &str, seconds: u64) -> String {
+    match family {
+        Family::MySql => format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', {seconds})"),
+        Family::MariaDb => format!("SELECT MASTER_GTID_WAIT('{executed}', {seconds})"),
+    }
 }

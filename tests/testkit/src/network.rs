@@ -20,10 +20,11 @@ use std::sync::{Mutex, PoisonError};
 
 /// The last octet of the clients' address; the nodes' begin at 1.
 const CLIENTS: u8 = 250;
-/// The hosts that accounts may connect from: all on such a network.
+pub(crate) const NETWORK_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 0);
+/// The account host pattern that matches all hosts of the network.
 pub(crate) const CLIENT_SUBNET: &str = "10.77.0.0/255.255.255.0";
 
-/// Which packets of a host are lost.
+/// The direction in which a partition drops a host's packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
     /// Packets in both directions.
@@ -39,7 +40,7 @@ pub enum Way {
 pub enum Reach {
     /// The host is isolated from the other nodes but not from clients, which risks a split brain.
     Nodes,
-    /// From the other nodes and the clients: the host is gone.
+    /// The host is isolated from both nodes and clients.
     Everybody,
 }
 
@@ -66,31 +67,30 @@ pub struct FirewallRule {
     pub from: usize,
     /// The index of the destination host.
     pub to: usize,
-    /// Its TCP port.
+    /// The destination TCP port.
     pub port: u16,
 }
 
 impl Network {
-    /// Why this process cannot create networks, `None` when it can. A test that needs one is skipped then, and says
-    /// so.
+    /// Returns the reason why this process cannot create network namespaces, if there is one.
     pub fn obstacle() -> Option<String> {
         if !rustix::process::geteuid().is_root() {
-            return Some("hosts of their own (network namespaces) need root".to_owned());
+            return Some("network namespaces need root".to_owned());
         }
         let made = Namespace::create().err()?;
-        Some(format!("hosts of their own (network namespaces) cannot be made here: {made:#}"))
+        Some(format!("network namespaces cannot be made here: {made:#}"))
     }
 
-    /// A bridge with the clients' host and no nodes.
+    /// Creates a bridge with the clients' host and no nodes.
     ///
     /// # Errors
-    /// Not root, or a program is missing: which, and what installs it.
+    /// The process is not root, or `unshare`, `ip` or `nft` is missing.
     pub fn create() -> Result<Self> {
         let network =
             Self { bridge: Namespace::create()?, clients: Namespace::create()?, hosts: Mutex::default() };
         // Without spanning tree a port forwards as soon as it is up.
         network.bridge.run("ip", &["-batch", "-"], "link add br0 type bridge\nlink set br0 up\n")?;
-        // Forwarded packets only: what hosts send each other passes here, and only here.
+        // All traffic between hosts passes the forward hook.
         let filter = "add table bridge faults\n\
              add chain bridge faults cuts { type filter hook forward priority 0; }\n";
         network.bridge.run("nft", &["-f", "-"], filter)?;
@@ -145,10 +145,10 @@ impl Network {
         })
     }
 
-    /// Does something on a node's host, on a thread of its own: sockets that it opens stay there.
+    /// Runs `work` on a new thread in a node's namespace. Sockets that it opens stay there.
     ///
     /// # Errors
-    /// There is no such host, or the work fails.
+    /// The host does not exist, or the work fails.
     pub fn within<T: Send>(&self, host: usize, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         let hosts = self.lock();
         let namespace =

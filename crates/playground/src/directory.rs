@@ -1,51 +1,23 @@
 //! Creates, locks and validates the directory of a local cluster.
 
-use crate::disk::mounts_below;
-use crate::node::Node;
 use crate::state::{LOG_FILE, State};
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::fs::{FlockOperation, flock, statvfs};
 use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
 /// Held by the process that owns the cluster.
 pub(crate) const LOCK_FILE: &str = "playground.lock";
-/// Less free space than this is refused, bytes.
 const NEEDED_SPACE: u64 = 1 << 30;
 
-/// Makes a directory that only its owner can enter.
-pub(crate) fn make_private(folder: &Path) -> Result<()> {
+/// Creates a directory that only its owner can enter.
+pub(crate) fn create_private_dir(folder: &Path) -> Result<()> {
     fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(folder)
         .with_context(|| format!("the folder {} cannot be made", folder.display()))
-}
-
-/// Makes a user the owner of a node's files, except the mount points of its disks.
-pub(crate) fn chown_node(node: &Node, user: u32) -> Result<()> {
-    let own = |path: &Path| -> Result<()> {
-        std::os::unix::fs::lchown(path, Some(user), Some(user))
-            .with_context(|| format!("{} cannot be given away", path.display()))
-    };
-    let tops = mounts_below(&node.folder);
-    let mut folders = vec![node.folder.clone()];
-    while let Some(folder) = folders.pop() {
-        if !tops.contains(&folder) {
-            own(&folder)?;
-        }
-        for entry in fs::read_dir(&folder)? {
-            let entry = entry?;
-            match entry.file_type()?.is_dir() {
-                true => folders.push(entry.path()),
-                false => own(&entry.path())?,
-            }
-        }
-    }
-    // The user must be able to traverse the parent directory.
-    let above = node.folder.parent().unwrap_or(&node.folder);
-    Ok(fs::set_permissions(above, fs::Permissions::from_mode(0o711))?)
 }
 
 /// Locks the directory until the returned file is dropped.
@@ -57,7 +29,7 @@ pub(crate) fn take_lock(folder: &Path) -> Result<File> {
         .write(true)
         .mode(0o600)
         .open(&path)
-        .with_context(|| format!("{} cannot be written", path.display()))?;
+        .with_context(|| format!("cannot write {}", path.display()))?;
     flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| {
         anyhow!("a local cluster is running in {}, or is being started or ended", folder.display())
     })?;
@@ -65,10 +37,7 @@ pub(crate) fn take_lock(folder: &Path) -> Result<File> {
 }
 
 /// Removes the files of a cluster whose process is gone; refuses a directory with other files.
-pub(crate) fn clear(folder: &Path, temporary: bool) -> Result<()> {
-    if temporary {
-        return Ok(());
-    }
+pub(crate) fn clear(folder: &Path) -> Result<()> {
     if let Some(state) = State::read(folder)? {
         if state.is_owned() || state.is_running() {
             bail!("a local cluster is running in {}", folder.display());

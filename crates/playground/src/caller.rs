@@ -1,4 +1,4 @@
-//! Requests to agents, as the command line sends them.
+//! A client for the agents' RPC endpoint.
 
 use anyhow::{Result, bail};
 use std::time::Duration;
@@ -12,7 +12,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// A caller that shares the cluster's secret.
+    /// Creates a client that authenticates with the cluster's secret.
     ///
     /// # Errors
     /// The secret is empty.
@@ -24,16 +24,16 @@ impl Caller {
     /// Sends a request to one agent.
     ///
     /// # Errors
-    /// It cannot be reached, or does not answer within the deadline.
+    /// The agent is unreachable or does not answer within the deadline.
     pub async fn call(&self, endpoint: &str, request: Request, deadline: Duration) -> Result<Reply> {
-        let call = Call { version: PROTOCOL_VERSION, who: "testkit".to_owned(), request };
+        let call = Call { version: PROTOCOL_VERSION, who: "playground".to_owned(), request };
         Ok(self.client.call(endpoint, PATH_CALL, &call, deadline).await?)
     }
 
-    /// Asks one agent; a refusal is an error.
+    /// Sends a request that must succeed.
     ///
     /// # Errors
-    /// As [`Caller::call`], and when it refuses.
+    /// The call fails, or the agent refuses the request.
     pub async fn demand(&self, endpoint: &str, request: Request, deadline: Duration) -> Result<Response> {
         let name = request.name();
         match self.call(endpoint, request, deadline).await? {
@@ -42,10 +42,10 @@ impl Caller {
         }
     }
 
-    /// The status of one node.
+    /// Returns the status of one node.
     ///
     /// # Errors
-    /// As [`Caller::demand`].
+    /// The call fails, or the agent refuses the request.
     pub async fn status(&self, endpoint: &str, deadline: Duration) -> Result<NodeStatus> {
         match self.demand(endpoint, Request::Status, deadline).await? {
             Response::Status(status) => Ok(*status),

@@ -1,8 +1,8 @@
 //! One node of a local cluster: its addresses, files and processes.
 
-use crate::disk::Volume;
 use crate::family::SERVERS;
 use crate::process::Process;
+use crate::volume::Volume;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -12,9 +12,9 @@ use xenon_election::NodeId;
 /// The credentials of a MySQL account.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Its name.
+    /// The user name.
     pub user: String,
-    /// Its password.
+    /// The password.
     pub password: String,
 }
 
@@ -24,7 +24,7 @@ impl std::fmt::Debug for Account {
     }
 }
 
-/// One node.
+/// An agent and its server, as recorded in the cluster's state file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     /// `node1`, `node2` …
@@ -39,23 +39,23 @@ pub struct Node {
     pub mysql_port: u16,
     /// The server's `server_id`.
     pub server_id: u32,
-    /// The data that has a disk of its own.
+    /// The volumes that have a separate file system.
     #[serde(default)]
     pub disks: Vec<Volume>,
 }
 
 impl Node {
-    /// The node as the cluster knows it.
+    /// The node's member ID.
     pub fn id(&self) -> NodeId {
         NodeId::new(self.endpoint.clone())
     }
 
-    /// Where the agent's HTTP API listens when `server.enable-apis` is on: the port after the agent's own.
+    /// The address of the HTTP API, if `server.enable-apis` is on.
     pub fn http(&self) -> String {
         self.address_at_offset(1)
     }
 
-    /// Where clients reach the primary through the agent, if the cluster has such ports.
+    /// The address at which clients reach the primary through the agent.
     pub fn clients(&self) -> String {
         self.address_at_offset(2)
     }
@@ -65,7 +65,7 @@ impl Node {
         self.address_at_offset(3)
     }
 
-    /// A port after the agent's own.
+    /// Returns the agent's endpoint with `distance` added to the port.
     fn address_at_offset(&self, distance: u16) -> String {
         let port =
             self.endpoint.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).unwrap_or_default();
@@ -82,17 +82,17 @@ impl Node {
         self.folder.join("my.cnf")
     }
 
-    /// The server's data.
+    /// The server's data directory.
     pub fn data(&self) -> PathBuf {
         self.place(Volume::Data)
     }
 
-    /// The server's binlog, when it is not with the data.
+    /// The binary log directory, if it is outside the data directory.
     pub fn binlog(&self) -> Option<PathBuf> {
         self.disks.contains(&Volume::Binlog).then(|| self.place(Volume::Binlog))
     }
 
-    /// The agent's durable record.
+    /// The directory of the agent's election record (`raft.meta-datadir`).
     pub fn meta(&self) -> PathBuf {
         self.place(Volume::Record)
     }
@@ -129,32 +129,33 @@ impl Node {
         self.folder.join("app.cnf")
     }
 
-    /// The agent, when it runs.
+    /// Returns the agent process, if it is running.
     pub fn agent(&self) -> Option<Process> {
         Process::with_argument("xenon", self.config().as_os_str()).into_iter().next()
     }
 
-    /// The guards of its service address, which outlive an agent.
+    /// Returns the watchdog processes of the service address, which outlive the agent.
     pub(crate) fn address_guards(&self) -> Vec<Process> {
         Process::with_argument("xenon-address-guard", self.meta().as_os_str())
     }
 
-    /// The server, when it runs; whoever started it.
+    /// Returns the server process, even if another program than the agent started it.
     pub fn mysqld(&self) -> Option<Process> {
         self.mysqlds().into_iter().next()
     }
 
-    pub(crate) fn mysqlds(&self) -> Vec<Process> {
+    /// Returns all server processes that use this node's option file.
+    pub fn mysqlds(&self) -> Vec<Process> {
         Process::of_any(&SERVERS, &defaults_argument(&self.defaults_file()))
     }
 
     /// Returns the temporary servers that receive or verify a copy, found by their working directory.
-    pub(crate) fn scratch_servers(&self) -> Vec<Process> {
+    pub fn scratch_servers(&self) -> Vec<Process> {
         Process::working_below(&SERVERS, &self.folder)
     }
 }
 
-/// The argument by which a server is known as this node's.
+/// Returns the command-line argument that identifies a node's server.
 fn defaults_argument(file: &Path) -> OsString {
     let mut argument = OsString::from("--defaults-file=");
     argument.push(file);

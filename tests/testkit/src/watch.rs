@@ -1,9 +1,9 @@
-//! Watches whether two servers take writes at the same time.
+//! Detects split brain by polling `read_only` on all servers.
 
 use crate::cluster::LocalCluster;
-use crate::family::Family;
-use crate::node::{Account, Node};
+use crate::dialect;
 use crate::sql::Sql;
+use crate::{Account, Family, Node};
 use anyhow::{Result, anyhow};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -36,7 +36,7 @@ impl fmt::Display for Sighting {
     }
 }
 
-/// A running watch; ends when it is dropped.
+/// A background thread that looks for two writable servers until it is dropped.
 #[derive(Debug)]
 pub struct WriterWatch {
     stop: Arc<AtomicBool>,
@@ -65,10 +65,10 @@ impl WriterWatch {
         Ok(Self { stop, seen, thread: Some(thread) })
     }
 
-    /// Ends the watch, and returns what it has seen.
+    /// Stops polling and returns the observations of two writable servers.
     ///
     /// # Errors
-    /// Its thread has panicked.
+    /// The thread panicked.
     pub fn finish(mut self) -> Result<Vec<Sighting>> {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
@@ -102,7 +102,7 @@ impl Probe {
                 Err(_) => return false,
             },
         };
-        let answer = sql.row::<(u8, u8)>(self.family.closed(), QUERY_TIMEOUT).await;
+        let answer = sql.row::<(u8, u8)>(dialect::read_only(self.family), QUERY_TIMEOUT).await;
         self.sql = Some(sql);
         matches!(answer, Ok((0, 0)))
     }

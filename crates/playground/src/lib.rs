@@ -1,0 +1,32 @@
+//! Clusters of real agents and servers on this machine, for `xenoncli playground`. The test kit builds on them.
+//!
+//! The crate signals only the cluster's own processes. It identifies them by their start time, and by a configuration
+//! path or working directory inside the cluster's directory.
+
+mod address;
+mod caller;
+mod cluster;
+mod directory;
+mod family;
+mod files;
+mod guard;
+mod installation;
+mod node;
+mod process;
+mod reaper;
+mod state;
+mod template;
+pub mod volume;
+mod wait;
+
+pub use address::AddressBlock;
+pub use caller::Caller;
+pub use cluster::{Cluster, Options};
+pub use family::Family;
+pub use files::{Accounts, Settings, own_tmpdir, random_text};
+pub use installation::{Base, Bins};
+pub use node::{Account, Node};
+pub use process::{Process, Signal};
+pub use state::{LOG_FILE, STATE_FILE, State};
+pub use template::{Logins, REDO_CAPACITY, Template};
+pub use wait::{Waited, wait_until};

@@ -1,0 +1,29 @@
+//! Finds or downloads the server installation for tests and benchmarks.
+
+use crate::{Base, Family};
+use anyhow::{Context, Result, bail};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+/// Like [`Base::from_environment`], but falls back to the workspace's download script.
+///
+/// # Errors
+/// The script fails. The error includes its output.
+pub fn find_or_fetch_server(family: Family, workspace: &Path) -> Result<Base> {
+    if let Some(found) = Base::from_environment(family)? {
+        return Ok(found);
+    }
+    let script = workspace.join(match family {
+        Family::MySql => "scripts/mysql",
+        Family::MariaDb => "scripts/mariadb",
+    });
+    let output = Command::new(&script)
+        .arg("basedir")
+        .stdin(Stdio::null())
+        .output()
+        .with_context(|| format!("{} does not run", script.display()))?;
+    if !output.status.success() {
+        bail!("{} basedir failed: {}", script.display(), String::from_utf8_lossy(&output.stderr).trim());
+    }
+    Base::of(family, Path::new(String::from_utf8_lossy(&output.stdout).trim()))
+}
