@@ -4,11 +4,12 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use xenon_dialect::lexer::{Lexer, Syntax, Token};
 
 /// The longest statement, bytes.
-const LONGEST: usize = 8192;
+const STATEMENT_BYTES_MAX: usize = 8192;
 /// Most assignments in one statement.
-const MOST: usize = 32;
+const ASSIGNMENTS_MAX: usize = 32;
 
 /// One variable and the value that it is to have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +51,7 @@ impl fmt::Display for NotUnderstood {
 
 impl std::error::Error for NotUnderstood {}
 
-fn no<T>(why: impl Into<String>) -> Result<T, NotUnderstood> {
+fn reject<T>(why: impl Into<String>) -> Result<T, NotUnderstood> {
     Err(NotUnderstood(why.into()))
 }
 
@@ -59,25 +60,27 @@ fn no<T>(why: impl Into<String>) -> Result<T, NotUnderstood> {
 /// # Errors
 /// It is something else: another statement, a session variable, an expression, several statements.
 pub fn parse_set(text: &str) -> Result<Vec<Assignment>, NotUnderstood> {
-    if text.len() > LONGEST {
-        return no(format!("the statement has more than {LONGEST} bytes"));
+    if text.len() > STATEMENT_BYTES_MAX {
+        return reject(format!("the statement has more than {STATEMENT_BYTES_MAX} bytes"));
     }
-    let mut rest = Rest(text.trim());
-    // One semicolon at the end is habit, not a second statement.
-    rest.0 = rest.0.strip_suffix(';').unwrap_or(rest.0).trim_end();
-    if !rest.word("SET") {
-        return no("only SET GLOBAL and SET PERSIST statements are taken");
+    // A trailing semicolon does not start a second statement.
+    let text = text.trim().strip_suffix(';').unwrap_or(text.trim());
+    let mut lexer = Lexer::new(text.as_bytes(), Syntax::default());
+    if !lexer.accept(&["SET"]) {
+        return reject("only SET GLOBAL and SET PERSIST statements are taken");
     }
     let mut assignments = Vec::new();
     loop {
-        assignments.push(rest.assignment()?);
-        rest.skip();
-        match rest.0.chars().next() {
+        assignments.push(assignment(&mut lexer)?);
+        match String::from_utf8_lossy(lexer.rest).trim_ascii_start().chars().next() {
+            _ if lexer.has_comment => return reject("comments are not accepted in this statement"),
             None => return Ok(assignments),
-            Some(',') if assignments.len() >= MOST => return no(format!("more than {MOST} assignments")),
-            Some(',') => rest.0 = &rest.0[1..],
+            Some(',') if assignments.len() >= ASSIGNMENTS_MAX => {
+                return reject(format!("more than {ASSIGNMENTS_MAX} assignments"));
+            }
+            Some(',') => _ = lexer.next_token(),
             Some(c) => {
-                return no(format!(
+                return reject(format!(
                     "{c:?} is unexpected after a value; a value is a number, a word or 'text'"
                 ));
             }
@@ -92,16 +95,15 @@ pub fn parse_set(text: &str) -> Result<Vec<Assignment>, NotUnderstood> {
 /// There is no name, or no value.
 pub fn parse_setting(text: &str) -> Result<Assignment, NotUnderstood> {
     let Some((name, value)) = text.split_once('=') else {
-        return no(format!("{text:?} has no value: write it as NAME=VALUE"));
+        return reject(format!("{text:?} has no value: write it as NAME=VALUE"));
     };
     let name = name.trim().replace('-', "_").to_ascii_lowercase();
-    let is_whole = name.split('.').count() <= 2 && !name.split('.').any(str::is_empty);
-    if !is_whole || !name.chars().all(is_of_name) {
-        return no(format!("{name:?} is not the name of a variable"));
+    if !is_variable_name(&name) {
+        return reject(format!("{name:?} is not the name of a variable"));
     }
     let value = value.trim();
-    if value.len() > LONGEST || value.chars().any(char::is_control) {
-        return no(format!("the value of {name} is too long, or has control characters"));
+    if value.len() > STATEMENT_BYTES_MAX || value.chars().any(char::is_control) {
+        return reject(format!("the value of {name} is too long, or has control characters"));
     }
     let value = match value {
         _ if value.eq_ignore_ascii_case("default") => Value::Default,
@@ -120,118 +122,69 @@ fn bytes(size: &str) -> Option<String> {
     Some(count.parse::<u64>().ok()?.checked_mul(1 << shift)?.to_string())
 }
 
-/// What is left to read.
-struct Rest<'a>(&'a str);
-
-impl<'a> Rest<'a> {
-    fn skip(&mut self) {
-        self.0 = self.0.trim_start();
+/// Consumes one `SCOPE name = value`.
+fn assignment(lexer: &mut Lexer<'_>) -> Result<Assignment, NotUnderstood> {
+    let scoped_name = match lexer.next_token() {
+        Token::SystemVariable(name) => name.to_vec(),
+        Token::Word(scope) => [scope, b".", take_until(lexer, b":=")].concat(),
+        _ => Vec::new(),
+    };
+    let scoped_name = String::from_utf8_lossy(&scoped_name).to_ascii_lowercase();
+    let Some((scope @ ("global" | "persist"), name)) = scoped_name.split_once('.') else {
+        return reject("GLOBAL or PERSIST must stand before every variable: session variables cannot be set");
+    };
+    if !is_variable_name(name) {
+        return reject("the name of a variable is missing or invalid");
     }
-
-    /// Takes this word, if it comes next.
-    fn word(&mut self, word: &str) -> bool {
-        self.skip();
-        let Some(head) = self.0.get(..word.len()) else { return false };
-        let behind = &self.0[word.len()..];
-        let ends = behind.chars().next().is_none_or(|c| !is_of_name(c));
-        if head.eq_ignore_ascii_case(word) && ends {
-            self.0 = behind;
-            return true;
-        }
-        false
+    match lexer.rest.trim_ascii_start() {
+        [b'=', rest @ ..] | [b':', b'=', rest @ ..] => lexer.rest = rest.trim_ascii_start(),
+        _ => return reject(format!("= is missing after {name}")),
     }
+    Ok(Assignment {
+        value: value(lexer, name)?,
+        name: name.to_owned(),
+        persist: scope == "persist",
+        at_start: false,
+    })
+}
 
-    /// Takes the characters of a name.
-    fn name(&mut self) -> &'a str {
-        self.skip();
-        let end = self.0.find(|c: char| !is_of_name(c)).unwrap_or(self.0.len());
-        let (name, rest) = self.0.split_at(end);
-        self.0 = rest;
-        name
+fn value(lexer: &mut Lexer<'_>, name: &str) -> Result<Value, NotUnderstood> {
+    if let [quote @ (b'\'' | b'"'), ..] = *lexer.rest {
+        return match lexer.next_token() {
+            Token::Quoted(text) if !lexer.has_unclosed_quote => Ok(Value::Text(unescape(text, quote))),
+            _ => reject("a quote is opened and never closed"),
+        };
     }
-
-    fn assignment(&mut self) -> Result<Assignment, NotUnderstood> {
-        let persist = self.scope()?;
-        let name = self.name().to_ascii_lowercase();
-        if name.is_empty() || name.split('.').count() > 2 || name.split('.').any(str::is_empty) {
-            return no("the name of a variable is missing");
+    match &*String::from_utf8_lossy(take_until(lexer, b",;")) {
+        "" => reject(format!("a value for {name} is missing")),
+        word if is_number(word) => Ok(Value::Number(word.to_owned())),
+        word if word.eq_ignore_ascii_case("default") => Ok(Value::Default),
+        word if word.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) => {
+            Ok(Value::Text(word.to_owned()))
         }
-        self.skip();
-        let behind = self.0.strip_prefix(":=").or_else(|| self.0.strip_prefix('='));
-        let Some(behind) = behind else { return no(format!("= is missing after {name}")) };
-        self.0 = behind;
-        Ok(Assignment { value: self.value(&name)?, name, persist, at_start: false })
-    }
-
-    /// Takes the scope; true for PERSIST.
-    fn scope(&mut self) -> Result<bool, NotUnderstood> {
-        self.skip();
-        for (prefix, persist) in [("@@global.", false), ("@@persist.", true)] {
-            if self.0.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix)) {
-                self.0 = &self.0[prefix.len()..];
-                return Ok(persist);
-            }
-        }
-        if self.word("GLOBAL") {
-            return Ok(false);
-        }
-        if self.word("PERSIST") {
-            return Ok(true);
-        }
-        no("GLOBAL or PERSIST must stand before every variable: session variables cannot be set")
-    }
-
-    fn value(&mut self, name: &str) -> Result<Value, NotUnderstood> {
-        self.skip();
-        let Some(first) = self.0.chars().next() else { return no(format!("a value for {name} is missing")) };
-        if first == '\'' || first == '"' {
-            return self.quoted(first);
-        }
-        let end = self.0.find(|c: char| c == ',' || c == ';' || c.is_whitespace()).unwrap_or(self.0.len());
-        let (word, rest) = self.0.split_at(end);
-        self.0 = rest;
-        if is_number(word) {
-            return Ok(Value::Number(word.to_owned()));
-        }
-        if word.is_empty() || !word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.'))
-        {
-            return no(format!(
-                "the value of {name} must be a number, a word such as ON, or 'text in quotes'"
-            ));
-        }
-        if word.eq_ignore_ascii_case("default") {
-            return Ok(Value::Default);
-        }
-        Ok(Value::Text(word.to_owned()))
-    }
-
-    fn quoted(&mut self, quote: char) -> Result<Value, NotUnderstood> {
-        let mut text = String::new();
-        let mut letters = self.0.char_indices().skip(1).peekable();
-        while let Some((at, c)) = letters.next() {
-            match c {
-                '\\' => match letters.next() {
-                    Some((_, escaped)) => text.push(escaped),
-                    None => break,
-                },
-                c if c == quote => {
-                    if letters.peek().is_some_and(|(_, next)| *next == quote) {
-                        letters.next();
-                        text.push(quote);
-                        continue;
-                    }
-                    self.0 = &self.0[at + quote.len_utf8()..];
-                    return Ok(Value::Text(text));
-                }
-                c => text.push(c),
-            }
-        }
-        no("a quote is opened and never closed")
+        _ => reject(format!("the value of {name} must be a number, a word such as ON, or 'text in quotes'")),
     }
 }
 
-fn is_of_name(c: char) -> bool {
-    c.is_ascii_alphanumeric() || matches!(c, '_' | '.')
+/// Skips whitespace, and then consumes the text up to the next whitespace or delimiter.
+fn take_until<'a>(lexer: &mut Lexer<'a>, delimiters: &[u8]) -> &'a [u8] {
+    lexer.rest = lexer.rest.trim_ascii_start();
+    lexer.take_while(|byte| !byte.is_ascii_whitespace() && !delimiters.contains(&byte))
+}
+
+/// Removes the backslash of each escape, and the first of each pair of quotes.
+fn unescape(text: &[u8], quote: u8) -> String {
+    let (mut bytes, mut plain) = (text.iter().copied(), Vec::new());
+    while let Some(byte) = bytes.next() {
+        plain.extend(if byte == b'\\' || byte == quote { bytes.next() } else { Some(byte) });
+    }
+    String::from_utf8_lossy(&plain).into_owned()
+}
+
+/// Accepts `name` and `component.name`.
+fn is_variable_name(name: &str) -> bool {
+    name.splitn(2, '.')
+        .all(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
 }
 
 fn is_number(word: &str) -> bool {
@@ -250,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_write() {
+    fn parses_set_statements() {
         let text = |text: &str| Value::Text(text.to_owned());
         let number = |text: &str| Value::Number(text.to_owned());
         for (statement, expected) in [
@@ -270,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_as_option_files_have_them() {
+    fn parses_option_file_settings() {
         let text = |text: &str| Value::Text(text.to_owned());
         let number = |text: &str| Value::Number(text.to_owned());
         for (setting, name, value) in [
@@ -315,12 +268,14 @@ mod tests {
             "SET GLOBAL a`b = 1",
             "SET GLOBAL a = 1 -- x",
             "SET GLOBAL a = /*x*/1",
+            "SET /*!99999 GLOBAL a = 1",
+            "SET GLOBAL a = 1;;",
             "SET GLOBAL ä = 1",
             "SET PASSWORD = 'x'",
             "SET GLOBAL TRANSACTION READ ONLY",
         ] {
             assert!(parse_set(statement).is_err(), "{statement}");
         }
-        assert!(parse_set(&format!("SET GLOBAL a = '{}'", "x".repeat(LONGEST))).is_err());
+        assert!(parse_set(&format!("SET GLOBAL a = '{}'", "x".repeat(STATEMENT_BYTES_MAX))).is_err());
     }
 }

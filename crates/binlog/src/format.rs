@@ -2,6 +2,7 @@
 
 use crate::bytes::Bytes;
 use crate::header::{FLAG_IN_USE, HEADER_BYTES};
+use xenon_dialect::ServerVersion;
 
 /// The longest such event that is read, bytes; those of MySQL have about 120.
 pub(crate) const FORMAT_BYTES_MAX: u32 = 1024;
@@ -29,9 +30,7 @@ impl Format {
     /// Whether crash recovery rolls back a prepared XA transaction that is missing from the log. True since MySQL
     /// 8.0.30, according to the manual's restrictions on XA transactions.
     pub(crate) fn recovers_xa(&self) -> bool {
-        let mut numbers = self.server_version.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
-        let mut number = || numbers.next().unwrap_or(0);
-        (number(), number(), number()) >= (8, 0, 30)
+        ServerVersion::parse(&self.server_version) >= Some(ServerVersion::new(8, 0, 30))
     }
 }
 

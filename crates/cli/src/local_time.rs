@@ -2,7 +2,7 @@
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Timestamp, Zoned};
+use jiff::{Timestamp, Zoned};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 fn zoned(unix_ms: u64) -> Zoned {
@@ -48,17 +48,7 @@ pub(crate) fn datetime(text: &str) -> Result<u64, String> {
 
 /// For clap: `90s`, `30m`, `1h`, `2d`, `1h 30m`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || "a time span like 90s, 30m, 1h or 2d".to_owned();
-    // Days have 24 hours here.
-    let hours = |days: &str| {
-        let days = days.trim().parse::<u16>().ok()?;
-        Some(SignedDuration::from_hours(i64::from(days) * 24))
-    };
-    let span = match text.trim().strip_suffix('d') {
-        Some(days) => hours(days).ok_or_else(wrong)?,
-        None => text.parse::<SignedDuration>().map_err(|_| wrong())?,
-    };
-    Duration::try_from(span).map_err(|_| wrong())
+    xenon_duration::parse(text).ok_or_else(|| "a time span like 90s, 30m, 1h or 2d".to_owned())
 }
 
 #[cfg(test)]
@@ -76,16 +66,6 @@ mod tests {
         assert_eq!(datetime("2020-01-01").map(second), Ok("2020-01-01 00:00:00".to_owned()));
         for wrong in ["", "yesterday", "10:00:00", "2020-13-01 10:00:00", "1969-01-01T00:00:00Z"] {
             assert!(datetime(wrong).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn spans_of_time() {
-        for (text, seconds) in [("90s", 90), ("30m", 1800), ("1h", 3600), ("2d", 172_800), ("1h 30m", 5400)] {
-            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
-        }
-        for wrong in ["", "1", "d", "-1h", "soon", "99999999999999999d"] {
-            assert!(duration(wrong).is_err(), "{wrong}");
         }
     }
 }

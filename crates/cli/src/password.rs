@@ -2,7 +2,8 @@
 
 use crate::failure::{Failure, Outcome};
 use crate::output::advise;
-use rustix::termios::{self, LocalModes, OptionalActions, Termios};
+use rustix::process::{Signal, kill_current_process_group};
+use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
 use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
@@ -64,8 +65,7 @@ pub(crate) fn cluster_secret(file: Option<&Path>, stdin: bool) -> Outcome<Secret
         Some(path) => from_file(path)?,
         None if stdin => line(&mut io::stdin().lock(), "standard input")?,
         None if io::stdin().is_terminal() => {
-            let _quiet = EchoGuard::begin()?;
-            ask("Secret of the cluster (server.secret on its nodes)")?
+            HiddenInput::begin()?.ask("Secret of the cluster (server.secret on its nodes)")?
         }
         None => {
             return Err(Failure::new("the cluster's secret is not given")
@@ -107,44 +107,62 @@ fn line(source: &mut dyn BufRead, name: &str) -> Outcome<Secret> {
     Ok(Secret::from(text.trim_end_matches(['\n', '\r'])))
 }
 
-/// Asks for a line on a terminal whose echo is off.
-fn ask(question: &str) -> Outcome<Secret> {
-    let mut err = io::stderr();
-    write!(err, "{question}: ")?;
-    err.flush()?;
-    let answer = line(&mut io::stdin().lock(), "the terminal");
-    // The line break was not echoed either.
-    writeln!(err)?;
-    answer
-}
-
 fn typed(of: &str) -> Outcome<Secret> {
-    let _quiet = EchoGuard::begin()?;
-    let first = ask(&format!("Password of the {of}"))?;
-    if ask("The same again")? != first {
+    let terminal = HiddenInput::begin()?;
+    let first = terminal.ask(&format!("Password of the {of}"))?;
+    if terminal.ask("The same again")? != first {
         return Err(Failure::new("the two passwords differ").hint("run it again"));
     }
     Ok(first)
 }
 
 /// Switches the terminal's echo off until it is dropped.
-struct EchoGuard {
+///
+/// SIGINT would end the process with echo still off. Ctrl-C therefore ends the input line instead, and [`Self::ask`]
+/// sends the signal after restoring the terminal.
+struct HiddenInput {
     before: Termios,
 }
 
-impl EchoGuard {
-    fn begin() -> Outcome<Self> {
-        let before = termios::tcgetattr(io::stdin()).map_err(io::Error::from)?;
-        let mut quiet = before.clone();
-        quiet.local_modes.remove(LocalModes::ECHO);
-        termios::tcsetattr(io::stdin(), OptionalActions::Flush, &quiet).map_err(io::Error::from)?;
+impl HiddenInput {
+    fn begin() -> io::Result<Self> {
+        let before = termios::tcgetattr(io::stdin())?;
+        let mut hidden = before.clone();
+        hidden.local_modes.remove(LocalModes::ECHO);
+        hidden.special_codes[SpecialCodeIndex::VEOL] =
+            std::mem::take(&mut hidden.special_codes[SpecialCodeIndex::VINTR]);
+        termios::tcsetattr(io::stdin(), OptionalActions::Flush, &hidden)?;
         Ok(Self { before })
+    }
+
+    fn ask(&self, question: &str) -> Outcome<Secret> {
+        write!(io::stderr(), "{question}: ")?;
+        let mut answer = Vec::new();
+        for byte in io::stdin().lock().take(LIMIT_BYTES + 1).bytes() {
+            match byte? {
+                b'\n' => break,
+                byte if byte == self.before.special_codes[SpecialCodeIndex::VINTR] => {
+                    self.restore();
+                    // The terminal would have signalled the whole group, including a calling script.
+                    kill_current_process_group(Signal::INT).map_err(io::Error::from)?;
+                    return Err(Failure::new("the password prompt was interrupted"));
+                }
+                byte => answer.push(byte),
+            }
+        }
+        // The line break was not echoed either.
+        writeln!(io::stderr())?;
+        line(&mut answer.as_slice(), "the terminal")
+    }
+
+    fn restore(&self) {
+        // Nothing can be done about a terminal that is gone.
+        let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.before);
     }
 }
 
-impl Drop for EchoGuard {
+impl Drop for HiddenInput {
     fn drop(&mut self) {
-        // Nothing can be done about a terminal that is gone.
-        let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.before);
+        self.restore();
     }
 }

@@ -45,7 +45,7 @@ fn parse_at(text: &str, now: &Zoned) -> Result<When, String> {
 
 fn moment(text: &str, now: &Zoned) -> Result<Zoned, String> {
     if let Some(rest) = text.strip_prefix('+') {
-        let span = span(rest).ok_or("a time from now is written +90s, +10m or +2h")?;
+        let span = xenon_duration::parse(rest).ok_or("a time from now is written +90s, +10m, +2h or +1d")?;
         return now.checked_add(span).map_err(|_| "that is too far away".to_owned());
     }
     if let Ok(timestamp) = text.parse::<Timestamp>() {
@@ -100,19 +100,6 @@ fn clock_time(text: &str) -> Option<Time> {
     }
 }
 
-/// `90s`, `10m`, `2h`.
-fn span(text: &str) -> Option<SignedDuration> {
-    let unit = match text.chars().last()? {
-        's' => 1,
-        'm' => 60,
-        'h' => 3600,
-        _ => return None,
-    };
-    let digits = &text[..text.len() - 1];
-    let count: u32 = digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())??;
-    Some(SignedDuration::from_secs(i64::from(count) * unit))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -151,6 +138,8 @@ mod tests {
             ("+10m", 600),
             ("+90s", 90),
             ("+2h", 7200),
+            ("+1d", 86_400),
+            ("+1h 30m", 5400),
             ("09:00", 1800),
             ("9:00:05", 1805),
             ("08:29", 86_400 - 60),

@@ -1,1 +1,18 @@
-//! Server differences.
+//! The differences between MySQL and MariaDB versions, and a lexer for their SQL.
+//!
+//! A [`Dialect`] is a [`Flavor`] and a [`ServerVersion`]. Callers ask it for a capability, such as
+//! [`Dialect::has_clone`], or for its [`Keywords`]. They test the flavor only to select flavor-specific code or queries.
+
+mod capabilities;
+mod keywords;
+pub mod lexer;
+mod series;
+mod support;
+#[cfg(test)]
+mod tests;
+mod version;
+
+pub use keywords::{Keywords, new_semi_sync_name, old_semi_sync_name};
+pub use series::Series;
+pub use support::UnsupportedServer;
+pub use version::{Dialect, Flavor, ServerVersion, server_name};

@@ -4,53 +4,7 @@ use crate::core::{Election, Role};
 use crate::effect::Refused;
 use crate::ids::NodeId;
 use crate::leader::Leader;
-use serde::{Deserialize, Serialize};
-use std::fmt;
-
-/// A server's family and the first two numbers of its version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Series {
-    /// The server is MariaDB rather than MySQL.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub mariadb: bool,
-    /// The major version.
-    pub major: u16,
-    /// The minor version.
-    pub minor: u16,
-}
-
-impl Series {
-    /// Parses `@@version`. Returns `None` unless it starts with two numbers.
-    pub fn of(version: &str) -> Option<Series> {
-        let mut numbers = version.split(['.', '-', '+']).map(|number| number.parse().ok());
-        let (major, minor) = (numbers.next()??, numbers.next()??);
-        Some(Series { mariadb: version.contains("MariaDB"), major, minor })
-    }
-
-    /// Whether such a server is too old to replicate from one of that series. All of MySQL 9 counts as one.
-    pub fn is_too_old_for(self, source: Series) -> bool {
-        let place = |it: Series| (it.major, if it.mariadb || it.major < 9 { it.minor } else { 0 });
-        self.mariadb == source.mariadb && place(self) < place(source)
-    }
-
-    /// Returns a MySQL series between this one and `newer`. Upgrades and replication cannot skip a series.
-    pub fn skipped_before(self, newer: Series) -> Option<Series> {
-        let long_lived = [(8, 0), (8, 4)].map(|(major, minor)| Series { mariadb: false, major, minor });
-        long_lived.into_iter().find(|between| self.is_too_old_for(*between) && between.is_too_old_for(newer))
-    }
-
-    /// Formats the version without the family, such as `11.8`.
-    pub fn numbers(self) -> String {
-        format!("{}.{}", self.major, self.minor)
-    }
-}
-
-impl fmt::Display for Series {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let family = if self.mariadb { "MariaDB" } else { "MySQL" };
-        write!(f, "{family} {}.{}", self.major, self.minor)
-    }
-}
+pub use xenon_dialect::Series;
 
 impl Election {
     /// V8: returns the members that are too old to replicate from `target`. This node is excluded, because a rolling

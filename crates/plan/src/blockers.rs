@@ -1,5 +1,7 @@
 //! T1: finds the client sessions that would delay a handover, or lose work in it.
 
+use xenon_dialect::lexer::{Lexer, Syntax, Token};
+
 const LONG_RUNNING_S: u64 = 1;
 /// First keywords of statements that change definitions or whole tables.
 const DDL_KEYWORDS: [&str; 9] =
@@ -125,23 +127,15 @@ fn blocker(work: &Work) -> Option<Blocker> {
 
 /// Returns a statement's first keyword, skipping comments and opening parentheses.
 fn first_keyword(statement: &str) -> String {
-    let mut rest = statement;
+    let mut lexer = Lexer::new(statement.as_bytes(), Syntax::default());
     loop {
-        rest = rest.trim_start_matches(|letter: char| letter.is_whitespace() || letter == '(');
-        let behind = if let Some(run) = rest.strip_prefix("/*!") {
-            // The server executes the contents of a versioned comment.
-            Some(run.trim_start_matches(|letter: char| letter.is_ascii_digit()))
-        } else if let Some(comment) = rest.strip_prefix("/*") {
-            comment.split_once("*/").map(|(_, behind)| behind)
-        } else if rest.starts_with('#') || rest.starts_with("--") {
-            rest.split_once('\n').map(|(_, behind)| behind)
-        } else {
-            let word = rest.split(|letter: char| !letter.is_ascii_alphanumeric()).next().unwrap_or_default();
-            return word.to_ascii_uppercase();
-        };
-        // The captured text ends inside the comment.
-        let Some(behind) = behind else { return "statement".to_owned() };
-        rest = behind;
+        match lexer.next_token() {
+            Token::Symbol(b'(') => {}
+            Token::Word(word) => return String::from_utf8_lossy(word).to_ascii_uppercase(),
+            // The captured text was truncated before its first keyword.
+            Token::End if lexer.has_comment => return "statement".to_owned(),
+            _ => return String::new(),
+        }
     }
 }
 
@@ -157,6 +151,7 @@ mod tests {
             ("/*app:1*/ /* x */\n( (select 1)", "SELECT"),
             ("-- why\n# who\nWITH x AS (SELECT 1) SELECT * FROM x", "WITH"),
             ("/*!50100 DROP TABLE t */", "DROP"),
+            ("/*M!100100 DROP TABLE t */", "DROP"),
             ("SELECT(1)", "SELECT"),
             ("/* cut off", "statement"),
             ("", ""),

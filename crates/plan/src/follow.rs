@@ -7,6 +7,7 @@ use crate::role::{BinlogReset, Seen, Variables};
 use crate::step::{Plan, Step, brief};
 use crate::warning::{Code, Command, Warning};
 use crate::{OldSessions, OtherLeader, ReplicationTls, depose};
+use xenon_dialect::Dialect;
 use xenon_gtid::GtidSet;
 
 pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan: &mut Plan) {
@@ -104,8 +105,8 @@ fn is_configured(replication: &Replication, seen: &Seen) -> bool {
 
 /// Returns whether TLS is chosen anew at each change of source, by what that source offers.
 fn source_decides_tls(seen: &Seen) -> bool {
-    let is_57 = seen.server.as_ref().is_some_and(|server| server.version.starts_with("5.7."));
-    seen.tls == ReplicationTls::Preferred && is_57
+    let dialect = || Dialect::parse(&seen.server.as_ref()?.version);
+    seen.replication_ssl && seen.ssl_fallback && dialect().is_some_and(|dialect| dialect.is_mysql57())
 }
 
 /// Detects a saved position in missing relay logs (error 1872 for clients, 13124 in the status). CHANGE REPLICATION

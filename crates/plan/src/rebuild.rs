@@ -9,10 +9,11 @@ mod method;
 mod policy;
 mod stuck;
 
-pub use donor::{Candidate, NoDonor, Recipient, choose, series, server_name};
+pub use donor::{Candidate, NoDonor, Recipient, choose};
 pub use method::{CopyMethod, Side, ToolSeen, choose_way};
 pub use policy::{ClusterSeen, Denial, Need, Permit, pause_before_try_s, permit, space_needed};
 pub use stuck::Stuck;
+pub use xenon_dialect::server_name;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

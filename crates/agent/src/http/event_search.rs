@@ -129,15 +129,9 @@ pub(super) fn kinds(text: &str) -> Result<Vec<EventKind>, Problem> {
 /// Parses Unix milliseconds, an age such as `30m`, or an RFC 3339 time into Unix milliseconds.
 fn time(name: &str, text: &str, now_unix_ms: u64) -> Result<u64, Problem> {
     let ago = || {
-        let unit_ms = match text.chars().next_back()? {
-            's' => 1_000,
-            'm' => 60_000,
-            'h' => 3_600_000,
-            'd' => 86_400_000,
-            _ => return None,
-        };
-        let count: u64 = text.get(..text.len() - 1)?.parse().ok()?;
-        Some(now_unix_ms.saturating_sub(count.checked_mul(unit_ms)?))
+        // `10:00:00` is a valid duration, but the caller probably means a time of day.
+        let age = xenon_duration::parse(text).filter(|_| !text.contains(':'))?;
+        Some(now_unix_ms.saturating_sub(age.as_millis().try_into().ok()?))
     };
     let moment = || {
         // An unescaped + in a query string is decoded as a space.
@@ -146,7 +140,7 @@ fn time(name: &str, text: &str, now_unix_ms: u64) -> Result<u64, Problem> {
     };
     text.parse().ok().or_else(ago).or_else(moment).ok_or_else(|| {
         Problem::bad_request(
-            format!("{name} is no time"),
+            format!("{name} is not a valid time"),
             "write 2026-11-28T10:00:00Z, or 90s, 30m, 1h or 2d for so long ago, or milliseconds since 1970",
         )
     })
@@ -243,6 +237,7 @@ mod tests {
             "-1",
             "-1h",
             "1w",
+            "10:00:00",
             "yesterday",
             "1970-01-02",
             "1969-01-01T00:00:00Z",

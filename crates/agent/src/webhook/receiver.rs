@@ -15,10 +15,8 @@ use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
 use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -34,9 +32,6 @@ const TRY_TIMEOUT: Duration = if cfg!(test) { Duration::from_secs(5) } else { Du
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The longest reply that is searched for an error code, bytes.
 const REPLY_MAX: usize = 64 << 10;
-/// The CA bundle paths of Debian, Red Hat and SUSE.
-const CA_BUNDLES: [&str; 3] =
-    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
 
 /// The webhook's endpoint and credentials.
 pub(super) struct Receiver {
@@ -45,8 +40,8 @@ pub(super) struct Receiver {
     pub(super) service: WebhookService,
     proxy: Option<WebhookUrl>,
     proxy_login: Option<Secret>,
-    /// Candidate CA bundles. The first that exists is used.
-    pub(super) authorities: Vec<PathBuf>,
+    /// Replaces the host's CA certificates in tests.
+    pub(super) authorities: Option<Vec<CertificateDer<'static>>>,
 }
 
 /// A failed delivery.
@@ -70,14 +65,13 @@ impl Receiver {
     /// Returns `None` if no webhook is configured.
     pub(super) fn new(config: &Config) -> Option<Receiver> {
         let url = config.webhook.url.clone()?;
-        let authorities = CA_BUNDLES.map(PathBuf::from).to_vec();
         Some(Receiver {
             url,
             token: config.webhook_token.clone(),
             service: service::detect(&config.webhook),
             proxy: config.webhook.proxy.clone(),
             proxy_login: config.webhook.proxy_login.clone(),
-            authorities,
+            authorities: None,
         })
     }
 
@@ -141,7 +135,8 @@ impl Receiver {
         if !self.url.is_tls {
             return send(stream, request, connections).await;
         }
-        let (tls, name) = (TlsConnector::from(self.tls()?), ServerName::try_from(self.url.host.clone())?);
+        let (tls, name) =
+            (TlsConnector::from(self.tls().await?), ServerName::try_from(self.url.host.clone())?);
         let Some(proxy) = &self.proxy else {
             return send(tls.connect(name, stream).await?, request, connections).await;
         };
@@ -162,14 +157,16 @@ impl Receiver {
         }
     }
 
-    /// Reloads the CA bundle for each message, so that a new certificate needs no restart.
-    fn tls(&self) -> anyhow::Result<Arc<ClientConfig>> {
+    /// Reloads the host's CA certificates for each message, so that a new certificate needs no restart.
+    async fn tls(&self) -> anyhow::Result<Arc<ClientConfig>> {
         let mut roots = RootCertStore::empty();
-        let files = self.authorities.iter().find_map(|path| CertificateDer::pem_file_iter(path).ok());
-        roots.add_parsable_certificates(files.into_iter().flatten().flatten());
+        roots.add_parsable_certificates(match &self.authorities {
+            Some(certificates) => certificates.clone(),
+            None => tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?.certs,
+        });
         anyhow::ensure!(
             !roots.is_empty(),
-            "this host has no certificates of authorities: install the package ca-certificates"
+            "this host has no CA certificates: install the package ca-certificates"
         );
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()?

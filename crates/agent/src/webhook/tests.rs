@@ -4,6 +4,7 @@
 
 use super::*;
 use crate::storage::event_files::EventStore;
+use rustls::pki_types::pem::PemObject;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -115,7 +116,8 @@ impl Scene {
         config.webhook.url = Some(format!("{scheme}://{to}{PATH}").parse().unwrap());
         config.webhook_token = Some(Secret::from(TOKEN));
         let mut receiver = Receiver::new(&config).unwrap();
-        receiver.authorities = authorities;
+        receiver.authorities =
+            Some(authorities.iter().map(|path| PemObject::from_pem_file(path).unwrap()).collect());
         let (inputs, mut inbox) = mpsc::channel(1);
         let mut tasks = JoinSet::new();
         let before = events.last_seq();
@@ -306,7 +308,7 @@ async fn over_tls_the_receivers_certificate_counts() {
     let (head, body) = next(&mut requests).await;
     assert!(body["text"] == "through the tunnel" && !head.contains("proxy-authorization"), "{head}");
 
-    let scene = Scene::begin("https", address, vec![folder.path().join("none.pem"), trusted]);
+    let scene = Scene::begin("https", address, vec![trusted]);
     scene.warn("one");
     assert_eq!(next_text(&mut requests).await, "one");
     for (authorities, why) in [(vec![others], "certificate"), (Vec::new(), "ca-certificates")] {

@@ -2,7 +2,7 @@
 
 use super::{CheckUp, Finding, Level, NodeFacts};
 use std::collections::BTreeMap;
-use xenon_election::Series;
+use xenon_dialect::{Flavor, Series};
 
 /// Clocks that differ by more make logs hard to read, milliseconds. No decision depends on them.
 const CLOCKS_WARN_MS: u64 = 500;
@@ -46,8 +46,9 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
         &|facts| facts.server_id.map(|id| id.to_string()),
         "give each a number of its own in its option file, and restart mysqld",
     );
-    let is_mariadb = |facts: &NodeFacts| facts.mysql_version.contains("MariaDB");
-    if !answers.iter().all(|answer| is_mariadb(&answer.check_up.facts)) {
+    let flavor = |facts: &NodeFacts| Flavor::of(&facts.mysql_version);
+    let has = |wanted| answers.iter().any(|answer| flavor(&answer.check_up.facts) == wanted);
+    if has(Flavor::MySql) {
         unique(
             "server-uuids",
             "server_uuid",
@@ -67,20 +68,19 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
             }
         };
     let known = |facts: &NodeFacts| !facts.mysql_version.is_empty();
-    let family = |facts: &NodeFacts| if is_mariadb(facts) { "MariaDB" } else { "MySQL" };
-    let families = group(answers, &|facts| known(facts).then(|| family(facts).to_owned()));
+    let families = group(answers, &|facts| known(facts).then(|| flavor(facts).to_string()));
     if families.len() > 1 {
         equal(
             "server-families",
             "the servers",
-            &|facts| known(facts).then(|| family(facts).to_owned()),
+            &|facts| known(facts).then(|| flavor(facts).to_string()),
             Level::Error,
             "a cluster has servers of one family: neither follows the other's positions",
         );
     }
     equal(
         "mysql-versions",
-        if families.contains_key("MariaDB") { "the servers' versions" } else { "MySQL's versions" },
+        if has(Flavor::MariaDb) { "the servers' versions" } else { "MySQL's versions" },
         &|facts| Some(facts.mysql_version.clone()).filter(|text| !text.is_empty()),
         Level::Warn,
         "upgrade the older ones: replicas first, the primary last; a replica may be newer than its source, not older",

@@ -376,7 +376,10 @@ fn listed(nodes: &[NodeId]) -> String {
 /// (L4).
 fn future_voters(joining: &str, count: usize, leader: &NodeStatus) -> String {
     let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter).count();
-    let limit = if leader.mysql.version.contains("MariaDB") { MARIADB_VOTERS_MAX } else { usize::MAX };
+    let limit = match xenon_dialect::Dialect::parse(&leader.mysql.version) {
+        Some(dialect) if !dialect.has_semi_sync_wait_count() => MARIADB_VOTERS_MAX,
+        _ => usize::MAX,
+    };
     let why = "at most three members of a MariaDB cluster vote; others follow, and take over a vote";
     match limit.saturating_sub(voters) {
         free if count <= free => format!("{joining} will vote once caught up"),

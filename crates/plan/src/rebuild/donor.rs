@@ -2,6 +2,7 @@
 //! lagging or busy, or lacks transactions of the recipient.
 
 use std::fmt;
+use xenon_dialect::{ServerVersion, server_name};
 use xenon_gtid::GtidSet;
 
 /// The donor's maximum lag, which limits the catch-up. The Go version of Xenon has the same limit.
@@ -70,37 +71,18 @@ impl fmt::Display for NoDonor {
     }
 }
 
-/// Formats `@@version` for messages: `MySQL 9.7.4`, `MariaDB 10.11.19`.
-pub fn server_name(version: &str) -> String {
-    match version.split_once("-MariaDB") {
-        Some((number, _)) => format!("MariaDB {number}"),
-        None => format!("MySQL {version}"),
-    }
-}
-
-/// Returns the release series, such as `8.4`. CLONE works only within one series.
-pub fn series(version: &str) -> &str {
-    let mut dots = version.match_indices('.').map(|(at, _)| at);
-    match (dots.next(), dots.next()) {
-        (Some(_), Some(second)) => version.get(..second).unwrap_or(version),
-        _ => version.split('-').next().unwrap_or(version),
-    }
+/// Returns the release series of a server or backup tool, such as `(8, 4)`.
+pub(super) fn series(version: &str) -> Option<(u16, u16)> {
+    ServerVersion::parse(version).map(ServerVersion::series)
 }
 
 /// Returns whether CLONE supports these versions: the same series, and before 8.0.37 the same point release. The
 /// servers check unknown versions themselves.
 pub(super) fn can_clone(donor: &str, recipient: &str) -> bool {
-    let point = |version: &str| -> Option<u32> {
-        version.split(['.', '-', '+']).nth(2).and_then(|number| number.parse().ok())
-    };
-    if donor.is_empty() || recipient.is_empty() {
+    let Some((from, to)) = ServerVersion::parse(donor).zip(ServerVersion::parse(recipient)) else {
         return true;
-    }
-    let is_alike = series(donor) == series(recipient);
-    match (point(donor), point(recipient)) {
-        (Some(from), Some(to)) if series(donor) == "8.0" => is_alike && (from == to || from.min(to) >= 37),
-        _ => is_alike,
-    }
+    };
+    from.series() == to.series() && (from.series() != (8, 0) || from == to || from.min(to).patch >= 37)
 }
 
 /// Why `candidate` cannot be the donor; `None` when it can.
@@ -136,7 +118,7 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
         return Some(format!("lags by {lag} s, more than {LAG_MAX_S} s"));
     }
     let (theirs, ours) = (series(&candidate.version), series(&recipient.version));
-    if !ours.is_empty() && !theirs.is_empty() && theirs != ours {
+    if ours.is_some() && theirs.is_some() && theirs != ours {
         let (theirs, ours) = (server_name(&candidate.version), server_name(&recipient.version));
         return Some(format!("runs {theirs}, and this node {ours}"));
     }

@@ -1,7 +1,8 @@
 //! Chooses the copy method of a rebuild: CLONE, a backup tool's stream, or a logical copy.
 
-use super::donor::{can_clone, series, server_name};
+use super::donor::{can_clone, series};
 use serde::{Deserialize, Serialize};
+use xenon_dialect::{Flavor, Series, ServerVersion, server_name};
 
 /// How data is copied from one node to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -56,7 +57,7 @@ pub struct Side {
 }
 
 fn is_mariadb(version: &str) -> bool {
-    version.contains("MariaDB")
+    Flavor::of(version) == Flavor::MariaDb
 }
 
 /// Returns why a method does not support this server family.
@@ -83,11 +84,7 @@ fn tool_suits(way: CopyMethod, tool: &str, server: &str) -> bool {
     if way == CopyMethod::Clone || server.is_empty() {
         return true;
     }
-    let numbers = |version: &str| {
-        let mut parts = series(version).split('.').map(|part| part.parse::<u32>().ok());
-        Some((parts.next()??, parts.next()??))
-    };
-    match (numbers(tool), numbers(server)) {
+    match (series(tool), series(server)) {
         (Some(tool), Some(server)) if way == CopyMethod::Mariabackup => tool == server,
         (Some((2, tool)), Some(server)) => tool == 4 && server == (5, 7),
         (Some((8, tool)), Some((8, server))) => tool == server,
@@ -99,7 +96,7 @@ fn tool_suits(way: CopyMethod, tool: &str, server: &str) -> bool {
 
 /// XtraBackup 8.0.22 to 8.0.33 refuses a server of a later point release.
 fn predates_server(tool: &str, server: &str) -> bool {
-    let patch = |version: &str| version.strip_prefix("8.0.")?.split('-').next()?.parse::<u32>().ok();
+    let patch = |version: &str| Some(ServerVersion::parse(version).filter(|it| it.series() == (8, 0))?.patch);
     matches!((patch(tool), patch(server)), (Some(tool @ 22..=33), Some(server)) if tool < server)
 }
 
@@ -121,7 +118,7 @@ fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
             "{id}: its {} is {version}, which does not copy {}: install that of series {}",
             way.word(),
             server_name(server),
-            if series(server) == "5.7" { "2.4" } else { series(server) }
+            if series(server) == Some((5, 7)) { "2.4".to_owned() } else { Series::of(server)?.numbers() }
         )),
         Ok(version) if predates_server(version, server) => Some(format!(
             "{id}: its xtrabackup {version} refuses the newer {}: install 8.0.34 or later",
@@ -167,7 +164,7 @@ pub fn choose_way(wanted: Option<CopyMethod>, donor: &Side, recipient: &Side) ->
     let versions = [&donor.version, &recipient.version];
     let methods: &[CopyMethod] = if versions.iter().any(|version| is_mariadb(version)) {
         &[CopyMethod::Mariabackup, CopyMethod::Logical]
-    } else if versions.iter().any(|version| series(version) == "5.7") {
+    } else if versions.iter().any(|version| series(version) == Some((5, 7))) {
         &[CopyMethod::Xtrabackup, CopyMethod::Logical]
     } else {
         &[CopyMethod::Clone, CopyMethod::Xtrabackup, CopyMethod::Logical]

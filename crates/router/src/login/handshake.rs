@@ -3,6 +3,7 @@
 use super::{NATIVE, UNKNOWN_METHOD};
 use mysql_common::constants::CapabilityFlags as Flags;
 use mysql_common::io::{BufMutExt, ParseBuf};
+use xenon_dialect::ServerVersion;
 
 /// The capabilities that the port relays: all up to CLIENT_DEPRECATE_EOF, except compression. The later ones change the
 /// format of packets that the port parses.
@@ -78,7 +79,9 @@ impl Greeting {
 
     /// Returns the prefix of the variables for the isolation level and the access mode. MariaDB renamed them in 11.1.
     pub(crate) fn transaction_prefix(&self) -> &'static str {
-        let is_old = [&b"5.5.5-"[..], b"10.", b"11.0."].iter().any(|old| self.version.starts_with(old));
+        let version = ServerVersion::parse(&String::from_utf8_lossy(&self.version));
+        // MariaDB 10 prefixes its version with `5.5.5-`.
+        let is_old = matches!(version.map(ServerVersion::series), Some((5, 5) | (10, _) | (11, 0)));
         if self.is_mariadb() && is_old { "tx" } else { "transaction" }
     }
 }

@@ -8,6 +8,7 @@ use crate::server::Failure;
 use mysql_common::constants::CapabilityFlags as Flags;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
+use xenon_dialect::Dialect;
 
 /// A server's host, port and version.
 type Build = (String, u16, Vec<u8>);
@@ -39,7 +40,6 @@ pub(super) async fn is_too_old(greeting: &Greeting, target: &Target) -> Result<b
     Ok(is_too_old)
 }
 
-/// MySQL replaced yaSSL with OpenSSL in 5.7.28.
 pub(super) fn may_use_yassl(version: &[u8]) -> bool {
-    matches!(version.strip_prefix(b"5.7.2"), Some([b'0'..=b'7', ..]))
+    Dialect::parse(&String::from_utf8_lossy(version)).is_some_and(|dialect| dialect.may_use_yassl())
 }

@@ -1,7 +1,7 @@
 //! Finds the session state that the definition of a stored object uses.
 
 use super::leftover::{FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS};
-use super::lexer::{Lexer, Syntax, Token};
+use xenon_dialect::lexer::{Lexer, Syntax, Token};
 
 /// Returns the [`super::leftover`] values that the definition may read from earlier statements or create unreported.
 pub(crate) fn state_used_by(definition: &str) -> u8 {
@@ -11,7 +11,7 @@ pub(crate) fn state_used_by(definition: &str) -> u8 {
     let (mut used, mut renewing, mut renewed) = (0, 0, 0);
     let (mut previous, mut in_targets) = (Token::End, false);
     while !lexer.rest.is_empty() {
-        let token = lexer.next();
+        let token = lexer.next_token();
         let is_call = lexer.peek() == Token::Symbol(b'(');
         used |= !renewed
             & match token {

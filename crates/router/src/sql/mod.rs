@@ -5,15 +5,14 @@
 
 mod definition;
 mod functions;
-mod lexer;
 mod set;
 #[cfg(test)]
 mod tests;
 
 use crate::sessions::PinReason;
 pub(crate) use definition::state_used_by;
-pub(crate) use lexer::Syntax;
-use lexer::{Lexer, Token};
+pub(crate) use xenon_dialect::lexer::Syntax;
+use xenon_dialect::lexer::{Lexer, Token};
 
 /// A text with more effects pins its session.
 const EFFECTS_MAX: usize = 1000;
@@ -133,13 +132,13 @@ impl Statement {
     pub(crate) fn parse(text: &[u8], syntax: Syntax) -> Statement {
         let (mut statement, mut lexer, mut count) = (Statement::default(), Lexer::new(text, syntax), 0);
         while !lexer.rest.is_empty() {
-            let mut first = lexer.next();
+            let mut first = lexer.next_token();
             if first.is("set") && lexer.accept(&["statement"]) {
                 // MariaDB reports the variables of SET STATEMENT … FOR, although it restores them afterwards.
                 statement.explains_change = true;
                 statement.allows_writes |= lexer.has(&set::ACCESS_MODE);
                 lexer.skip_past(|token| token.is("for"));
-                first = lexer.next();
+                first = lexer.next_token();
             }
             if first != Token::End {
                 count += 1;
@@ -261,7 +260,7 @@ impl Statement {
             } else {
                 Effect::DropTable(table)
             });
-            if rest.next() != Token::Symbol(b',') {
+            if rest.next_token() != Token::Symbol(b',') {
                 break;
             }
         }
@@ -271,7 +270,7 @@ impl Statement {
         rest.accept(&["hard", "soft"]);
         let query_only = rest.accept(&["query"]);
         rest.accept(&["connection"]);
-        if let Token::Word(digits) = rest.next()
+        if let Token::Word(digits) = rest.next_token()
             && let Some(id) = str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok())
             && rest.peek() == Token::End
             && self.kills.len() < EFFECTS_MAX
@@ -292,7 +291,7 @@ impl Statement {
         let (mut previous, mut in_targets) = (first, first.is_any(&["get", "load"]));
         let mut uses_tables = self.kind == Kind::Write;
         loop {
-            let token = lexer.next();
+            let token = lexer.next_token();
             match token {
                 Token::End => break,
                 _ if is_definition => {}
@@ -361,12 +360,12 @@ fn table_name(rest: &mut Lexer<'_>) -> Option<TableName> {
         Token::Word(name) | Token::Quoted(name) => Some(name.to_vec()),
         _ => None,
     };
-    let name = part(rest.next())?;
+    let name = part(rest.next_token())?;
     if rest.peek() != Token::Symbol(b'.') {
         return Some(TableName { schema: None, name });
     }
-    rest.next();
-    Some(TableName { schema: Some(name), name: part(rest.next())? })
+    rest.next_token();
+    Some(TableName { schema: Some(name), name: part(rest.next_token())? })
 }
 
 /// Returns a variable's name in lower case, if it can be written into SQL without quotes in any character set.

@@ -1,8 +1,8 @@
 //! Finds the targets of a SET statement.
 
-use super::lexer::{Lexer, Token};
 use super::{Effect, Statement, plain_name};
 use crate::sessions::PinReason;
+use xenon_dialect::lexer::{Lexer, Token};
 
 pub(super) const ACCESS_MODE: [&str; 2] = ["transaction_read_only", "tx_read_only"];
 const ISOLATION: [&str; 2] = ["transaction_isolation", "tx_isolation"];
@@ -20,7 +20,7 @@ impl Statement {
         loop {
             let names_session = rest.accept(&SESSION);
             is_global = rest.accept(&GLOBAL) || is_global && !names_session;
-            match rest.next() {
+            match rest.next_token() {
                 Token::End => return,
                 Token::UserVariable(_) => {}
                 target if target.is("transaction") => {

@@ -51,9 +51,6 @@ fn query_parameters(schema: &Schema) -> Vec<Value> {
             let first = types.first().cloned().unwrap_or_default();
             field.insert("type".to_owned(), first);
         }
-        if name == "lag" {
-            field.insert("pattern".to_owned(), json!(r"^[0-9]{1,6}(\.[0-9]{1,3})?(ms|s|m|min|h)?$"));
-        }
         json!({"name": name, "in": "query", "required": false, "description": description, "schema": field})
     };
     fields.into_iter().map(described).collect()

@@ -1,0 +1,77 @@
+//! The table of server capabilities, with the MySQL and MariaDB versions that have each.
+
+use crate::{Dialect, Flavor, ServerVersion};
+use std::ops::Range;
+
+const ALWAYS: Range<ServerVersion> = since(0, 0, 0);
+const NEVER: Range<ServerVersion> = before(0, 0, 0);
+
+const fn since(major: u16, minor: u16, patch: u16) -> Range<ServerVersion> {
+    ServerVersion::new(major, minor, patch)..ServerVersion::new(u16::MAX, 0, 0)
+}
+
+const fn before(major: u16, minor: u16, patch: u16) -> Range<ServerVersion> {
+    ServerVersion::new(0, 0, 0)..ServerVersion::new(major, minor, patch)
+}
+
+/// Defines one method of [`Dialect`] for each row.
+macro_rules! capabilities {
+    ($($(#[$doc:meta])+ $name:ident: mysql $mysql:expr, mariadb $mariadb:expr;)+) => {
+        impl Dialect {$(
+            $(#[$doc])+
+            pub fn $name(&self) -> bool {
+                match self.flavor {
+                    Flavor::MySql => $mysql.contains(&self.version),
+                    Flavor::MariaDb => $mariadb.contains(&self.version),
+                }
+            }
+        )+}
+    };
+}
+
+capabilities! {
+    /// The CLONE plugin copies the server without an external tool.
+    has_clone: mysql since(8, 0, 17), mariadb NEVER;
+    /// `SET PERSIST` keeps a variable across restarts.
+    has_set_persist: mysql since(8, 0, 0), mariadb NEVER;
+    /// `super_read_only` rejects writes from privileged accounts too.
+    has_super_read_only: mysql ALWAYS, mariadb NEVER;
+    /// `offline_mode` disconnects and refuses ordinary clients.
+    has_offline_mode: mysql ALWAYS, mariadb NEVER;
+    /// An empty transaction with an explicit GTID is written to the binary log.
+    has_empty_transactions: mysql ALWAYS, mariadb NEVER;
+    /// A commit can wait for more than one semi-sync acknowledgement.
+    has_semi_sync_wait_count: mysql ALWAYS, mariadb NEVER;
+    /// Any `KILL` except `KILL SOFT` releases a commit that waits for its acknowledgement.
+    needs_soft_kill: mysql NEVER, mariadb ALWAYS;
+    /// Replication statements take `FOR CHANNEL 'name'`, instead of a name after `SLAVE` or `MASTER`.
+    has_for_channel: mysql ALWAYS, mariadb NEVER;
+    /// Positions are GTID sets (`gtid_executed`, `gtid_purged`), instead of MariaDB's sequence numbers.
+    has_gtid_sets: mysql ALWAYS, mariadb NEVER;
+    /// The data dictionary replaces `mysql.proc`, `mysql.event` and the `INNODB_SYS_` views.
+    has_data_dictionary: mysql since(8, 0, 0), mariadb NEVER;
+    /// `mysql.global_grants` holds privileges such as `BACKUP_ADMIN`.
+    has_dynamic_privileges: mysql since(8, 0, 0), mariadb NEVER;
+    /// Killing an administrator's session needs the `SYSTEM_USER` privilege.
+    has_system_user: mysql since(8, 0, 16), mariadb NEVER;
+    /// `SUPER` implies the narrower administrative privileges that replaced it.
+    has_broad_super: mysql ALWAYS, mariadb before(11, 0, 0);
+    /// Queries can use `OVER ()`.
+    has_window_functions: mysql since(8, 0, 0), mariadb ALWAYS;
+    /// Transactions carry their original commit time, which gives the replication lag in microseconds.
+    has_commit_timestamps: mysql since(8, 0, 0), mariadb NEVER;
+    /// `performance_schema.data_lock_waits` lists row lock waits.
+    has_data_lock_waits: mysql since(8, 0, 0), mariadb NEVER;
+    /// `CREATE TABLESPACE` creates an InnoDB file for several tables.
+    has_general_tablespaces: mysql ALWAYS, mariadb NEVER;
+    /// `mysqld --initialize` creates the system schemas.
+    has_initialize: mysql ALWAYS, mariadb NEVER;
+    /// `extra_port` listens on the same addresses as the main port.
+    has_extra_port: mysql NEVER, mariadb ALWAYS;
+    /// Replicas use several applier threads and preserve commit order by default.
+    applies_in_parallel_by_default: mysql since(8, 0, 27), mariadb NEVER;
+    /// `binlog_transaction_dependency_tracking` exists. Later versions always use write sets.
+    has_dependency_tracking_option: mysql ServerVersion::new(5, 7, 22)..ServerVersion::new(8, 4, 0), mariadb NEVER;
+    /// Community builds use yaSSL, which lacks TLS 1.2.
+    may_use_yassl: mysql before(5, 7, 28), mariadb NEVER;
+}
