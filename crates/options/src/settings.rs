@@ -128,6 +128,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting { in_file: ALL, risk: POWER_LOSS, ..setting("sync-binlog", "sync_binlog", "1", ErrorOnPrimary) },
     Setting {
         in_file: ALL,
+        fix: Fix::Online,
         risk: POWER_LOSS,
         ..setting("flush-at-commit", "innodb_flush_log_at_trx_commit", "1", ErrorOnPrimary)
     },

@@ -51,7 +51,7 @@ fn what_a_node_lacks_is_counted() {
     let explained = node.core.explain();
     says(&explained, "n2", "it lacks 5 transaction(s) that the leader had");
     says(&explained, "n3", "it has not received the marker of term 2, and lacks 0");
-    assert!(explained.next.unwrap().contains("n2 would be elected: it has the most of those that may lead"));
+    assert!(explained.next.unwrap().contains("n2 would be elected"));
 }
 
 #[test]

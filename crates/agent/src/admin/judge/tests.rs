@@ -258,3 +258,13 @@ fn a_node_that_repairs_itself_is_left_to_its_agent() {
     assert!(level == Level::Warn && text.contains("about 8 s left | nothing: "), "{text}");
     assert!(node_status::hint_of_server(&status).starts_with("nothing: "));
 }
+
+#[test]
+fn hint_names_the_role_variable_that_sets_an_unsafe_value() {
+    let text = r#"{"mysql": {"master-sysvars": "sync_binlog=default", "slave-sysvars": "sync_binlog=1000"}}"#;
+    let loaded = xenon_config::parse(text, std::path::Path::new("xenon.json")).expect("it loads");
+    let mut found = Findings::default();
+    found.add("sync-binlog", Level::Warn, "sync_binlog is 1000", "set it to 1");
+    variables::blame_role_variables(&loaded.config, &mut found);
+    assert!(found.0[0].3.starts_with("remove sync_binlog=1000 from mysql.slave-sysvars in"), "{found:?}");
+}

@@ -50,7 +50,7 @@ fn a_file_that_is_in_order_gives_one_line_and_its_warnings() {
     };
     let name = file.display();
     let (_, line, missing) = with("");
-    assert_eq!(line, format!("{name} is in order, with 2 remark(s), but the agent could not start mysqld\n"));
+    assert_eq!(line, format!("{name}: 2 warning(s); the agent would start, but could not start mysqld\n"));
     assert!(
         missing.contains("check mysql.basedir") && missing.contains("check mysql.defaults-file"),
         "{missing}"
