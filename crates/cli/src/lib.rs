@@ -2,8 +2,6 @@
 
 mod access;
 mod arguments;
-#[cfg(test)]
-mod book;
 mod commands;
 mod completion;
 mod contexts;

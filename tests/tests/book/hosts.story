@@ -1,6 +1,6 @@
-# Three hosts by hand, as docs/install.md has it, with nothing there before. How to read this: guides.story.
+# Sets up three hosts from scratch by following docs/install.md. guides.story explains the format.
 
-# ---- They are one machine: what each must have of its own, and where things are
+# ---- The hosts share one machine, so each keeps its own paths and address
 
 123! grep -E '^(\[|datadir|socket|pid-file|log-error|bind-address|port|mysqlx|user|innodb)' my.cnf > own.cnf
 123! rm -rf data meta xenon.json my.cnf && mkdir meta
@@ -37,19 +37,19 @@
   > replication-password
   > a-password-of-our-own
   > a-password-of-our-own
-123! sed -i "s|/var/lib/xenon|$PWD/meta|; s|\"/usr\"|\"$BASEDIR\"|; s|127.0.0.1|$ADDRESS|" xenon.json
+123! sed -i "s|/var/lib/xenon|$PWD/meta|; s|\"/usr\"|\"$MYSQL_BASEDIR\"|; s|127.0.0.1|$ADDRESS|" xenon.json
 123! ((UID != 0)) || sed -i 's/"admin"/"user": "root", "admin"/' xenon.json
 123! xenon -c /etc/xenon/xenon.json
 
 # ---- 3. The cluster
 
-# Whatever room there is on this machine's disk.
+# This machine's disk may be nearly full.
 1! until xenoncli doctor --nodes 10.0.0.2:8801,10.0.0.3:8801 --output json | jq -e 'all(.findings[]; .level != "error" or .check == "disk-room")'; do sleep 0.1; done
 1! xenoncli doctor --nodes 10.0.0.2:8801,10.0.0.3:8801 || true
 1! xenoncli cluster add 10.0.0.2:8801,10.0.0.3:8801
 1$ xenoncli cluster status
 
-# ---- Other things to try, and jobs that are given up
+# ---- Faults from the quick start, and cancelled jobs
 
 1$ xenoncli raft trytoleader
 1$ kill -STOP "$(cat mysqld.pid)"

@@ -1,50 +1,64 @@
-//! Stories told in commands: files that say what is run on which host.
+//! Parses `.story` files, which list commands and the hosts that run them. guides.story explains the format.
 
+use crate::example::Example;
+use crate::markdown::Document;
 use anyhow::{Context, Result, bail};
 
-/// All of them: what the guides tell an operator to do, and three hosts set up by hand.
-pub(crate) const STORIES: [&str; 2] = [GUIDES, HOSTS];
 pub(crate) const GUIDES: &str = include_str!("guides.story");
 pub(crate) const HOSTS: &str = include_str!("hosts.story");
 
-/// One command.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Order {
-    /// Its line in the story, counted from 1.
+/// One shell command on one host.
+#[derive(Debug, Clone)]
+pub(crate) struct Step {
+    /// The line in the story, counted from 1.
     pub(crate) line: usize,
-    /// The node on whose host it is given, counted from 1.
+    /// The host, counted from 1.
     pub(crate) host: usize,
-    /// However the cluster is; else only when it is well.
-    pub(crate) at_once: bool,
-    /// For the shell.
+    pub(crate) needs_healthy_cluster: bool,
     pub(crate) command: String,
-    /// What is typed when it asks.
-    pub(crate) typed: Vec<String>,
+    /// The answers to the command's prompts.
+    pub(crate) answers: Vec<String>,
+    /// The documented output that the command must print.
+    pub(crate) example: Option<Example>,
 }
 
-/// Reads a story.
-pub(crate) fn orders(text: &str) -> Result<Vec<Order>> {
-    let mut orders: Vec<Order> = Vec::new();
-    for (line, text) in (1..).zip(text.lines()) {
-        if text.is_empty() || text.starts_with('#') {
-            continue;
-        }
-        if let Some(words) = text.strip_prefix("  > ") {
-            let order = orders.last_mut().with_context(|| format!("line {line}: nothing asks for it"))?;
-            order.typed.push(words.to_owned());
-            continue;
-        }
-        let (place, command) = text.split_once(' ').unwrap_or((text, ""));
-        let Some((hosts, mark @ ('$' | '!'))) =
-            place.char_indices().last().map(|(end, mark)| (&place[..end], mark))
-        else {
-            bail!("line {line}: {text}");
-        };
-        for host in hosts.chars() {
-            let host = host.to_digit(10).with_context(|| format!("line {line}: no host {host}"))? as usize;
-            let at_once = mark == '!';
-            orders.push(Order { line, host, at_once, command: command.to_owned(), typed: Vec::new() });
+pub(crate) fn parse(text: &str) -> Result<Vec<Step>> {
+    let mut steps: Vec<Step> = Vec::new();
+    for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.is_empty() && !text.starts_with('#'))
+    {
+        match (text.trim_start().split_once(' '), steps.split_last_mut()) {
+            (Some((">", answer)), Some((step, _))) => step.answers.push(answer.to_owned()),
+            (Some(("=", page)), Some((step, earlier))) => {
+                step.example = Some(next_example(page, step, earlier)?)
+            }
+            (Some((prompt, command)), _) if prompt.ends_with(['$', '!']) => {
+                for host in prompt.trim_end_matches(['$', '!']).chars() {
+                    steps.push(Step {
+                        line,
+                        host: host.to_digit(10).with_context(|| format!("line {line}: no host {host}"))?
+                            as usize,
+                        needs_healthy_cluster: prompt.ends_with('$'),
+                        command: command.to_owned(),
+                        answers: Vec::new(),
+                        example: None,
+                    });
+                }
+            }
+            _ => bail!("cannot parse line {line}: {text}"),
         }
     }
-    Ok(orders)
+    Ok(steps)
+}
+
+/// Returns the page's first example of the step's command that no earlier step checks.
+fn next_example(page: &str, step: &Step, earlier: &[Step]) -> Result<Example> {
+    let page = format!("docs/{page}");
+    let text = std::fs::read_to_string(crate::root().join(&page)).with_context(|| page.clone())?;
+    Document::parse(&text)
+        .command_lines()
+        .into_iter()
+        .filter(|it| it.text == step.command.trim_end_matches(" || true") && !it.output.trim().is_empty())
+        .map(|it| Example { page: page.clone(), line: it.line, output: it.output })
+        .find(|example| earlier.iter().all(|step| step.example.as_ref() != Some(example)))
+        .with_context(|| format!("line {}: {page} shows no output of `{}`", step.line, step.command))
 }

@@ -1,9 +1,9 @@
-//! tests/README.md names tests: each must be there, for a renamed one proves nothing to a reader.
+//! Checks that the tests named in tests/README.md exist.
 
 use anyhow::{Result, ensure};
 use std::path::{Path, PathBuf};
 
-/// Where tests are.
+/// The directories that contain tests.
 const FOLDERS: [&str; 5] = ["crates", "tests", "sim", "checks", "fuzz"];
 
 fn sources(folder: &Path, found: &mut Vec<(PathBuf, String)>) -> Result<()> {
@@ -19,7 +19,7 @@ fn sources(folder: &Path, found: &mut Vec<(PathBuf, String)>) -> Result<()> {
     Ok(())
 }
 
-/// File without its end, and test: `told_disks.rs::a_full_one` is `("told_disks", "a_full_one")`.
+/// Returns the file stem and test name of each `file.rs::test` in the page.
 fn named(page: &str) -> impl Iterator<Item = (&str, &str)> {
     let is_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     page.match_indices(".rs::").filter_map(move |(at, mark)| {
@@ -30,8 +30,8 @@ fn named(page: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 #[test]
-fn by_tests_that_are_there() -> Result<()> {
-    let root = crate::root()?;
+fn named_tests_exist() -> Result<()> {
+    let root = crate::root();
     let page = std::fs::read_to_string(root.join("tests/README.md"))?;
     let mut found = Vec::new();
     for folder in FOLDERS {
@@ -41,19 +41,19 @@ fn by_tests_that_are_there() -> Result<()> {
     let mut missing = Vec::new();
     for (file, test) in named(&page) {
         count += 1;
-        let is_it = |path: &Path| {
+        let is_file = |path: &Path| {
             let folder = path.parent().and_then(Path::file_name);
             path.file_stem().is_some_and(|stem| stem == file) || folder.is_some_and(|folder| folder == file)
         };
-        // A case of the table is one, too.
-        let is_there = |text: &str| {
+        // The tables in tests/cases define tests through a macro.
+        let defines_test = |text: &str| {
             text.contains(&format!("fn {test}(")) || text.contains(&format!("\n    {test}: Case"))
         };
-        if !found.iter().any(|(path, text)| is_it(path) && is_there(text)) {
+        if !found.iter().any(|(path, text)| is_file(path) && defines_test(text)) {
             missing.push(format!("{file}.rs::{test}"));
         }
     }
-    ensure!(count > 100, "the page has {count} only");
-    ensure!(missing.is_empty(), "named as proof, and not there: {missing:?}");
+    ensure!(count > 100, "only {count} test names were found");
+    ensure!(missing.is_empty(), "tests/README.md names tests that do not exist: {missing:?}");
     Ok(())
 }

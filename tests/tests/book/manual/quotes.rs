@@ -1,24 +1,26 @@
 //! Checks that messages quoted in the manual occur in the source code.
 
-use super::root;
-use super::shell::{Document, code_spans};
+use crate::markdown::{Document, code_spans};
+use crate::root;
 use std::path::Path;
 
 /// Shorter fragments between placeholders are too generic to check.
 const FRAGMENT_LENGTH_MIN: usize = 14;
 
-/// All source text of the crates, with the lines of a text joined as the compiler does.
-fn sources(folder: &Path, into: &mut String) {
-    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+/// Appends all Rust source below a directory, with continued string literals joined.
+fn sources(folder: &Path, into: &mut String) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let path = entry?.path();
         if path.is_dir() {
-            sources(&path, into);
+            sources(&path, into)?;
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = std::fs::read_to_string(&path).unwrap();
+            let text = std::fs::read_to_string(&path)?;
             let mut pieces = text.split("\\\n");
             into.push_str(pieces.next().unwrap_or_default());
             pieces.for_each(|piece| into.push_str(piece.trim_start()));
         }
     }
+    Ok(())
 }
 
 /// Splits a quotation at its placeholders: `…`, `N`, `M` and `X`.
@@ -33,13 +35,13 @@ fn fragments(span: &str) -> Vec<String> {
     pieces.filter(|piece| piece.len() >= FRAGMENT_LENGTH_MIN && piece.contains(' ')).collect()
 }
 
-fn missing_quotes(text: &str, said: &str) -> Vec<String> {
+fn missing_quotes(text: &str, source: &str) -> Vec<String> {
     let mut all = Vec::new();
-    for (index, line) in Document::of(text).prose.iter().enumerate() {
+    for (index, line) in Document::parse(text).prose.iter().enumerate() {
         // Only the first column of a table holds quotations.
         let quoted = line.strip_prefix('|').and_then(|row| row.split('|').next()).unwrap_or(line);
         for (_, span) in code_spans(quoted).into_iter().filter(|(_, span)| !span.starts_with("xenoncli")) {
-            let missing = fragments(span).into_iter().filter(|piece| !said.contains(piece.as_str()));
+            let missing = fragments(span).into_iter().filter(|piece| !source.contains(piece.as_str()));
             all.extend(missing.map(|piece| format!("{}: {piece}", index + 1)));
         }
     }
@@ -48,21 +50,21 @@ fn missing_quotes(text: &str, said: &str) -> Vec<String> {
 
 #[test]
 fn quoted_messages_exist_in_source() {
-    let mut said = String::new();
+    let mut source = String::new();
     for folder in std::fs::read_dir(root().join("crates")).unwrap() {
-        sources(&folder.unwrap().path().join("src"), &mut said);
+        sources(&folder.unwrap().path().join("src"), &mut source).unwrap();
     }
     for page in ["docs/troubleshooting.md", "docs/node-not-back.md"] {
         let text = std::fs::read_to_string(root().join(page)).unwrap();
-        let wrong = missing_quotes(&text, &said);
-        assert!(wrong.is_empty(), "{page} quotes what nobody says:\n{}", wrong.join("\n"));
+        let wrong = missing_quotes(&text, &source);
+        assert!(wrong.is_empty(), "{page} quotes messages that are not in the source:\n{}", wrong.join("\n"));
     }
 }
 
 #[test]
 fn a_planted_quote_is_found() {
-    let said = "the applier has stopped: {error}. This node falls behind";
+    let source = "the applier has stopped: {error}. This node falls behind";
     let text = "| `the applier has stopped: … This node falls behind` | `whatever we say here` |\n| `the applier went away` | |\n\
                 `mysqld has eaten N files within M s`\n";
-    assert_eq!(missing_quotes(text, said), ["2: the applier went away", "3: mysqld has eaten"]);
+    assert_eq!(missing_quotes(text, source), ["2: the applier went away", "3: mysqld has eaten"]);
 }

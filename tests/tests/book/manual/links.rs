@@ -1,13 +1,13 @@
 //! Checks that relative links resolve, and that the table of contents reaches every document.
 
-use super::root;
-use super::shell::{Document, code_spans, documents};
+use crate::markdown::{Document, code_spans, documents};
+use crate::root;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// Targets of links and images, with the line.
 fn links(text: &str) -> Vec<(usize, String)> {
-    let prose = Document::of(text).prose.join("\n");
+    let prose = Document::parse(text).prose.join("\n");
     let mut text = prose.clone();
     for (at, span) in code_spans(&prose) {
         let begin = at + prose.get(at..).unwrap_or_default().find(span).unwrap_or_default();
@@ -36,7 +36,7 @@ fn anchor(heading: &str) -> String {
 }
 
 fn anchors(text: &str) -> BTreeSet<String> {
-    Document::of(text).prose.iter().filter(|line| line.starts_with('#')).map(|line| anchor(line)).collect()
+    Document::parse(text).prose.iter().filter(|line| line.starts_with('#')).map(|line| anchor(line)).collect()
 }
 
 /// The file or directory that a link leads to; `None` for another site.
@@ -73,7 +73,7 @@ fn dead(path: &Path, text: &str) -> Vec<String> {
 #[test]
 fn relative_links_resolve() {
     let wrong: Vec<String> =
-        documents(&root()).unwrap().iter().flat_map(|(path, text)| dead(path, text)).collect();
+        documents(root()).unwrap().iter().flat_map(|(path, text)| dead(path, text)).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -100,7 +100,7 @@ fn every_document_is_reached_from_the_table_of_contents() {
             }
         }
     }
-    let all = documents(&root()).unwrap().into_iter().map(|(path, _)| path);
+    let all = documents(root()).unwrap().into_iter().map(|(path, _)| path);
     let left: Vec<PathBuf> = all.filter(|path| path.starts_with(&docs) && !seen.contains(path)).collect();
     assert!(left.is_empty(), "docs/README.md leads to none of {left:#?}");
 }

@@ -1,4 +1,4 @@
-//! Commands that ask: on a terminal, answered as a person answers.
+//! Runs interactive commands on a pseudo-terminal.
 
 use anyhow::{Context, Result};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
@@ -7,8 +7,7 @@ use std::io::{Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 
-/// Runs a command on a terminal of its own, and types the next answer whenever it ends a line with a question. Whether it
-/// succeeded, and what the terminal showed.
+/// Types the next answer at each prompt. Returns whether the command succeeded, and its output.
 pub(crate) fn run(mut command: Command, answers: &[String]) -> Result<(bool, String)> {
     let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
     grantpt(&master)?;
@@ -16,12 +15,12 @@ pub(crate) fn run(mut command: Command, answers: &[String]) -> Result<(bool, Str
     let name = ptsname(&master, Vec::new())?;
     let slave = File::options().read(true).write(true).open(std::ffi::OsStr::from_bytes(name.as_bytes()))?;
     let mut child = command.stdin(slave.try_clone()?).stdout(slave.try_clone()?).stderr(slave).spawn()?;
-    // Else this process would hold the terminal open, and never see its end.
+    // The command holds the terminal open, which would prevent the end of input.
     drop(command);
     let mut master = File::from(master);
     let (mut shown, mut answers) = (Vec::new(), answers.iter());
     let mut bytes = [0; 4096];
-    // The end of a terminal is an error (EIO).
+    // Reading a closed terminal fails with EIO.
     while let Ok(count @ 1..) = master.read(&mut bytes) {
         shown.extend_from_slice(bytes.get(..count).context("what was read")?);
         if shown.ends_with(b": ")

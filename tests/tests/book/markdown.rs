@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 /// A block of code between two fences.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Block {
-    /// Line of its first line, counted from 1.
+    /// The number of the first line, counted from 1.
     pub(crate) line: usize,
-    /// The words after the opening fence, such as `sh` and `run`.
+    /// The words after the opening fence, such as `sh`.
     pub(crate) info: Vec<String>,
-    /// Its text, without the indent of its fence.
+    /// The contents, without the indentation of the fence.
     pub(crate) text: String,
 }
 
@@ -17,47 +17,42 @@ impl Block {
     fn is(&self, language: &str) -> bool {
         self.info.first().is_some_and(|word| word == language)
     }
-
-    /// Returns whether a test executes this block. A document's blocks run in order, in one shell.
-    pub(crate) fn is_run(&self) -> bool {
-        self.is("sh") && self.info.iter().any(|word| word == "run")
-    }
 }
 
 /// A command line in a code block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Typed {
+pub(crate) struct CommandLine {
     /// The first line number, counted from 1.
     pub(crate) line: usize,
     /// The full text, including any comment.
     pub(crate) text: String,
     /// The output shown below the command.
-    pub(crate) shown: String,
+    pub(crate) output: String,
 }
 
 /// One command with its arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Shown {
+pub(crate) struct Invocation {
     /// The line number, counted from 1.
     pub(crate) line: usize,
     /// The program and its arguments, without quotes.
     pub(crate) words: Vec<String>,
     /// The command may be incomplete: it contains an ellipsis, or it is inline code.
-    pub(crate) cut: bool,
+    pub(crate) is_partial: bool,
 }
 
 /// A document split into code blocks and prose. Empty lines replace the blocks in the prose.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Document {
-    /// Its blocks, in order.
+    /// The code blocks, in order.
     pub(crate) blocks: Vec<Block>,
-    /// Its lines outside of blocks.
+    /// The lines outside of blocks.
     pub(crate) prose: Vec<String>,
 }
 
 impl Document {
     /// Reads Markdown.
-    pub(crate) fn of(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let mut document = Self::default();
         let mut open: Option<(String, usize, Block)> = None;
         for (index, line) in text.lines().enumerate() {
@@ -96,48 +91,48 @@ impl Document {
     }
 
     /// Returns all lines of `sh` blocks, and the lines after a prompt in console blocks.
-    pub(crate) fn typed(&self) -> Vec<Typed> {
-        let mut all: Vec<Typed> = Vec::new();
+    pub(crate) fn command_lines(&self) -> Vec<CommandLine> {
+        let mut all: Vec<CommandLine> = Vec::new();
         for block in &self.blocks {
             let session = ["console", ""].contains(&block.info.first().map_or("", String::as_str));
             if !session && !block.is("sh") {
                 continue;
             }
-            let (mut begun, mut goes_on) = (false, false);
+            let (mut begun, mut continues) = (false, false);
             for (line, text) in (block.line..).zip(block.text.lines()) {
-                let text = match (goes_on || !session, text.get(..2)) {
+                let text = match (continues || !session, text.get(..2)) {
                     (true, _) => text,
                     (false, Some("$ " | "# ")) => text.get(2..).unwrap_or_default(),
                     (false, _) => {
                         all.iter_mut().last().filter(|_| begun).into_iter().for_each(|last| {
-                            last.shown.push_str(text);
-                            last.shown.push('\n');
+                            last.output.push_str(text);
+                            last.output.push('\n');
                         });
                         continue;
                     }
                 };
                 let (part, more) = text.strip_suffix('\\').map_or((text, false), |part| (part, true));
-                match all.last_mut().filter(|_| goes_on) {
+                match all.last_mut().filter(|_| continues) {
                     Some(last) => last.text.push_str(part),
-                    None => all.push(Typed { line, text: part.to_owned(), shown: String::new() }),
+                    None => all.push(CommandLine { line, text: part.to_owned(), output: String::new() }),
                 }
-                (begun, goes_on) = (true, more);
+                (begun, continues) = (true, more);
             }
         }
         all
     }
 
-    /// Every command of its blocks.
-    pub(crate) fn commands(&self) -> Vec<Shown> {
-        let typed = self.typed();
-        let commands = typed.iter().flat_map(|typed| {
-            simple_commands(&typed.text).into_iter().filter_map(|words| shown(typed.line, words))
+    /// Returns every command in the code blocks.
+    pub(crate) fn commands(&self) -> Vec<Invocation> {
+        let lines = self.command_lines();
+        let commands = lines.iter().flat_map(|command| {
+            simple_commands(&command.text).into_iter().filter_map(|words| invocation(command.line, words))
         });
         commands.collect()
     }
 
     /// Returns the inline code that starts with one of `programs`.
-    pub(crate) fn mentioned(&self, programs: &[&str]) -> Vec<Shown> {
+    pub(crate) fn inline_commands(&self, programs: &[&str]) -> Vec<Invocation> {
         let mut all = Vec::new();
         // A span may go over the end of a line, but not over the end of a paragraph.
         for (line, paragraph) in paragraphs(&self.prose) {
@@ -146,8 +141,8 @@ impl Document {
                 let begins = |program: &&str| span.split_whitespace().next() == Some(*program);
                 if programs.iter().any(begins) {
                     let commands = simple_commands(&span.replace('\n', " "));
-                    let found = commands.into_iter().filter_map(|words| shown(here, words));
-                    all.extend(found.map(|shown| Shown { cut: true, ..shown }));
+                    let found = commands.into_iter().filter_map(|words| invocation(here, words));
+                    all.extend(found.map(|shown| Invocation { is_partial: true, ..shown }));
                 }
             }
         }
@@ -157,27 +152,27 @@ impl Document {
 
 fn paragraphs(prose: &[String]) -> Vec<(usize, String)> {
     let mut all: Vec<(usize, String)> = Vec::new();
-    let mut goes_on = false;
+    let mut continues = false;
     for (index, line) in prose.iter().enumerate() {
         // A row of a table is a paragraph of its own.
         let alone = line.trim_start().starts_with('|');
         if line.trim().is_empty() {
-            goes_on = false;
+            continues = false;
             continue;
         }
-        match all.last_mut().filter(|_| goes_on && !alone) {
+        match all.last_mut().filter(|_| continues && !alone) {
             Some((_, text)) => {
                 text.push('\n');
                 text.push_str(line);
             }
             None => all.push((index + 1, line.clone())),
         }
-        goes_on = !alone;
+        continues = !alone;
     }
     all
 }
 
-/// Where each span between backticks begins, and what stands in it.
+/// Returns the offset and contents of each inline code span.
 pub(crate) fn code_spans(text: &str) -> Vec<(usize, &str)> {
     let mut spans = Vec::new();
     let mut at = 0;
@@ -195,7 +190,7 @@ pub(crate) fn code_spans(text: &str) -> Vec<(usize, &str)> {
 }
 
 /// Builds a command without its prefix: variable assignments, `sudo` or a wrapper program.
-fn shown(line: usize, mut words: Vec<String>) -> Option<Shown> {
+fn invocation(line: usize, mut words: Vec<String>) -> Option<Invocation> {
     let name = |word: &String| word.rsplit('/').next().unwrap_or_default().to_owned();
     let before =
         |word: &String| word == "sudo" || word == "exec" || word.split_once('=').is_some_and(is_variable);
@@ -209,21 +204,21 @@ fn shown(line: usize, mut words: Vec<String>) -> Option<Shown> {
     let usage = words.iter().position(|word| word.starts_with('[')).unwrap_or(all);
     words.truncate(usage);
     words.retain(|word| !word.contains('…'));
-    let cut = words.len() < all;
+    let is_partial = words.len() < all;
     let program = name(words.first()?);
     if let Some(first) = words.first_mut() {
         *first = program;
     }
-    Some(Shown { line, words, cut })
+    Some(Invocation { line, words, is_partial })
 }
 
 fn is_variable((name, _): (&str, &str)) -> bool {
     !name.is_empty() && name.chars().all(|letter| letter.is_ascii_uppercase() || letter == '_')
 }
 
-/// A piece of a line of shell.
+/// A shell token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Piece {
+enum Token {
     Word(String),
     /// The next word is a file name.
     Redirection,
@@ -235,12 +230,12 @@ enum Piece {
 fn simple_commands(line: &str) -> Vec<Vec<String>> {
     let mut commands = vec![Vec::new()];
     let mut to_file = false;
-    for piece in pieces(line) {
-        match piece {
-            Piece::End => commands.push(Vec::new()),
-            Piece::Redirection => to_file = true,
-            Piece::Word(_) if std::mem::take(&mut to_file) => {}
-            Piece::Word(word) => {
+    for token in tokens(line) {
+        match token {
+            Token::End => commands.push(Vec::new()),
+            Token::Redirection => to_file = true,
+            Token::Word(_) if std::mem::take(&mut to_file) => {}
+            Token::Word(word) => {
                 commands.iter_mut().last().into_iter().for_each(|last| last.push(word.clone()))
             }
         }
@@ -249,8 +244,8 @@ fn simple_commands(line: &str) -> Vec<Vec<String>> {
     commands
 }
 
-fn pieces(line: &str) -> Vec<Piece> {
-    let mut pieces = Vec::new();
+fn tokens(line: &str) -> Vec<Token> {
+    let mut tokens = Vec::new();
     let mut word: Option<String> = None;
     let mut quote: Option<char> = None;
     // Nesting depth inside `$(…)`.
@@ -276,32 +271,31 @@ fn pieces(line: &str) -> Vec<Piece> {
             }
             (None, '#') if word.is_none() => break,
             // 2>&1
-            (None, '&') if word.is_none() && pieces.last() == Some(&Piece::Redirection) => {
+            (None, '&') if word.is_none() && tokens.last() == Some(&Token::Redirection) => {
                 word = Some(letter.to_string());
             }
             (None, '|' | '&' | ';' | '(' | ')' | '<' | '>') => {
                 let redirects = matches!(letter, '<' | '>');
                 // In `2>`, the descriptor is part of the redirection.
                 let number = begun.chars().all(|digit| digit.is_ascii_digit());
-                pieces.extend(word.take().filter(|_| !(redirects && number)).map(Piece::Word));
-                pieces.push(if redirects { Piece::Redirection } else { Piece::End });
+                tokens.extend(word.take().filter(|_| !(redirects && number)).map(Token::Word));
+                tokens.push(if redirects { Token::Redirection } else { Token::End });
             }
-            (None, _) if letter.is_whitespace() => pieces.extend(word.take().map(Piece::Word)),
+            (None, _) if letter.is_whitespace() => tokens.extend(word.take().map(Token::Word)),
             _ => word.get_or_insert_default().push(letter),
         }
     }
-    pieces.extend(word.map(Piece::Word));
-    pieces
+    tokens.extend(word.map(Token::Word));
+    tokens
 }
 
-/// Every Markdown file that people read: those at the root, and all below `docs`.
-///
-/// # Errors
-/// A directory or a file cannot be read.
+/// Reads the Markdown files at the root and below `docs`.
 pub(crate) fn documents(root: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
     let mut folders = vec![root.join("docs")];
-    let mut files: Vec<PathBuf> =
-        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"].iter().map(|name| root.join(name)).collect();
+    let mut files: Vec<PathBuf> = ["README.md", "README.zh-CN.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
+        .iter()
+        .map(|name| root.join(name))
+        .collect();
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder)? {
             let path = entry?.path();
@@ -314,4 +308,12 @@ pub(crate) fn documents(root: &Path) -> std::io::Result<Vec<(PathBuf, String)>> 
     }
     files.sort();
     files.into_iter().map(|path| std::fs::read_to_string(&path).map(|text| (path, text))).collect()
+}
+
+#[test]
+fn attaches_output_to_its_command() {
+    let text = "```console\nstray\n$ a \\\n  b   # why\none\n\n  two\n# c\n```\n```sh\nd\ne\n```\n";
+    let lines = Document::parse(text).command_lines();
+    let parsed: Vec<_> = lines.iter().map(|it| (it.line, it.text.as_str(), it.output.as_str())).collect();
+    assert_eq!(parsed, [(3, "a   b   # why", "one\n\n  two\n"), (8, "c", ""), (11, "d", ""), (12, "e", "")]);
 }

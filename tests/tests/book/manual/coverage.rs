@@ -1,14 +1,14 @@
-//! The promise of the book: every command in it and in `--help` is run by a test. What is not is listed here, with the reason.
+//! Checks that a test runs every command in the manual and in `--help`, or that `NOT_RUN` gives a reason.
 
-use crate::shell::{Document, Shown, documents};
-use crate::story::{self, orders};
+use crate::markdown::{Document, Invocation, documents};
+use crate::{quick_start, story};
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use xenon_testkit::Bins;
 
-/// Commands that no story of the book runs: how they begin, and why.
+/// Prefixes of the commands that these tests do not run, each with the reason.
 const NOT_RUN: &[(&str, &str)] = &[
     (
         "apt ",
@@ -26,7 +26,7 @@ const NOT_RUN: &[(&str, &str)] = &[
         "make ",
         "builds and tests this project itself; that a target is there is checked with the command line",
     ),
-    ("openssl ", "makes a text of chance"),
+    ("openssl ", "only generates a random string"),
     (
         "setcap ",
         "changes the rights of the installed program: packaging/test-systemd looks at what the unit gives",
@@ -46,23 +46,23 @@ const NOT_RUN: &[(&str, &str)] = &[
         "is for hosts that are gone for good: tests/tests/stories/majority_lost.rs takes them away",
     ),
     (
-        "xenoncli mysql rebuildme --method xtrabackup",
+        "xenoncli rebuild --method xtrabackup",
         "tests/tests/stories/rebuild_streams.rs runs it with a stand-in for the tool",
     ),
     (
-        "xenoncli mysql rebuildme --force",
+        "xenoncli rebuild --force",
         "is for a disk that is gone for good: tests/tests/stories/own_disk.rs takes the disk away",
     ),
     (
         "xenoncli raft trytoleader --with-errant",
         "is for a primary that is gone for good: tests/tests/stories/nobody_may_lead.rs takes it away",
     ),
-    ("xenoncli restore", "is `xenoncli mysql restore`, which the guides run"),
+    ("xenoncli mysql restore", "is an alias of `xenoncli restore`, which the guides run"),
     ("xenoncli playground --nodes", "tests/tests/stories/playground.rs runs it"),
     ("xenoncli playground stop --remove", "tests/tests/stories/playground.rs runs it"),
 ];
 
-/// Programs whose names begin a command in the text, too, and not only in blocks.
+/// Programs whose commands are also checked in inline code.
 const PROGRAMS: &[&str] = &[
     "apt",
     "cargo",
@@ -84,7 +84,7 @@ const PROGRAMS: &[&str] = &[
     "xenoncli",
 ];
 
-/// What tells a command from others when only a part of it is shown: program, subcommands, options.
+/// The identity of an abbreviated command: its program, subcommands and option names.
 #[derive(Debug, PartialEq, Eq)]
 struct Key {
     names: Vec<String>,
@@ -94,7 +94,7 @@ struct Key {
 impl Key {
     fn of(words: &[String]) -> Self {
         let option = |word: &String| word.starts_with('-');
-        // Which file, and which form: the same for all.
+        // Global options do not distinguish commands.
         let is_global = |word: &String| ["-c", "-o", "--output"].contains(&word.as_str());
         let mut rest = words.iter().skip(1);
         let mut names: Vec<String> = words.first().cloned().into_iter().collect();
@@ -112,24 +112,21 @@ impl Key {
         Self { names, options }
     }
 
-    /// Whoever runs the other has run this one.
+    /// Returns whether running `run` also covers this command.
     fn is_part_of(&self, run: &Self) -> bool {
         run.names.starts_with(&self.names) && self.options.is_subset(&run.options)
     }
 }
 
-/// Everything that the stories run.
-pub(crate) fn run_commands(root: &Path) -> Result<Vec<Vec<String>>> {
-    let mut all = Vec::new();
-    for order in story::STORIES.into_iter().map(orders).collect::<Result<Vec<_>>>()?.concat() {
-        all.extend(Document::of(&format!("```sh\n{}\n```\n", order.command)).commands());
-    }
-    for (_, text) in documents(root)? {
-        let mut document = Document::of(&text);
-        document.blocks.retain(crate::shell::Block::is_run);
-        all.extend(document.commands());
-    }
-    Ok(all.into_iter().map(|shown| on_one_network(shown.words)).collect())
+/// Returns every command that the stories and the quick start run.
+fn run_commands() -> Result<Vec<Vec<String>>> {
+    let steps = [story::parse(story::GUIDES)?, story::parse(story::HOSTS)?].concat();
+    let lines = steps
+        .into_iter()
+        .map(|step| step.command)
+        .chain(quick_start::commands()?.into_iter().map(|line| line.text));
+    let commands = lines.flat_map(|line| Document::parse(&format!("```sh\n{line}\n```\n")).commands());
+    Ok(commands.map(|command| on_one_network(command.words)).collect())
 }
 
 /// The examples in the `--help` of a command and of all below it, as a block of text.
@@ -140,7 +137,7 @@ fn examples_of_help(xenoncli: &Path, words: &[&str]) -> Result<String> {
     let lines = help.lines().filter(|line| line.trim_start_matches("Example:").starts_with("  xenoncli "));
     let mut text = format!("```text\n{}\n```\n", lines.collect::<Vec<_>>().join("\n"));
     let listed = help.lines().take_while(|line| !["Arguments:", "Options:"].contains(line));
-    // Commands stand above the options; a description that goes on in the next line is indented further.
+    // Subcommands are listed above the options. Continuation lines are indented further.
     let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     for name in names.filter(|name| !["", "help"].contains(name)) {
         text += &examples_of_help(xenoncli, &[words, &[name]].concat())?;
@@ -148,13 +145,13 @@ fn examples_of_help(xenoncli: &Path, words: &[&str]) -> Result<String> {
     Ok(text)
 }
 
-/// Those in blocks of text, each with what it is for behind it.
-fn examples(document: &Document) -> Vec<Shown> {
+/// Returns the commands in `text` blocks, without the explanations that follow them.
+fn examples(document: &Document) -> Vec<Invocation> {
     let texts = document.blocks.iter().filter(|block| block.info == ["text"]);
     let lines = texts.flat_map(|block| (block.line..).zip(block.text.lines()));
     let example = |(line, text): (usize, &str)| {
         let command = text.trim_start_matches("Example:").trim().split("   ").next()?;
-        let mut found = Document::of(&format!("`{command}`")).mentioned(&["xenoncli"]);
+        let mut found = Document::parse(&format!("`{command}`")).inline_commands(&["xenoncli"]);
         found.iter_mut().for_each(|shown| shown.line = line);
         Some(found)
     };
@@ -166,11 +163,11 @@ fn on_one_network(words: Vec<String>) -> Vec<String> {
     words.into_iter().map(|word| word.replace("192.168.0.1", "10.0.0.")).collect()
 }
 
-/// What a document shows and nobody runs; `used` gets the reasons that were wanted.
-fn broken(text: &str, run: &[Vec<String>], used: &mut BTreeSet<usize>) -> Vec<String> {
-    let document = Document::of(text);
+/// Returns the commands of a document that no test runs. Adds the matching indexes of `NOT_RUN` to `used`.
+fn untested(text: &str, run: &[Vec<String>], used: &mut BTreeSet<usize>) -> Vec<String> {
+    let document = Document::parse(text);
     let keys: Vec<Key> = run.iter().map(|words| Key::of(words)).collect();
-    let excused = |shown: &Shown, used: &mut BTreeSet<usize>| {
+    let excused = |shown: &Invocation, used: &mut BTreeSet<usize>| {
         let line = shown.words.join(" ");
         let reasons = (0..).zip(NOT_RUN).filter(|(_, (begins, _))| line.starts_with(begins));
         let found: Vec<usize> = reasons.map(|(place, _)| place).collect();
@@ -180,9 +177,9 @@ fn broken(text: &str, run: &[Vec<String>], used: &mut BTreeSet<usize>) -> Vec<St
     let whole = document
         .commands()
         .into_iter()
-        .filter(|shown| !shown.cut && !run.contains(&on_one_network(shown.words.clone())));
-    let cut = document.commands().into_iter().filter(|shown| shown.cut);
-    let cut = cut.chain(document.mentioned(PROGRAMS)).chain(examples(&document));
+        .filter(|shown| !shown.is_partial && !run.contains(&on_one_network(shown.words.clone())));
+    let cut = document.commands().into_iter().filter(|shown| shown.is_partial);
+    let cut = cut.chain(document.inline_commands(PROGRAMS)).chain(examples(&document));
     let cut = cut.filter(|shown| {
         let key = Key::of(&shown.words);
         // A name alone is no command.
@@ -197,15 +194,15 @@ fn broken(text: &str, run: &[Vec<String>], used: &mut BTreeSet<usize>) -> Vec<St
 
 #[test]
 fn every_command_is_run_or_has_a_reason() -> Result<()> {
-    let root = crate::root()?;
-    let run = run_commands(root)?;
+    let root = crate::root();
+    let run = run_commands()?;
     let (mut wrong, mut used) = (Vec::new(), BTreeSet::new());
     for (path, text) in documents(root)? {
         let name = path.strip_prefix(root)?.display().to_string();
-        wrong.extend(broken(&text, &run, &mut used).into_iter().map(|shown| format!("{name}:{shown}")));
+        wrong.extend(untested(&text, &run, &mut used).into_iter().map(|shown| format!("{name}:{shown}")));
     }
     let help = examples_of_help(&Bins::find()?.xenoncli, &[])?;
-    wrong.extend(broken(&help, &run, &mut used).into_iter().map(|shown| format!("--help:{shown}")));
+    wrong.extend(untested(&help, &run, &mut used).into_iter().map(|shown| format!("--help:{shown}")));
     ensure!(
         wrong.is_empty(),
         "shown, and neither run by a story nor listed with a reason:\n{}",

@@ -1,0 +1,9 @@
+//! Checks of the manual that need no database server.
+
+mod coverage;
+mod examples;
+mod links;
+mod quotes;
+mod syntax;
+mod test_names;
+mod translation;
