@@ -197,7 +197,9 @@ impl Driver {
                     let answer = stream.map(|stream| self.io.serve(stream));
                     self.callers.answer_stream(caller, answer);
                 }
-                Action::Log { kind, text, since_start_ms } => self.events.log(kind, text, since_start_ms),
+                Action::Log { kind, code, text, since_start_ms } => {
+                    self.events.log(kind, code, text, since_start_ms)
+                }
                 Action::Warn(text) => tracing::warn!("{text}"),
                 Action::TraceBegins { began_unix_ms } => self.events.trace_begins(began_unix_ms),
                 Action::KeepReport(report) => {

@@ -120,6 +120,7 @@ async fn on_call(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing 
             what: format!("this agent did not answer within {} s", CALL_TIMEOUT.as_secs()),
             hint: "check its log".to_owned(),
             ask: None,
+            transient: false,
         })),
     }
 }

@@ -1,5 +1,6 @@
 //! Events, as the agent keeps them for operators.
 
+use crate::EventCode;
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 
@@ -17,6 +18,9 @@ pub struct Event {
     pub node: NodeId,
     /// Its kind.
     pub kind: EventKind,
+    /// A stable code, for the events that programs react to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<EventCode>,
     /// What happened, as a sentence.
     pub text: String,
     /// Milliseconds since the failover or handover that it belongs to began on this node.
@@ -176,6 +180,7 @@ mod tests {
             kind: EventKind::Step,
             text: text.to_owned(),
             since_start_ms: None,
+            code: None,
         }
     }
 

@@ -7,6 +7,7 @@
 mod account;
 mod call;
 mod client_port;
+mod codes;
 mod data;
 mod doctor;
 mod event;
@@ -35,6 +36,7 @@ mod together;
 pub use account::{Account, NewAccount, Password, Rights};
 pub use call::{Call, Request};
 pub use client_port::{DrainId, PinnedSession, ServerThread, SessionQuestion};
+pub use codes::{CauseCode, EventCode, JobPhase, NodeState, TaskCode};
 pub use data::{DataSummary, FormationFacts, ServerData};
 pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compare_nodes};
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
@@ -54,6 +56,7 @@ pub use privilege::check_privileges;
 pub use reply::{Refusal, Reply, Response, SwitchoverPlan};
 pub use report::{
     Explanation, NodeExplanation, Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, ReportVote,
+    Trigger,
 };
 pub use set_statement::{Assignment, NotUnderstood, Value, parse_set, parse_setting};
 pub use stacks::{StackTool, Stacks, ThreadStack};

@@ -16,6 +16,9 @@ pub struct TraceMetadata {
     /// Why the recipient is asked to campaign.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+    /// The code for `why`, if the leader cannot serve.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<crate::CauseCode>,
     /// The node that cannot serve, when the sender only forwards this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<NodeId>,

@@ -123,12 +123,12 @@ impl ReportHead {
     /// Why clients had to wait, where the cause of this failover is only that a new leader has never served.
     fn first_cause(&self, all: &[ReportHead]) -> Option<String> {
         let old = self.old_primary.as_ref().filter(|_| self.kind == ReportKind::Failover)?;
-        let names_it = |report: &&ReportHead| report.cause.contains(old.as_str());
-        if names_it(&self) {
+        let blames_old = |report: &&ReportHead| report.is_caused_by(old);
+        if blames_old(&self) {
             return None;
         }
         let parts = all.iter().filter(|other| other.whole(all).is_some_and(|whole| whole.id == self.id));
-        parts.filter(names_it).min_by_key(|part| part.place()).map(|part| part.cause.clone())
+        parts.filter(blames_old).min_by_key(|part| part.place()).map(|part| part.cause.clone())
     }
 }
 
@@ -156,6 +156,7 @@ mod tests {
             outage_at_most_ms: None,
             part_of: None,
             outage_cause: None,
+            trigger: None,
         }
     }
 

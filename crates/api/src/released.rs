@@ -1,6 +1,8 @@
 //! What agents of the first release send, and understand: later ones work beside them.
 
+use crate::{CauseCode, Event, EventCode, Refusal, Report, TaskCode};
 use serde_json::{Value, json};
+use std::path::Path;
 use xenon_election::Message;
 
 /// Whatever an older agent knows of a message is there under its name.
@@ -52,4 +54,79 @@ fn its_messages_are_understood_and_sent() {
             serde_json::from_value(message.clone()).unwrap_or_else(|error| panic!("{message}: {error}"));
         has(&serde_json::to_value(&read).expect("JSON"), &message, "message");
     }
+}
+
+#[test]
+fn classifies_legacy_causes() {
+    for (sentence, code) in [
+        ("no leader is known", "start"),
+        ("leader 10.0.0.2:8801 of term 4 is not heard any more", "leader-lost"),
+        ("nothing heard of leader mysqld-1:8801", "leader-lost"),
+        ("handover: all transactions of the old primary are applied", "handover"),
+        ("10.0.0.2:8801 hands over: cluster switchover, asked by root (http 10.0.0.9)", "handover"),
+        ("10.0.0.2:8801 hands over by itself", "handover"),
+        ("10.0.0.2:8801 cannot serve any more: mysqld has died", "mysqld"),
+        ("10.0.0.2:8801 cannot serve any more: its disk is full", "told"),
+        ("10.0.0.2:8801 found this node ahead of itself", "told"),
+        ("requested by 10.0.0.2:8801", "told"),
+        ("mysqld has died", "mysqld"),
+        ("the data folder is gone", "other"),
+    ] {
+        assert_eq!(CauseCode::from_legacy(sentence).as_str(), code, "{sentence}");
+    }
+}
+
+#[test]
+fn codes_override_text_and_may_be_unknown() {
+    let code = |code: Value, text: &str| {
+        let event =
+            json!({"seq": 1, "unix_ms": 1, "node": "a:1", "kind": "handover", "code": code, "text": text});
+        serde_json::from_value::<Event>(event).unwrap().handover_code()
+    };
+    assert_eq!(code(Value::Null, "handover to b:1 given up: x"), Some(EventCode::HandoverAborted));
+    assert_eq!(code(json!("handover-aborted"), "any text"), Some(EventCode::HandoverAborted));
+    assert_eq!(code(json!("added-later"), "given up"), Some(EventCode::Other));
+
+    let is_transient = |refusal| serde_json::from_value::<Refusal>(refusal).unwrap().is_transient();
+    assert!(is_transient(json!({"what": "", "cure": "wait until it has ended"})));
+    assert!(is_transient(json!({"what": "", "cure": "any text", "transient": true})));
+    assert!(!is_transient(json!({"what": "", "cure": "any text"})));
+}
+
+#[test]
+fn amends_the_tasks_of_a_legacy_report() {
+    let report = json!({"id": "1", "node": "b:1", "kind": "failover", "outcome": "promoted", "term": 2,
+        "began_unix_ms": 1, "took_ms": 1.0, "cause": "", "evidence": [], "votes": [], "phases": [], "rescued": "",
+        "rescue_failed": "", "quarantined": "", "events": [],
+        "todo": ["a:1 is away or its server is down: x", "nothing urgent: x"]});
+    let mut report: Report = serde_json::from_value(report).unwrap();
+    report.add_task(TaskCode::Other, "new".to_owned());
+    report.remove_tasks(TaskCode::OldPrimaryAway);
+    assert_eq!(report.todo, ["nothing urgent: x", "new"]);
+    assert_eq!(report.todo_codes, [TaskCode::ReviewQuarantine, TaskCode::Other]);
+}
+
+/// Returns the Rust code at `path`, without comments, tests and the legacy decoder.
+fn product_code(path: &Path) -> String {
+    if ["tests", "legacy", "released", "frozen_phrases"].iter().any(|name| path.file_stem().unwrap() == *name)
+    {
+        return String::new();
+    }
+    if path.is_dir() {
+        return path.read_dir().unwrap().map(|entry| product_code(&entry.unwrap().path())).collect();
+    }
+    let text = std::fs::read_to_string(path).unwrap();
+    let lines = text.lines().map(str::trim).take_while(|line| !line.ends_with("mod tests {"));
+    lines.filter(|line| !line.starts_with("//")).map(|line| line.trim_end_matches('\\')).collect()
+}
+
+#[test]
+fn frozen_phrases_are_still_in_the_messages() {
+    let is_missing = |line: &&str| {
+        let (name, phrase) = line.split_once(' ').unwrap();
+        !product_code(&Path::new("..").join(name).join("src")).contains(phrase.trim())
+    };
+    let lines =
+        include_str!("frozen_phrases.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    assert_eq!(lines.filter(is_missing).collect::<Vec<_>>(), [""; 0]);
 }

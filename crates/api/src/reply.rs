@@ -16,7 +16,7 @@ use crate::stacks::Stacks;
 use crate::status::NodeStatus;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use xenon_election::NodeId;
+use xenon_election::{NodeId, Refused};
 use xenon_plan::duties::Duties;
 
 /// The answer.
@@ -126,6 +126,9 @@ pub struct Refusal {
     /// The node to ask instead, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ask: Option<NodeId>,
+    /// The same request may succeed in a moment. Read it with [`Refusal::is_transient`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub transient: bool,
 }
 
 impl Refusal {
@@ -134,17 +137,28 @@ impl Refusal {
 
     /// A refusal without another node to ask.
     pub fn new(what: impl Into<String>, hint: impl Into<String>) -> Refusal {
-        Refusal { what: what.into(), hint: hint.into(), ask: None }
+        Refusal { what: what.into(), hint: hint.into(), ask: None, transient: false }
     }
 
-    /// The same request may succeed in a moment, so the command line repeats it. Where a hint has other words, the
-    /// refusal is shown like any other.
-    pub fn is_for_the_moment(&self) -> bool {
-        [Self::LATER, "wait until it has"].iter().any(|words| self.hint.starts_with(words))
+    /// Creates a refusal that callers retry. Released programs recognize it by the start of `hint`: see
+    /// `frozen_phrases.txt`.
+    pub fn transient(what: impl Into<String>, hint: impl Into<String>) -> Refusal {
+        Refusal { transient: true, ..Refusal::new(what, hint) }
+    }
+}
+
+impl From<Refused> for Refusal {
+    fn from(Refused { what, hint, transient }: Refused) -> Self {
+        Refusal { what, hint, ask: None, transient }
     }
 }
 
 impl Reply {
+    /// Creates a refusal that tells the caller to try again in a moment.
+    pub fn retry_later(what: impl Into<String>) -> Reply {
+        Reply::Refused(Refusal::transient(what, Refusal::LATER))
+    }
+
     /// A refusal.
     pub fn refused(what: impl Into<String>, hint: impl Into<String>) -> Reply {
         Reply::Refused(Refusal::new(what, hint))

@@ -1,6 +1,6 @@
 //! Reports of failovers and handovers, kept on disk.
 
-use crate::event::Event;
+use crate::{CauseCode, Event, TaskCode};
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
@@ -28,6 +28,9 @@ pub struct Report {
     pub quarantined: GtidSet,
     /// What an operator should do now, a sentence each; empty: nothing.
     pub todo: Vec<String>,
+    /// The code of each entry of `todo`. Agents of version 0.1 do not send it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub todo_codes: Vec<TaskCode>,
     /// This node's events during it, oldest first, bounded.
     pub events: Vec<Event>,
     /// What became known after it had ended, a sentence each, oldest first: how the old primary died, and how it came
@@ -35,6 +38,33 @@ pub struct Report {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "aftermath")]
     pub follow_up: Vec<String>,
+}
+
+impl Report {
+    /// Appends a task for the operator.
+    pub fn add_task(&mut self, code: TaskCode, text: String) {
+        self.decode_tasks();
+        self.todo_codes.push(code);
+        self.todo.push(text);
+    }
+
+    /// Removes the tasks with this code.
+    pub fn remove_tasks(&mut self, code: TaskCode) {
+        self.decode_tasks();
+        let tasks = self.todo_codes.drain(..).zip(self.todo.drain(..));
+        (self.todo_codes, self.todo) = tasks.filter(|(other, _)| *other != code).unzip();
+    }
+}
+
+/// The machine-readable cause of a failover or handover.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Trigger {
+    /// The kind of cause.
+    pub code: CauseCode,
+    /// The leader that failed or handed over, if that was another node.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub leader: Option<NodeId>,
 }
 
 /// The part of a [`Report`] that lists show.
@@ -58,6 +88,9 @@ pub struct ReportHead {
     pub took_ms: f64,
     /// The cause, as a sentence.
     pub cause: String,
+    /// The same cause for programs. Agents of version 0.1 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<Trigger>,
     /// The primary before it.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub old_primary: Option<NodeId>,
@@ -161,6 +194,9 @@ pub struct NodeExplanation {
     pub may_lead: bool,
     /// Why, a sentence each.
     pub why: Vec<String>,
+    /// The line of `why` that restricts the vote after a possible data loss. Only the node itself knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vote_restriction: Option<String>,
     /// When it was heard last, milliseconds ago; `None` = never, or it is the answering node.
     pub heard_ms_ago: Option<u64>,
     /// What its agent does to repair its data; only the node itself knows.

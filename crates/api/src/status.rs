@@ -1,5 +1,6 @@
 //! The status of a node, for every table of `xenoncli`.
 
+use crate::CauseCode;
 use crate::job::{BlockedRepair, GivenCopy, JobStatus};
 use crate::maintenance::Maintenance;
 use crate::outage::Outage;
@@ -422,6 +423,9 @@ pub struct TimingStatus {
     pub unix_ms: u64,
     /// The cause of the promotion.
     pub cause: String,
+    /// The code for `cause`. Agents of version 0.1 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause_code: Option<CauseCode>,
     /// The longest that clients can have been without a primary before it, milliseconds; `None` = not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_ms: Option<f64>,

@@ -135,7 +135,7 @@ impl Session {
                         hops -= 1;
                         other.as_str().clone_into(&mut node);
                     }
-                    _ if refusal.is_for_the_moment() && Instant::now() < until => {
+                    _ if refusal.is_transient() && Instant::now() < until => {
                         tokio::time::sleep(RETRY_INTERVAL).await;
                     }
                     _ => return Err(Failure::refused(&node, &refusal)),

@@ -163,7 +163,11 @@ impl Out {
     }
 
     pub(crate) fn refuse(&mut self, what: impl Into<String>, hint: impl Into<String>) {
-        self.0.push(Effect::Answer(Err(Refused { what: what.into(), hint: hint.into() })));
+        self.refuse_with(Refused::new(what, hint));
+    }
+
+    pub(crate) fn refuse_with(&mut self, refused: Refused) {
+        self.0.push(Effect::Answer(Err(refused)));
     }
 }
 

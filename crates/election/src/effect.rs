@@ -85,6 +85,18 @@ pub struct Refused {
     pub what: String,
     /// The suggested next step.
     pub hint: String,
+    /// The same request may succeed in a moment.
+    pub transient: bool,
+}
+
+impl Refused {
+    pub(crate) fn new(what: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { what: what.into(), hint: hint.into(), transient: false }
+    }
+
+    pub(crate) fn transient(what: impl Into<String>, hint: &str) -> Self {
+        Self { transient: true, ..Self::new(what, hint) }
+    }
 }
 
 /// How long a timer runs, in the units of protocol.md section 11.

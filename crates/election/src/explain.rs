@@ -230,6 +230,12 @@ impl Election {
         place.is_some()
     }
 
+    /// S3: describes how a possible data loss restricts this node's vote.
+    pub fn vote_restriction(&self) -> Option<String> {
+        let loss = self.record.possible_loss.as_ref().filter(|_| self.is_voter())?;
+        Some(format!("its vote counts only if all voters vote: {}", loss.reason))
+    }
+
     /// Explains this non-leading node, and returns whether it may lead.
     fn explain_self(&self, config: &GroupConfig, why: &mut Vec<String>) -> bool {
         if let Some(standing) = self.no_voter(config, &self.id) {
@@ -248,9 +254,7 @@ impl Election {
                     .to_owned(),
             );
         }
-        if let Some(possible_loss) = &self.record.possible_loss {
-            why.push(format!("its vote counts only if all voters vote: {}", possible_loss.reason));
-        }
+        why.extend(self.vote_restriction());
         if let (Some((leader, info)), Some(mine)) = (self.followed(), self.position_hint()) {
             let theirs = Position::of(&info.received, &config.cluster, &GtidSet::new());
             let leader = format!("leader {leader}");

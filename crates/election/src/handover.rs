@@ -56,7 +56,7 @@ pub struct HandoverPlan {
 }
 
 fn refused<T>(what: impl Into<String>, hint: impl Into<String>) -> Result<T, Refused> {
-    Err(Refused { what: what.into(), hint: hint.into() })
+    Err(Refused::new(what, hint))
 }
 
 /// Heartbeat rounds (two seconds) for replicas to connect to the target. Late ones only slow the handover.
@@ -145,6 +145,7 @@ impl Election {
         let behind = excessive_lag(leader, &target).map(|long| Refused {
             what: format!("{target} is {long} behind: writes would be closed until it has applied all"),
             hint: "wait until it has (--wait SECONDS), or name another node".to_owned(),
+            transient: true,
         });
         let others = config
             .members
@@ -168,13 +169,16 @@ impl Election {
             return refused("the cluster is paused", "end the pause first: xenoncli cluster resume");
         }
         if !leader.open || leader.resuming || leader.suspended.is_some() {
-            return refused("this leader is not open for writes yet", "try again in a moment");
+            return Err(Refused::transient(
+                "this leader is not open for writes yet",
+                "try again in a moment",
+            ));
         }
         if let Some(handover) = &leader.handover {
-            return refused(
+            return Err(Refused::transient(
                 format!("a handover to {} is under way", handover.target),
                 "wait until it has ended",
-            );
+            ));
         }
         let target = match target {
             Some(target) if *target == self.id => {
@@ -208,10 +212,10 @@ impl Election {
         }
         if !self.has_caught_up(leader, &target) {
             // T1: writes would stay closed for as long as it takes to catch up, and then be opened again.
-            return refused(
+            return Err(Refused::transient(
                 format!("{target} has not caught up with this leader"),
                 "wait until it has, or name another node: xenoncli cluster gtid",
-            );
+            ));
         }
         Ok(target)
     }

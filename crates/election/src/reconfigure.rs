@@ -1,7 +1,7 @@
 //! Config changes (C1–C3): one voter in or out at a time, each settled before the next begins.
 
 use crate::core::{Election, Out, Role};
-use crate::effect::Note;
+use crate::effect::{Note, Refused};
 use crate::group::{GroupConfig, MEMBERS_MAX, Member, Standing};
 use crate::ids::NodeId;
 use crate::leader::{CarriedOver, Leader, NonVoterAcks};
@@ -46,8 +46,8 @@ impl Election {
         if next.members.len() > MEMBERS_MAX {
             return out.refuse(format!("a cluster has at most {MEMBERS_MAX} members"), "add fewer");
         }
-        if let Err((what, hint)) = self.may_change_config() {
-            return out.refuse(what, hint);
+        if let Err(refused) = self.may_change_config() {
+            return out.refuse_with(refused);
         }
         let what = format!("{} joined as {}", added.join(", "), if idle { "idle" } else { "learner" });
         self.change_config(next, &what, out);
@@ -77,8 +77,8 @@ impl Election {
             ));
         }
         let unknown: Vec<_> = nodes.iter().filter(|id| !is_known(id)).cloned().collect();
-        if let Err((what, hint)) = self.may_change_config() {
-            return out.refuse(what, hint);
+        if let Err(refused) = self.may_change_config() {
+            return out.refuse_with(refused);
         }
         if let Some(silent) = self.needed_and_silent(&next, &voters) {
             return out.refuse(
@@ -116,7 +116,7 @@ impl Election {
     }
 
     /// C1: checks that this is an open leader and that the last change is complete.
-    pub(crate) fn may_change_config(&self) -> Result<(), (String, String)> {
+    pub(crate) fn may_change_config(&self) -> Result<(), Refused> {
         self.may_change_settings()?;
         let is_carried_over = matches!(&self.role, Role::Leader(leader)
             if leader.carried_over == CarriedOver::Yes && leader.previous_acknowledgements.is_none());
@@ -125,9 +125,9 @@ impl Election {
 
     /// C1: the weaker check for changes that affect no voter. They cannot wait for a change of voters to complete,
     /// because that may itself wait for the end of a pause.
-    pub(crate) fn may_change_settings(&self) -> Result<(), (String, String)> {
+    pub(crate) fn may_change_settings(&self) -> Result<(), Refused> {
         let Role::Leader(leader) = &self.role else {
-            return Err(("this node does not lead".to_owned(), "ask the leader".to_owned()));
+            return Err(Refused::new("this node does not lead", "ask the leader"));
         };
         if self.is_settled(leader) { Ok(()) } else { Err(not_settled()) }
     }
@@ -546,9 +546,9 @@ pub(crate) fn name_list(nodes: &[NodeId]) -> String {
 /// The most transactions that a caught-up member may lag: about the writes between two observations under load.
 const CAUGHT_UP_LAG_MAX: u64 = 10_000;
 
-fn not_settled() -> (String, String) {
-    (
-        "the last change of members (or this leader's election) has not settled on a majority".to_owned(),
-        "try again in a moment".to_owned(),
+fn not_settled() -> Refused {
+    Refused::transient(
+        "the last change of members (or this leader's election) has not settled on a majority",
+        "try again in a moment",
     )
 }

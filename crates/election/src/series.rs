@@ -33,7 +33,7 @@ impl Election {
             .map(|(id, series)| format!("{id} runs {series} and could not replicate from {numbers}"));
         let what = each.collect::<Vec<_>>().join("; ");
         let hint = if old.len() > 1 { "upgrade them first" } else { "upgrade it first" };
-        (!old.is_empty()).then(|| Refused { what, hint: hint.to_owned() })
+        (!old.is_empty()).then(|| Refused::new(what, hint))
     }
 
     /// Returns a warning for each member that is too old to replicate from this leader, as after a failover or before

@@ -38,8 +38,8 @@ impl Election {
         } else {
             ("resumed: elections are held again", "resumed by an operator")
         };
-        if let Err((what, hint)) = self.may_change_settings() {
-            return out.refuse(what, hint);
+        if let Err(refused) = self.may_change_settings() {
+            return out.refuse_with(refused);
         }
         self.resumed_here = false;
         if next.paused == paused {
@@ -61,8 +61,8 @@ impl Election {
         let Some(mut next) = self.record.config.clone() else {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");
         };
-        if let Err((what, hint)) = self.may_change_settings() {
-            return out.refuse(what, hint);
+        if let Err(refused) = self.may_change_settings() {
+            return out.refuse_with(refused);
         }
         let what = match rejoin {
             Rejoin::Auto => {
@@ -98,8 +98,8 @@ impl Election {
         if !next.data_voters().any(|id| next.members.get(id).is_some_and(|member| member.priority > 0)) {
             return out.refuse("no member could lead any more", "give another node a priority above 0 first");
         }
-        if let Err((what, hint)) = self.may_change_settings() {
-            return out.refuse(what, hint);
+        if let Err(refused) = self.may_change_settings() {
+            return out.refuse_with(refused);
         }
         let what = match priority {
             Some(0) => format!("{node} never leads: an operator has set its priority to 0"),

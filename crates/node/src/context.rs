@@ -61,7 +61,7 @@ impl Context<'_> {
             Some(_) => "this node does not lead".to_owned(),
             None => "no leader is known here".to_owned(),
         };
-        Some(Reply::Refused(Refusal { what, hint, ask }))
+        Some(Reply::Refused(Refusal { what, hint, ask, transient: false }))
     }
 }
 

@@ -6,7 +6,7 @@
 
 use crate::{Action, Context, DutiesOutcome, FollowUp, Known, Note, NoteFile, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{EventKind, Refusal, Reply, Response};
+use xenon_api::{EventKind, Reply, Response};
 use xenon_election::NodeId;
 use xenon_plan::duties::{Duties, take_over};
 use xenon_plan::readers::{MemberServers, Readers, failover_note};
@@ -108,7 +108,7 @@ impl DutiesWatch {
     pub(crate) fn reply(&self, me: &NodeId) -> Reply {
         let takes_up = self.led && self.primary().is_some_and(|primary| primary != me);
         match takes_up || self.last_observation.is_some() {
-            true => Reply::refused("the duties of a primary are being handed over", Refusal::LATER),
+            true => Reply::retry_later("the duties of a primary are being handed over"),
             false => Reply::Ok(Response::Duties(Box::new(self.answer()))),
         }
     }

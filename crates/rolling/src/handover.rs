@@ -3,7 +3,7 @@
 use super::{Agents, CHANGE_TIMEOUT, Failed, Outcome, ask, status};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use xenon_api::{EventKind, NodeStatus, Request, Response};
+use xenon_api::{Event, EventCode, NodeStatus, Request, Response};
 
 /// The time that the target of a handover gets to become writable.
 pub const WRITABLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -40,11 +40,10 @@ pub async fn wait_for_primary(
             next_page = now + EVENTS_POLL_INTERVAL;
             // If the old leader is gone, only this node's own state counts.
             let events = events(agents, leader, seen).await.unwrap_or_default();
-            seen = events.last().map_or(seen, |(seq, _)| *seq);
+            seen = events.last().map_or(seen, |event| event.seq);
             // A waiting switchover may have aborted earlier handovers.
-            let mut of_the_last =
-                events.iter().rev().take_while(|(_, text)| !text.contains("handing over to"));
-            if let Some((_, text)) = of_the_last.find(|(_, text)| text.contains("given up")) {
+            let last = events.iter().rev().find_map(|event| Some((event.handover_code()?, &event.text)));
+            if let Some((EventCode::HandoverAborted, text)) = last {
                 return Err(Failed::new(format!("{leader}: {text}"))
                     .hint("fix what it names, and try again; xenoncli status shows every node"));
             }
@@ -85,12 +84,11 @@ pub async fn last_event(agents: &impl Agents, node: &str) -> Outcome<u64> {
     }
 }
 
-/// A node's handover events after a sequence number: number and text.
-async fn events(agents: &impl Agents, node: &str, after: u64) -> Outcome<Vec<(u64, String)>> {
+/// Returns a node's events after a sequence number.
+async fn events(agents: &impl Agents, node: &str, after: u64) -> Outcome<Vec<Event>> {
     let request = Request::Events { after, wait_ms: 0 };
     let Response::Events(page) = ask(agents, node, request, EVENTS_POLL_INTERVAL).await? else {
         return Err(Failed::unexpected_response(node));
     };
-    let about = page.events.into_iter().filter(|event| event.kind == EventKind::Handover);
-    Ok(about.map(|event| (event.seq, event.text)).collect())
+    Ok(page.events)
 }

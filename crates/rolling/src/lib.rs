@@ -135,7 +135,7 @@ async fn request_change(agents: &impl Agents, node: &str, request: Request) -> O
         match agents.call(node, request.clone(), CHANGE_TIMEOUT).await? {
             Reply::Ok(Response::Done { .. }) => return Ok(()),
             Reply::Ok(_) => return Err(Failed::unexpected_response(node)),
-            Reply::Refused(refusal) if refusal.is_for_the_moment() && Instant::now() < until => {
+            Reply::Refused(refusal) if refusal.is_transient() && Instant::now() < until => {
                 sleep(RETRY_INTERVAL).await;
             }
             Reply::Refused(refusal) => return Err(Failed::refused(node, &refusal)),

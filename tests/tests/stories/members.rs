@@ -86,8 +86,8 @@ async fn old(story: &Story, node: usize, what: &str, body: &str) -> Result<()> {
             return Ok(());
         }
         let word = |key: &str| got.json[key].as_str().unwrap_or_default().to_owned();
-        let refusal = Refusal { what: word("detail"), hint: word("cure"), ask: None };
-        if !refusal.is_for_the_moment() || Instant::now() > until {
+        let refusal = Refusal { what: word("detail"), hint: word("cure"), ask: None, transient: false };
+        if !refusal.is_transient() || Instant::now() > until {
             bail!("{what}: {} {}\n{}", got.status, got.json, story.cluster.picture().await);
         }
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -21,7 +21,7 @@ use crate::io::Context;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use xenon_api::{Refusal, Reply, Request};
+use xenon_api::{Reply, Request};
 use xenon_node::{Caller, Snapshot};
 
 /// Shorter than the caller's timeout.
@@ -48,7 +48,7 @@ impl Default for Admin {
 }
 
 fn busy(what: &str) -> Reply {
-    Reply::refused(what, Refusal::LATER)
+    Reply::retry_later(what)
 }
 
 impl Admin {

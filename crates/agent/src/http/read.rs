@@ -200,12 +200,14 @@ pub(super) async fn report(State(app): State<App>, PathParam(id): PathParam) -> 
     }
     let asker = &app.inner.asker;
     let request = Request::Report { id };
-    if let Ok(AgentResponse::Report(report)) = asker.here(request.clone(), WHO, STATUS_TIMEOUT).await {
+    if let Ok(AgentResponse::Report(mut report)) = asker.here(request.clone(), WHO, STATUS_TIMEOUT).await {
+        report.decode_tasks();
         return Ok(json(&report));
     }
     let own = asker.status().await?;
     for answer in asker.others(&own, &request, WHO).await.into_values() {
-        if let Ok(AgentResponse::Report(report)) = answer {
+        if let Ok(AgentResponse::Report(mut report)) = answer {
+            report.decode_tasks();
             return Ok(json(&report));
         }
     }

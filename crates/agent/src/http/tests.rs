@@ -342,9 +342,12 @@ async fn maps_change_requests_to_calls() {
 async fn refusals_and_silence_of_the_loop() {
     let api = api(|request| match request {
         Request::Ping | Request::Explain => None,
-        _ => {
-            Some(Reply::Refused(Refusal { what: "not now".to_owned(), hint: "later".to_owned(), ask: None }))
-        }
+        _ => Some(Reply::Refused(Refusal {
+            what: "not now".to_owned(),
+            hint: "later".to_owned(),
+            ask: None,
+            transient: false,
+        })),
     })
     .await;
     is_problem(&api.post("/api/v1/resume", "").await, 409);
@@ -470,6 +473,7 @@ async fn events_as_they_happen() {
         kind: EventKind::Agent,
         text: "line\nbreak".to_owned(),
         since_start_ms: None,
+        code: None,
     };
     let api = api(move |request| {
         let Request::Events { after, wait_ms } = request else { return done(request) };

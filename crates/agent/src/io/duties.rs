@@ -59,7 +59,7 @@ async fn observe_as_primary(context: &Context, known: Option<Known>) -> DutiesOu
         let duties = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
             Ok(Reply::Ok(Response::Duties(duties))) => *duties,
             // Asked again at the next observation.
-            Ok(Reply::Refused(refusal)) if refusal.is_for_the_moment() => return outcome,
+            Ok(Reply::Refused(refusal)) if refusal.is_transient() => return outcome,
             _ => former.duties,
         };
         let succession = take_over(&duties, &here);

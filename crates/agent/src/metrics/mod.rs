@@ -269,7 +269,7 @@ fn put_elections(page: &mut Page, metric_counters: &MetricCounters) {
 fn put_last_promotion(page: &mut Page, measured: &Measured) {
     if let Some(timing) = &measured.node.status.last_promotion {
         page.put(&names::LAST_PROMOTION, &[], seconds(timing.unix_ms));
-        page.put(&names::LAST_CAUSE, &[cause(&timing.cause)], 1);
+        page.put(&names::LAST_CAUSE, &[timing.cause_code.unwrap_or_default().as_str()], 1);
         let total = timing.phases.last().map_or(0.0, |(_, ms)| *ms);
         page.put(&names::LAST_TOTAL, &[], total / 1e3);
         for (phase, took) in phases(timing) {
@@ -277,23 +277,6 @@ fn put_last_promotion(page: &mut Page, measured: &Measured) {
         }
     }
     page.put(&names::RESCUED, &[], measured.node.metric_counters.rescued_transactions);
-}
-
-/// Maps a promotion's cause to a fixed label. The message itself has node names, and so unbounded cardinality.
-fn cause(sentence: &str) -> &'static str {
-    const SORTS: [(&str, &str); 10] = [
-        ("no leader is known", "start"),
-        ("not heard any more", "leader-lost"),
-        ("nothing heard of leader", "leader-lost"),
-        ("handover", "handover"),
-        ("handing over", "handover"),
-        ("hands over", "handover"),
-        ("requested by", "told"),
-        ("found this node ahead", "told"),
-        ("mysqld", "mysqld"),
-        ("cannot serve any more", "told"),
-    ];
-    SORTS.iter().find(|(part, _)| sentence.contains(part)).map_or("other", |(_, sort)| sort)
 }
 
 /// Returns the seconds spent in each phase. Sums repeated phases, and keeps only the first word of each name to bound

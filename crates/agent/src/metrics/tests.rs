@@ -109,6 +109,7 @@ pub(crate) fn full() -> Measured {
             ..Default::default()
         }),
         last_promotion: Some(TimingStatus {
+            cause_code: Some(xenon_api::CauseCode::LeaderLost),
             term: 7,
             unix_ms: 1_700_000_000_250,
             cause: "nothing heard of leader 10.0.0.2:8801".to_owned(),
@@ -304,26 +305,6 @@ fn lag_falls_back_to_whole_seconds() {
         replication.lag_us = None;
     }
     assert!(render(&measured, Format::Prometheus).contains("\nxenon_replication_lag_seconds 9\n"));
-}
-
-#[test]
-fn maps_causes_to_fixed_labels() {
-    for (sentence, sort) in [
-        ("no leader is known", "start"),
-        ("leader 10.0.0.2:8801 of term 4 is not heard any more", "leader-lost"),
-        ("nothing heard of leader mysqld-1:8801", "leader-lost"),
-        ("handover: all transactions of the old primary are applied", "handover"),
-        ("10.0.0.2:8801 hands over: cluster switchover, asked by root (http 10.0.0.9)", "handover"),
-        ("10.0.0.2:8801 hands over by itself", "handover"),
-        ("10.0.0.2:8801 cannot serve any more: mysqld has died", "mysqld"),
-        ("10.0.0.2:8801 cannot serve any more: its disk is full", "told"),
-        ("10.0.0.2:8801 found this node ahead of itself", "told"),
-        ("requested by 10.0.0.2:8801", "told"),
-        ("mysqld has died", "mysqld"),
-        ("the data folder is gone", "other"),
-    ] {
-        assert_eq!(cause(sentence), sort, "{sentence}");
-    }
 }
 
 #[test]

@@ -7,11 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
-use xenon_api::{Event, EventKind, EventPage, EventQuery};
+use xenon_api::{Event, EventCode, EventKind, EventPage, EventQuery};
 use xenon_election::NodeId;
 
-/// Prefix of the event that announces a promotion.
-pub(crate) const IS_PRIMARY: &str = "this node is the primary";
 const EVENTS_IN_MEMORY_MAX: usize = 2000;
 const PAGE_EVENTS_MAX: usize = 500;
 /// Event texts are truncated, because they can quote unbounded input from servers and operators.
@@ -79,11 +77,17 @@ impl Events {
 
     /// Logs an event that is not part of a failover or handover.
     pub(crate) fn push(&self, kind: EventKind, text: impl Into<String>) {
-        self.log(kind, text.into(), None);
+        self.log(kind, None, text.into(), None);
     }
 
     /// Logs an event. `since_start_ms` is the time since the current failover or handover began.
-    pub(crate) fn log(&self, kind: EventKind, text: String, since_start_ms: Option<f64>) {
+    pub(crate) fn log(
+        &self,
+        kind: EventKind,
+        code: Option<EventCode>,
+        text: String,
+        since_start_ms: Option<f64>,
+    ) {
         let text = shortened(text);
         let event = {
             let mut list = self.list();
@@ -94,6 +98,7 @@ impl Events {
                 unix_ms: unix_ms(),
                 node: self.inner.node.clone(),
                 kind,
+                code,
                 text,
                 since_start_ms,
             };

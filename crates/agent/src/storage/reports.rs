@@ -1,9 +1,9 @@
 //! Reports of failovers and handovers, in memory and on disk.
 
 use super::event_files::REPORTS_MAX;
-use super::events::{Events, IS_PRIMARY, unix_ms};
+use super::events::{Events, unix_ms};
 use std::collections::VecDeque;
-use xenon_api::{EventKind, Reply, Report, ReportHead, ReportOutcome, Response, TimingStatus};
+use xenon_api::{EventCode, EventKind, Reply, Report, ReportHead, ReportOutcome, Response, TimingStatus};
 use xenon_election::NodeId;
 use xenon_node::{FollowUp, printable, timing_of};
 
@@ -20,7 +20,7 @@ impl Events {
         report.events = self.of_trace(report.head.began_unix_ms, EVENTS_MAX);
         self.event_store().report(&report);
         if report.head.outcome == ReportOutcome::Promoted {
-            self.push(EventKind::Election, in_one_line(&report.head));
+            self.log(EventKind::Election, Some(EventCode::Promoted), in_one_line(&report.head), None);
         }
         self.list().recent.put(report.clone());
         report
@@ -35,7 +35,7 @@ impl Events {
             let mut list = self.list();
             let mut reports = list.recent.reports.iter_mut().rev();
             let Some(report) = reports.find(|report| FollowUp::is_about(&report.head, &node)) else { return };
-            follow_up.add_to(report, &node, back, unix_ms());
+            follow_up.add_to(report, back, unix_ms());
             report.clone()
         };
         self.event_store().report(&amended);
@@ -115,7 +115,7 @@ fn in_one_line(head: &ReportHead) -> String {
         None => String::new(),
     };
     let kind = head.kind_word();
-    format!("{IS_PRIMARY}{before} ({kind}, {:.0} ms): {}", head.took_ms, head.cause)
+    format!("this node is the primary{before} ({kind}, {:.0} ms): {}", head.took_ms, head.cause)
 }
 
 /// The last reports, oldest first.
@@ -165,6 +165,7 @@ pub(super) mod tests {
             outage_at_most_ms: None,
             part_of: None,
             outage_cause: None,
+            trigger: None,
         };
         Report {
             head,
@@ -174,6 +175,7 @@ pub(super) mod tests {
             rescued: Default::default(),
             rescue_failed: String::new(),
             quarantined: Default::default(),
+            todo_codes: Vec::new(),
             todo: Vec::new(),
             events: Vec::new(),
             follow_up: Vec::new(),
@@ -186,7 +188,7 @@ pub(super) mod tests {
         let first = events(folder.path());
         first.push(EventKind::Agent, "before");
         first.trace_begins(1000);
-        first.log(EventKind::Election, "standing".to_owned(), Some(1.0));
+        first.log(EventKind::Election, None, "standing".to_owned(), Some(1.0));
         first.keep_report(report("one", ReportOutcome::Promoted));
         first.event_store().flush_within(Duration::from_secs(60));
 

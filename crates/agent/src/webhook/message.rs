@@ -1,16 +1,11 @@
 //! Selects the events for the webhook, and renders their JSON bodies.
 
-use super::NOT_ARRIVING;
 use super::service::{escape, length_limit};
-use crate::storage::events::IS_PRIMARY;
 use serde::Serialize;
 use serde_json::{Map, Value};
-use xenon_api::{Event, EventKind};
+use xenon_api::{Event, EventCode, EventKind};
 use xenon_config::{WebhookBody, WebhookEvent, WebhookService};
 use xenon_gtid::Uuid;
-
-/// Prefix of the event that reports a resolved warning.
-const OVER: &str = "over: ";
 
 /// An event, with the cluster that it happened in.
 #[derive(Serialize)]
@@ -22,12 +17,14 @@ struct Message<'a> {
 
 /// Whether the config asks for messages about this.
 pub(super) fn is_wanted(event: &Event, wanted: &[WebhookEvent]) -> bool {
-    if event.text.starts_with(NOT_ARRIVING) {
+    if event.code == Some(EventCode::WebhookFailing) {
         return false;
     }
     wanted.iter().any(|&wanted| match wanted {
-        WebhookEvent::PRIMARY => event.kind == EventKind::Election && event.text.starts_with(IS_PRIMARY),
-        WebhookEvent::TROUBLE => event.kind == EventKind::Warning || event.text.starts_with(OVER),
+        WebhookEvent::PRIMARY => event.code == Some(EventCode::Promoted),
+        WebhookEvent::TROUBLE => {
+            event.kind == EventKind::Warning || event.code == Some(EventCode::WarningCleared)
+        }
         kind => kind.word() == event.kind.word(),
     })
 }
@@ -105,6 +102,7 @@ mod tests {
             kind,
             text: text.to_owned(),
             since_start_ms: None,
+            code: None,
         }
     }
 
@@ -123,23 +121,18 @@ mod tests {
     #[test]
     fn selects_default_events() {
         let wanted = xenon_config::Config::default().webhook.events;
-        for (kind, text, is_told) in [
-            (
-                EventKind::Election,
-                "this node is the primary instead of 10.0.0.1:8801 (failover, 9 ms): x",
-                true,
-            ),
-            (EventKind::Election, "vote granted to 10.0.0.1:8801 in term 3", false),
-            (EventKind::Warning, "the disk is full", true),
-            (EventKind::Mysqld, "over: the disk is full", true),
-            (EventKind::Mysqld, "mysqld answers", false),
-            (EventKind::Operator, "cluster pause, asked by root@db1", false),
-            (EventKind::Warning, "messages do not arrive at https://chat.example.com: it is away", false),
+        for (kind, code, is_sent) in [
+            (EventKind::Election, Some(EventCode::Promoted), true),
+            (EventKind::Election, None, false),
+            (EventKind::Warning, None, true),
+            (EventKind::Mysqld, Some(EventCode::WarningCleared), true),
+            (EventKind::Mysqld, None, false),
+            (EventKind::Operator, None, false),
+            (EventKind::Warning, Some(EventCode::WebhookFailing), false),
         ] {
-            assert_eq!(is_wanted(&event(kind, text), &wanted), is_told, "{text}");
+            let event = Event { code, ..event(kind, "over: the text does not matter") };
+            assert_eq!(is_wanted(&event, &wanted), is_sent, "{event:?}");
         }
-        let said = include_str!("../../../node/src/server/faults.rs");
-        assert!(said.contains(&format!("\"{OVER}{{text}}\"")), "the node says it in other words");
     }
 
     #[test]

@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::runtime;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
-use xenon_api::{Event, EventKind};
+use xenon_api::{Event, EventCode, EventKind};
 use xenon_config::{Config, WebhookBody, WebhookEvent};
 use xenon_gtid::Uuid;
 
@@ -35,8 +35,6 @@ const PAUSE_MAX: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 60
 const EVENT_WAIT_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Timeout for getting the cluster UUID from the event loop, which may be blocked by the very disk fault to report.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Prefix of the delivery failure event, which is never sent to the webhook itself.
-const NOT_ARRIVING: &str = "messages do not arrive at";
 
 /// Starts to send messages when the config names a receiver. Events before this moment are not sent.
 pub(crate) fn start(config: &Config, inputs: mpsc::Sender<Input>, events: &Events) {
@@ -166,10 +164,10 @@ impl Messenger {
         {
             self.is_away = true;
             let text = format!(
-                "{NOT_ARRIVING} {}: {}; check that host, webhook.url and webhook.token-file",
+                "messages do not arrive at {}: {}; check that host, webhook.url and webhook.token-file",
                 self.receiver.url, failure.why
             );
-            self.events.push(EventKind::Warning, text);
+            self.events.log(EventKind::Warning, Some(EventCode::WebhookFailing), text, None);
         }
         if is_last {
             self.drop_first();

@@ -17,6 +17,8 @@ use tokio_rustls::TlsAcceptor;
 use xenon_config::Secret;
 use xenon_election::NodeId;
 
+const NOT_ARRIVING: &str = "messages do not arrive at";
+
 /// Generous enough for a busy machine.
 const BOUND: Duration = Duration::from_secs(30);
 const TOKEN: &str = "geheim-token";

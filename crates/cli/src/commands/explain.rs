@@ -76,11 +76,7 @@ fn merge_explanations(all: Vec<Explanation>, local: &str) -> Option<Explanation>
             *node = NodeExplanation { heard_ms_ago: node.heard_ms_ago, ..own.clone() };
         } else if !node.leads {
             // Only the node itself knows whether S3 restricts its vote.
-            let more = own
-                .why
-                .iter()
-                .filter(|line| line.starts_with("its vote counts only") && !node.why.contains(line));
-            let more: Vec<String> = more.cloned().collect();
+            let more = own.restriction().filter(|line| !node.why.contains(line)).cloned();
             node.why.extend(more);
         }
     }

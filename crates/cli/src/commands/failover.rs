@@ -216,6 +216,7 @@ mod tests {
             outage_at_most_ms: None,
             part_of: None,
             outage_cause: None,
+            trigger: None,
         };
         ("10.0.0.2:8801".to_owned(), head)
     }

@@ -307,5 +307,5 @@ fn wait_for_leader(asked: &Asked) -> Reply {
         let message = "already members; a majority of them elects a leader".to_owned();
         return Reply::Ok(Response::Done { message });
     }
-    Reply::Refused(refusal("no leader is elected yet that could add them", Refusal::LATER))
+    Reply::retry_later("no leader is elected yet that could add them")
 }

@@ -13,7 +13,7 @@ pub(super) struct Seen {
 }
 
 pub(super) fn refusal(what: impl Into<String>, hint: impl Into<String>) -> Refusal {
-    Refusal { what: what.into(), hint: hint.into(), ask: None }
+    Refusal { what: what.into(), hint: hint.into(), ask: None, transient: false }
 }
 
 impl Seen {

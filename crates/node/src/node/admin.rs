@@ -32,7 +32,7 @@ impl Node {
         let is_closed = !self.core.is_open_leader() || self.core.is_handing_over();
         context!(self).must_lead().or_else(|| {
             let why = "this node leads, and its server is not open for writes";
-            is_closed.then(|| Reply::refused(why, Refusal::LATER))
+            is_closed.then(|| Reply::retry_later(why))
         })
     }
 
@@ -74,7 +74,10 @@ impl Node {
         if self.core.may_repair_data() && !server.unapplied().is_empty() {
             return self.out.answer(
                 caller,
-                Reply::refused("its data is being repaired", "wait until it has applied its relay log"),
+                Reply::Refused(Refusal::transient(
+                    "its data is being repaired",
+                    "wait until it has applied its relay log",
+                )),
             );
         }
         let facts = DonorFacts {

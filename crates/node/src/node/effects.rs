@@ -188,7 +188,7 @@ impl Node {
         let Some(asker) = self.pending.asker.take() else { return };
         let reply = match self.pending.answer.take() {
             Some(Ok(message)) => done(message),
-            Some(Err(no)) => Reply::refused(no.what, no.hint),
+            Some(Err(no)) => Reply::Refused(no.into()),
             None => Reply::refused(
                 "the agent's record could not be saved",
                 "make room on the disk of raft.meta-datadir",

@@ -120,7 +120,16 @@ impl Node {
             let down = self.members.agents_down().iter().find(|down| down.node == node);
             why.extend(down.map(|down| down.words().to_owned()));
             let repair = if node == *self.core.id() { self.rebuild.repair(&context!(self)) } else { None };
-            NodeExplanation { heard_ms_ago: heard(&node), node, leads, may_lead, why, repair }
+            let vote_restriction = self.core.vote_restriction().filter(|_| node == *self.core.id());
+            NodeExplanation {
+                heard_ms_ago: heard(&node),
+                node,
+                leads,
+                may_lead,
+                why,
+                vote_restriction,
+                repair,
+            }
         });
         Explanation { by: self.core.id().clone(), nodes: nodes.collect(), cluster, next }
     }

@@ -6,7 +6,7 @@ use crate::{Action, FollowUp};
 use audit::Audit;
 use std::collections::VecDeque;
 use std::time::Instant;
-use xenon_api::{EventKind, Reply, Response};
+use xenon_api::{CauseCode, EventCode, EventKind, Reply, Response, Trigger};
 use xenon_election::NodeId;
 mod audit;
 
@@ -54,6 +54,10 @@ impl Out {
 
     /// Logs an event.
     pub(crate) fn log(&mut self, kind: EventKind, text: impl Into<String>) {
+        self.log_coded(kind, None, text);
+    }
+
+    pub(crate) fn log_coded(&mut self, kind: EventKind, code: Option<EventCode>, text: impl Into<String>) {
         let (kind, text) = match kind {
             EventKind::Warning if self.in_maintenance => {
                 (EventKind::Mysqld, format!("in maintenance: {}", text.into()))
@@ -64,7 +68,7 @@ impl Out {
             self.faded = self.trace.take();
         }
         let since_start_ms = self.trace.as_mut().map(|trace| trace.on_event(self.now));
-        self.act(Action::Log { kind, text, since_start_ms });
+        self.act(Action::Log { kind, code, text, since_start_ms });
     }
 
     /// Writes to the agent's own log only.
@@ -72,11 +76,12 @@ impl Out {
         self.act(Action::Warn(text.into()));
     }
 
-    /// Starts a failover trace unless one is active.
-    pub(crate) fn trace_begins(&mut self, cause: &str) {
+    /// Starts a failover trace unless one is active. `leader` is the other node that caused it.
+    pub(crate) fn trace_begins(&mut self, code: CauseCode, leader: Option<&NodeId>, cause: &str) {
         let is_over = |trace: &FailoverTrace| trace.is_idle(self.now);
         if self.trace.as_ref().is_none_or(is_over) {
-            let begun = FailoverTrace::begin(self.now, self.unix_ms, cause);
+            let mut begun = FailoverTrace::begin(self.now, self.unix_ms, cause);
+            begun.trigger = Trigger { code, leader: leader.cloned() };
             if let Some(before) = self.trace.replace(begun) {
                 self.faded = Some(before);
             }
@@ -91,9 +96,8 @@ impl Out {
         }
     }
 
-    /// Why the trace under way began.
-    pub(crate) fn trace_cause(&self) -> Option<&str> {
-        self.trace.as_ref().map(FailoverTrace::cause)
+    pub(crate) fn active_trace(&self) -> Option<&FailoverTrace> {
+        self.trace.as_ref()
     }
 
     /// A phase of the trace has ended.

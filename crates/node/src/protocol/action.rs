@@ -7,7 +7,7 @@ use crate::{
 };
 use std::path::PathBuf;
 use std::time::Duration;
-use xenon_api::{CopyMethod, DrainId, Envelope, EventKind, Reply, Report, Request};
+use xenon_api::{CopyMethod, DrainId, Envelope, EventCode, EventKind, Reply, Report, Request};
 use xenon_election::{GroupConfig, NodeId, Record};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rewind::Tail;
@@ -53,6 +53,8 @@ pub enum Action {
     Log {
         /// Its kind.
         kind: EventKind,
+        /// The code, if programs react to the event.
+        code: Option<EventCode>,
         /// One sentence.
         text: String,
         /// Milliseconds since the failover or handover under way began.

@@ -3,7 +3,7 @@
 use crate::Lacked;
 use crate::host::{Host, status_of};
 use std::time::Duration;
-use xenon_api::{DataSummary, Refusal, Reply, Request, Response};
+use xenon_api::{DataSummary, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_plan::SqlError;
@@ -56,5 +56,5 @@ pub fn refuse_while_importing(unlogged_session: Result<Option<u64>, SqlError>) -
         ),
         Err(error) => error.to_string(),
     };
-    Some(Reply::refused(what, Refusal::LATER))
+    Some(Reply::retry_later(what))
 }

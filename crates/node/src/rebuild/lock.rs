@@ -3,7 +3,7 @@
 use super::Rebuild;
 use crate::{Action, Context, Out};
 use std::time::Duration;
-use xenon_api::{Refusal, Reply, Request, Response};
+use xenon_api::{Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_plan::rebuild::Phase;
 
@@ -22,7 +22,7 @@ impl Rebuild {
         let turn = self.turn.as_ref().filter(|(_, until)| *until > now);
         if let Some((other, _)) = turn.filter(|(other, _)| other != node) {
             let what = format!("{other} is being rebuilt, one node at a time");
-            return Reply::Refused(Refusal { what, hint: Refusal::LATER.to_owned(), ask: None });
+            return Reply::retry_later(what);
         }
         self.turn = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
         Reply::Ok(Response::Done { message: "noted".to_owned() })

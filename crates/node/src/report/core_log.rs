@@ -2,7 +2,7 @@
 
 use super::Reports;
 use crate::{Context, Out};
-use xenon_api::EventKind;
+use xenon_api::{CauseCode, EventCode, EventKind};
 use xenon_election::Note;
 
 /// The number of messages remembered for deduplication while there is no leader.
@@ -23,13 +23,21 @@ impl Reports {
         }
         // Every election attempt repeats these notes while no node can lead.
         let is_repeated = matches!(note, Note::MayNotCampaign { .. } | Note::Warning { .. });
+        let code = match note {
+            Note::HandOver { given_up: true, .. } => Some(EventCode::HandoverAborted),
+            Note::HandOver { .. } => Some(EventCode::HandoverProgress),
+            Note::Over { .. } => Some(EventCode::WarningCleared),
+            _ => None,
+        };
         let (kind, text) = match note {
             Note::AskingPreVotes { term, why } => {
-                out.trace_begins(&why);
+                let leader = cx.core.leader().or(self.primary()).filter(|leader| *leader != cx.core.id());
+                out.trace_begins(leader.map_or(CauseCode::Start, |_| CauseCode::LeaderLost), leader, &why);
                 (Kind::Election, format!("asking for pre-votes in term {term}: {why}"))
             }
             Note::Standing { term, why } => {
-                out.trace_begins(&why);
+                // A campaign that follows pre-votes or a handover has a trace already.
+                out.trace_begins(CauseCode::Requested, None, &why);
                 (Kind::Election, format!("campaign in term {term}: {why}"))
             }
             Note::VoteReceived { from, term, votes, needed } => (
@@ -68,7 +76,7 @@ impl Reports {
             }
             Note::LeaderLost { leader, term } => {
                 let why = format!("leader {leader} of term {term} is not heard any more");
-                out.trace_begins(&why);
+                out.trace_begins(CauseCode::LeaderLost, Some(&leader), &why);
                 (Kind::Election, why)
             }
             Note::Rescuing { from, transactions } => (
@@ -92,11 +100,10 @@ impl Reports {
             }
             Note::Config { what } => (Kind::Config, what),
             Note::HandOver { what, .. } => {
-                out.trace_begins(&what);
+                out.trace_begins(CauseCode::Handover, None, &what);
                 (Kind::Handover, what)
             }
             Note::Warning { what } => (Kind::Warning, what),
-            // Webhooks recognize a cleared warning by this prefix.
             Note::Over { what } => (Kind::Election, format!("over: {what}")),
         };
         if is_repeated && cx.core.leader().is_none() {
@@ -108,6 +115,6 @@ impl Reports {
             }
             self.told_without_leader.insert(text.clone());
         }
-        out.log(kind, text);
+        out.log_coded(kind, code, text);
     }
 }

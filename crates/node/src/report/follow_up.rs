@@ -1,9 +1,8 @@
 //! Adds later information about a former primary to the leader's failover report.
 
 use super::Reports;
-use super::recorder::back_from;
 use crate::{Action, Context, FollowUp, Out};
-use xenon_api::{Reply, Report, ReportHead, ReportOutcome, Response};
+use xenon_api::{Reply, Report, ReportHead, ReportOutcome, Response, TaskCode};
 use xenon_election::NodeId;
 
 /// The limit on follow-ups that wait for a leader or a report.
@@ -18,22 +17,26 @@ impl FollowUp {
     }
 
     /// Adds this follow-up to a report. `back` removes the open task of bringing the old primary back.
-    pub fn add_to(self, report: &mut Report, node: &NodeId, back: bool, unix_ms: u64) {
+    pub fn add_to(self, report: &mut Report, back: bool, unix_ms: u64) {
         let FollowUp { what, quarantined, decide } = self;
         let after = unix_ms.saturating_sub(report.head.began_unix_ms) as f64 / 1e3;
         report.follow_up.push(format!("+{after:.1} s: {what}"));
         report.follow_up.truncate(FOLLOW_UPS_MAX);
         if back {
-            report.todo.retain(|todo| !todo.starts_with(&back_from(node)));
+            report.remove_tasks(TaskCode::OldPrimaryAway);
         }
         report.quarantined = report.quarantined.union(&quarantined);
         if decide {
-            report.todo.push(match quarantined.is_empty() {
-                true => what,
+            let (code, task) = match quarantined.is_empty() {
+                true => (TaskCode::Other, what),
                 // About every second failover under load quarantines transactions, and none was acknowledged to a
                 // client.
-                false => format!("nothing urgent: {what}; summary.txt there says what they changed"),
-            });
+                false => (
+                    TaskCode::ReviewQuarantine,
+                    format!("nothing urgent: {what}; summary.txt there says what they changed"),
+                ),
+            };
+            report.add_task(code, task);
         }
     }
 

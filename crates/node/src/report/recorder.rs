@@ -6,7 +6,7 @@ use crate::members::majority::Decision;
 use crate::{Action, Context, FollowUp, Out};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
-use xenon_api::{Envelope, EventKind, ReportOutcome, ReportVote, TraceMetadata};
+use xenon_api::{CauseCode, Envelope, EventKind, ReportOutcome, ReportVote, TaskCode, TraceMetadata};
 use xenon_election::{Message, NodeId, Note, Refusal, State};
 use xenon_gtid::GtidSet;
 
@@ -55,10 +55,6 @@ fn cause_of(from: &NodeId, planned: bool, said: &TraceMetadata) -> String {
     }
 }
 
-pub(super) fn back_from(node: &NodeId) -> String {
-    format!("{node} is away or its server is down: ")
-}
-
 impl Reports {
     /// The metadata that is sent with a message.
     pub(crate) fn metadata_for(
@@ -83,7 +79,7 @@ impl Reports {
                 let asked = out.asked_within(REQUEST_WINDOW);
                 let stops = is_stopping.then(|| "its agent was asked to stop".to_owned());
                 // V8: an automatic handover takes its reason from the trace.
-                let own = || out.trace_cause().map(str::to_owned);
+                let own = || out.active_trace().map(|trace| trace.cause.clone());
                 TraceMetadata {
                     why: asked.map(|asked| asked.what.clone()).or(stops).or_else(own),
                     by: asked.map(|asked| asked.by.clone()),
@@ -109,7 +105,9 @@ impl Reports {
                     return Some(Box::new(TraceMetadata { served_ms_ago, ..told.clone() }));
                 }
                 let asked = out.asked_within(KILL_WINDOW).filter(|_| why.is_some());
+                let is_mysqld = out.active_trace().is_some_and(|it| it.trigger.code == CauseCode::Mysqld);
                 TraceMetadata {
+                    cause: Some(if is_mysqld { CauseCode::Mysqld } else { CauseCode::Requested }),
                     why: why.map(|(why, _)| match asked {
                         Some(asked) => format!("{why} ({})", asked.what),
                         None => why.clone(),
@@ -320,25 +318,31 @@ impl Reports {
             cx.core.record().config.as_ref().is_some_and(|config| config.members.contains_key(id))
         };
         let away = old.clone().filter(|old| *old != me && !planned && is_member(old));
-        let mut todo = std::mem::take(&mut trace.todo);
+        let todo = std::mem::take(&mut trace.todo);
+        let ending =
+            Ending { outcome: ReportOutcome::Promoted, term, old_primary: old, last_good_unix_ms, todo };
+        let mut report = ending.report(trace, cx.core.id(), cx.now, cx.unix_ms);
         if let Some(old) = &away {
-            todo.push(format!(
-                "{}its agent, if it runs, brings it back as a replica. If it stays away, see xenoncli status",
-                back_from(old)
-            ));
+            report.add_task(
+                TaskCode::OldPrimaryAway,
+                format!(
+                    "{old} is away or its server is down: its agent, if it runs, \
+                 brings it back as a replica. If it stays away, see xenoncli status"
+                ),
+            );
         }
-        if !trace.rescue_failed.is_empty() {
-            todo.push(format!(
+        if !report.rescue_failed.is_empty() {
+            report.add_task(TaskCode::Other, format!(
                 "the old primary may have transactions that nobody else has ({}): look there before removing its data",
-                trace.rescue_failed
+                report.rescue_failed
             ));
         }
         if let Some(why) = cx.core.degraded() {
-            todo.push(format!("DEGRADED: {why}. Bring a replica back: this node's disk holds the only copy"));
+            report.add_task(
+                TaskCode::Other,
+                format!("DEGRADED: {why}. Bring a replica back: this node's disk holds the only copy"),
+            );
         }
-        let ending =
-            Ending { outcome: ReportOutcome::Promoted, term, old_primary: old, last_good_unix_ms, todo };
-        let report = ending.report(trace, cx.core.id(), cx.now, cx.unix_ms);
         self.file(out, report);
         self.trace_context.away.clone_from(&away);
         let Some(away) = away else { return };
@@ -398,10 +402,14 @@ impl Reports {
         let Decision { plan, lost, by } = decision;
         let before = out.trace_ends();
         self.report_given_up(cx, out, before, "an operator went on without the lost nodes".to_owned());
-        out.trace_begins(&match lost.is_empty() {
-            true => format!("no node could be elected: {by} has chosen {}", plan.keep),
-            false => format!("a majority is gone for good: {by} has given up {lost}"),
-        });
+        out.trace_begins(
+            CauseCode::Other,
+            None,
+            &match lost.is_empty() {
+                true => format!("no node could be elected: {by} has chosen {}", plan.keep),
+                false => format!("a majority is gone for good: {by} has given up {lost}"),
+            },
+        );
         let nodes = plan.nodes.iter().map(|node| format!("{}: {}", node.node, node.text));
         let losses = plan.losses.iter().map(|loss| format!("may be lost: {loss}"));
         let sentences: Vec<String> = nodes.chain(losses).collect();
@@ -448,7 +456,9 @@ fn hear_timeout_now(
     let cause = cause_of(from, planned, &said);
     let gives_way = planned || said.why.is_some();
     if gives_way {
-        out.trace_begins(&cause);
+        let code = planned.then_some(CauseCode::Handover).or(said.cause);
+        let leader = said.about.as_ref().unwrap_or(from);
+        out.trace_begins(code.unwrap_or_else(|| CauseCode::from_legacy(&cause)), Some(leader), &cause);
     }
     let now = cx.unix_ms;
     let served_unix_ms = said.served_ms_ago.map(|ago| now.saturating_sub(ago));

@@ -1,7 +1,9 @@
 //! Collects the phases, votes and evidence of a failover or handover, and turns them into a report.
 
 use std::time::{Duration, Instant};
-use xenon_api::{Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, ReportVote, TimingStatus};
+use xenon_api::{
+    Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, ReportVote, TaskCode, TimingStatus, Trigger,
+};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
@@ -19,6 +21,7 @@ pub(crate) struct FailoverTrace {
     began_unix_ms: u64,
     last: Instant,
     pub(super) cause: String,
+    pub(crate) trigger: Trigger,
     pub(super) phases: Vec<(String, f64)>,
     pub(super) evidence: Vec<String>,
     pub(super) votes: Vec<ReportVote>,
@@ -68,6 +71,7 @@ impl FailoverTrace {
             began_unix_ms: unix_ms,
             last: now,
             cause: cause.to_owned(),
+            trigger: Trigger::default(),
             phases: Vec::new(),
             evidence: Vec::new(),
             votes: Vec::new(),
@@ -81,10 +85,6 @@ impl FailoverTrace {
             rescued: GtidSet::new(),
             rescue_failed: String::new(),
         }
-    }
-
-    pub(crate) fn cause(&self) -> &str {
-        &self.cause
     }
 
     pub(crate) fn is_idle(&self, now: Instant) -> bool {
@@ -142,6 +142,7 @@ pub fn timing_of(report: &Report) -> TimingStatus {
         term: head.term,
         unix_ms: head.began_unix_ms.saturating_add(head.took_ms as u64),
         cause: head.cause.clone(),
+        cause_code: Some(head.cause_code()),
         outage_ms: head.outage_at_most_ms,
         phases: report.phases.iter().map(|phase| (phase.name.clone(), phase.at_ms)).collect(),
     }
@@ -177,6 +178,7 @@ impl Ending {
             began_unix_ms: trace.began_unix_ms,
             took_ms,
             cause: trace.cause,
+            trigger: Some(trace.trigger),
             old_primary,
             by,
             last_good_unix_ms: served,
@@ -192,6 +194,7 @@ impl Ending {
             rescued: trace.rescued,
             rescue_failed: trace.rescue_failed,
             quarantined: GtidSet::new(),
+            todo_codes: vec![TaskCode::Other; todo.len()],
             todo,
             events: Vec::new(),
             follow_up: Vec::new(),

@@ -7,7 +7,7 @@ use crate::report::warnings::{LastingWarnings, WarningChange};
 use crate::{Action, DiskAttempt, Out, Question, ServerContext, Target};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
+use xenon_api::{CauseCode, EventCode, EventKind};
 use xenon_election::Event;
 use xenon_gtid::GtidSet;
 use xenon_plan::disk::worst;
@@ -342,7 +342,7 @@ impl Server {
         }
         let term = cx.core.record().term;
         self.local.note_failure(cx.now);
-        out.trace_begins(&reason);
+        out.trace_begins(CauseCode::Other, None, &reason);
         Some(Event::CannotServe { term, reason })
     }
 
@@ -355,7 +355,13 @@ impl Server {
         for news in self.watch.warnings.update(cx.now, &self.local.warnings) {
             match news {
                 WarningChange::Begins(text) => out.log(EventKind::Warning, text),
-                WarningChange::Over(text) => out.log(EventKind::Mysqld, format!("over: {text}")),
+                WarningChange::Over(text) => {
+                    out.log_coded(
+                        EventKind::Mysqld,
+                        Some(EventCode::WarningCleared),
+                        format!("over: {text}"),
+                    );
+                }
             }
         }
     }

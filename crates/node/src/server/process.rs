@@ -7,7 +7,7 @@ use crate::server::tail;
 use crate::{Action, FollowUp, Mysqld, Out, ServerContext};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
+use xenon_api::{CauseCode, EventKind};
 use xenon_election::{Election, LeaderInfo, Reserves};
 use xenon_plan::RestartDecision;
 use xenon_plan::health::{Probe, Verdict};
@@ -130,7 +130,7 @@ impl Server {
             return;
         }
         if self.local.role_is_primary() {
-            out.trace_begins("mysqld has died");
+            out.trace_begins(CauseCode::Mysqld, None, "mysqld has died");
             self.local.primary_died = true;
             self.local.note_failure(cx.now);
         }

@@ -5,7 +5,7 @@ use super::donor::depends_on_copy;
 use super::local::{Kind, Running, SESSIONS_GRACE};
 use crate::{Action, Freeze, Op, Out, ServerContext};
 use std::time::{Duration, Instant};
-use xenon_api::{Code, Warning};
+use xenon_api::{CauseCode, Code, Warning};
 use xenon_election::{Directive, Election, Event, Ticket};
 use xenon_gtid::Uuid;
 use xenon_plan::health::Verdict;
@@ -389,7 +389,7 @@ impl Server {
     #[must_use]
     pub(crate) fn hand_over_for_health(&self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
         let reason = self.local.health.cannot_serve().filter(|_| !self.is_restarting_for_copy())?;
-        out.trace_begins(reason);
+        out.trace_begins(CauseCode::Mysqld, None, reason);
         Some(Event::CannotServe { term: cx.core.record().term, reason: reason.to_owned() })
     }
 

@@ -124,10 +124,10 @@ impl Switchover {
         if self.wanted.as_ref().is_some_and(|other| !out.has_left(other.reply)) {
             out.answer(
                 wanted.reply,
-                Reply::refused(
+                Reply::Refused(Refusal::transient(
                     "another switchover waits for its blockers to go",
                     "wait until it has begun or given up",
-                ),
+                )),
             );
             return;
         }
@@ -362,5 +362,5 @@ fn steps_of(cx: &Context, plan: &HandoverPlan) -> Vec<String> {
 }
 
 fn told(no: Refused) -> Refusal {
-    Refusal::new(no.what, no.hint)
+    no.into()
 }

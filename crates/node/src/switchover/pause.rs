@@ -12,7 +12,7 @@ use crate::maintenance::until;
 use crate::{Action, Asker, Caller, Context, CoreRequest, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
-use xenon_api::{EventKind, Maintenance, Refusal, Reply, Response};
+use xenon_api::{EventKind, Maintenance, Reply, Response};
 use xenon_election::{Request as Ask, State, Term};
 
 /// A quorum answers within milliseconds. This limit is below the caller's timeout of 5 s.
@@ -82,7 +82,7 @@ impl Switchover {
         let before = self.pausing.replace(Pausing { answer, reply, until: cx.now + SETTLE_TIMEOUT });
         if let Some(before) = before {
             let again = "a pause was asked for again meanwhile";
-            out.answer(before.reply, Reply::refused(again, Refusal::LATER));
+            out.answer(before.reply, Reply::retry_later(again));
         }
     }
 

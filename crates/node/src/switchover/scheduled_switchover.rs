@@ -7,7 +7,7 @@ use crate::action::{self};
 use crate::{Action, Caller, Context, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
-use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Reply, Request, Response};
+use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Refusal, Reply, Request, Response};
 use xenon_election::{State, Term};
 use xenon_plan::duties::Duties;
 
@@ -198,7 +198,7 @@ impl Switchover {
         match cx.core.plan_handover(wanted.target.as_ref()) {
             // An outdated server may be upgraded in time. If not, the switchover is refused then.
             Ok(plan) => Ok(plan.too_old.or(plan.behind).map(|blocker| blocker.what)),
-            Err(no) => Err(Reply::refused(no.what, no.hint)),
+            Err(no) => Err(Reply::Refused(no.into())),
         }
     }
 
@@ -214,7 +214,10 @@ impl Switchover {
         };
         if self.scheduled.under_way.is_some() && cx.core.is_handing_over() {
             let hint = "wait until it has ended; to have the old primary back, switch over once more";
-            out.answer(reply, Reply::refused("leadership is being handed over already", hint));
+            out.answer(
+                reply,
+                Reply::Refused(Refusal::transient("leadership is being handed over already", hint)),
+            );
             return;
         }
         let note = self.clear_scheduled_switchover(out);

@@ -3,7 +3,7 @@
 use super::Switchover;
 use crate::{Asker, Context, CoreRequest, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{EventKind, Reply};
+use xenon_api::{CauseCode, EventKind, Reply};
 use xenon_election::{Event, Request as Ask, State};
 use xenon_plan::duties::Duties;
 use xenon_plan::{LockedOut, Planned, SqlError, Step, Work, blockers};
@@ -176,7 +176,7 @@ fn would_be_replaced(cx: &Context) -> bool {
 /// writable, with commits that no replica acknowledges.
 fn give_up_leading(cx: &Context, out: &mut Out) -> ToStop {
     let reason = format!("the agent is asked to stop, and still leads: {TOO_LATE}");
-    out.trace_begins(&reason);
+    out.trace_begins(CauseCode::Other, None, &reason);
     let term = cx.core.record().term;
     ToStop::GiveUp(Event::CannotServe { term, reason })
 }

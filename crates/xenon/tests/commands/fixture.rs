@@ -82,7 +82,7 @@ impl Agent {
 fn push_event(state: &mut State, kind: EventKind, text: &str) {
     let seq = state.events.len() as u64 + 1;
     let (node, text) = (state.status.id.clone(), text.to_owned());
-    state.events.push(Event { seq, unix_ms: 0, node, kind, text, since_start_ms: None });
+    state.events.push(Event { seq, unix_ms: 0, node, kind, text, since_start_ms: None, code: None });
 }
 
 fn answer(state: &mut State, request: &Request) -> Reply {
@@ -111,7 +111,12 @@ pub(crate) fn done(message: &str) -> Reply {
 }
 
 pub(crate) fn refused(what: &str, hint: &str, ask: Option<&NodeId>) -> Reply {
-    Reply::Refused(Refusal { what: what.to_owned(), hint: hint.to_owned(), ask: ask.cloned() })
+    Reply::Refused(Refusal {
+        what: what.to_owned(),
+        hint: hint.to_owned(),
+        ask: ask.cloned(),
+        transient: false,
+    })
 }
 
 /// Played agents, and a configuration for each.

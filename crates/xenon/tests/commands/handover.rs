@@ -51,7 +51,7 @@ fn a_handover_that_was_given_up_during_a_wait_is_no_failure() {
         .zip(texts)
         .map(|(seq, text)| {
             let (node, text) = (stage.ids()[0].clone(), text.to_owned());
-            Event { seq, unix_ms: 0, node, kind: EventKind::Handover, text, since_start_ms: None }
+            Event { seq, unix_ms: 0, node, kind: EventKind::Handover, text, since_start_ms: None, code: None }
         })
         .collect();
     let (change_target, mut has_begun) = (stage.agents[1].setter(), false);

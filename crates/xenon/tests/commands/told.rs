@@ -62,6 +62,7 @@ fn report() -> Report {
         kind,
         text: text.to_owned(),
         since_start_ms: None,
+        code: None,
     };
     Report {
         head: ReportHead {
@@ -79,6 +80,7 @@ fn report() -> Report {
             outage_at_most_ms: Some(176.2),
             part_of: None,
             outage_cause: None,
+            trigger: None,
         },
         evidence: vec![
             "10.0.0.1:8801 reported that its server does not serve; it had answered last 92 ms before"
@@ -99,6 +101,7 @@ fn report() -> Report {
         rescued: set("1201-1203"),
         rescue_failed: String::new(),
         quarantined: set("1204-1205"),
+        todo_codes: Vec::new(),
         todo: vec![
             "nothing urgent: 2 transaction(s) that nobody had acknowledged are quarantined in \
              /var/lib/xenon/quarantine/rewind-1 on 10.0.0.1:8801; summary.txt there says what they changed"
@@ -373,6 +376,7 @@ fn why_each_node_leads_or_may() {
     let explanation = |by: usize| {
         let (leader, by) = (ids[0].clone(), ids[by].clone());
         let nodes = ids.iter().map(|id| NodeExplanation {
+            vote_restriction: None,
             node: id.clone(),
             leads: *id == leader,
             may_lead: *id != ids[2],
