@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use xenon_mysql::{MysqlClient};
+use xenon_mysql::MysqlClient;
 use xenon_mysql::link::{Rows, named};
-use xenon_plan::{SqlError};
-
+use xenon_plan::SqlError;
 
 const WHAT: &str = "asking how far the copy is";
 
@@ -52,7 +51,7 @@ pub(super) async fn clone_progress(
         // Not a join, which may change the order of the stages.
         sql += &format!(" WHERE (SELECT MAX(PID) FROM performance_schema.clone_status) = {session}");
     }
-    Ok(decode(client: &MysqlClient.ask(WHAT, &sql, deadline).await?))
+    Ok(decode(&client.ask(WHAT, &sql, deadline).await?))
 }
 
 fn decode(rows: &Rows) -> CopyProgress {

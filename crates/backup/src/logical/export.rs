@@ -8,14 +8,14 @@ use xenon_mysql::literal::quoted;
 use xenon_mysql::{MysqlClient, note_applied};
 
 use super::WHAT;
-use super::catalog::Access;
+use super::catalog::{Access, Table};
 use super::connection::{Connection, Server, bytes, strings};
 use super::frame::{Frame, Kind, malformed};
 use super::rows::{Checksum, RowFormat, TableCheck};
 use super::snapshot::{DonorSnapshot, Reader};
 use super::support::logical_copy_obstacle;
 use super::worker::{Worker, cancelled};
-use crate::{CopyError, StreamLimits, Table};
+use crate::{CopyError, StreamLimits};
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 const PIECE_BYTES: usize = 64 << 10;

@@ -11,11 +11,11 @@ use xenon_gtid::mariadb::set_of;
 use xenon_mysql::link::named;
 use xenon_plan::SqlError;
 
-use super::catalog::Access;
+use super::catalog::{Access, Table};
 use super::connection::{Connection, Server, strings};
 use super::objects::Objects;
 use super::{WHAT, catalog};
-use crate::{CopyError, Table};
+use crate::CopyError;
 
 /// Shorter than the recipient's idle timeout, so that the reason for a failure reaches it.
 const RETRY_FOR: Duration = Duration::from_secs(45);
