@@ -1,4 +1,4 @@
-//! What it costs to be safe: commits of one server, with asynchronous replicas, under the agents, and in Group Replication.
+//! Commit throughput and latency of a single server, asynchronous replication, Xenon and Group Replication.
 
 use crate::load::{ANSWER_TIMEOUT, Served, TABLE};
 use crate::page::Page;

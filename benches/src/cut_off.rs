@@ -1,4 +1,4 @@
-//! A primary that is cut off from the other nodes while clients still reach it. Its nodes have hosts of their own, so it wants root.
+//! The outage when the primary is partitioned from the other nodes but not from clients. Network namespaces need root.
 
 use crate::gaps::Gaps;
 use crate::system::COMES_UP;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use xenon_testkit::{Fault, Network, Options, Reach, Way};
 use xenon_tests::{HEALS, Story};
 
-/// One run.
+/// Measures one partition on a new cluster.
 pub(crate) fn once(mut options: Options, gaps: &mut Gaps) -> Result<()> {
     let network = Arc::new(Network::create().context("hosts of their own")?);
     network.clone().run_client(async || {

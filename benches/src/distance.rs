@@ -1,4 +1,4 @@
-//! Hosts that are far apart, as in three data centres. They are network namespaces, so it wants root.
+//! Outages with network latency between the nodes, as in three data centres. Network namespaces need root.
 
 use crate::Arguments;
 use crate::gaps::{Fault, Gaps, kill_and_heal, once};
@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Network, Options};
 
-/// There and back between two nodes. Clients are near to all.
+/// The round-trip time between two nodes. Client traffic is not delayed.
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 
-/// The gaps of kills, and of as many switchovers.
+/// Returns the outages of crashes, and of the same number of switchovers.
 pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Gaps, Gaps)> {
     if let Some(obstacle) = Network::obstacle() {
         bail!("{obstacle}");
@@ -37,7 +37,7 @@ pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Gaps,
                 once(Fault::Switchover, &system, &cluster, arguments, &mut planned).await?;
                 kill_and_heal(&system, &cluster, arguments, &mut killed, ()).await?;
             }
-            // That closes its standard input.
+            // Waiting closes the relay's standard input, which makes it exit.
             Ok(relay.wait().map(drop)?)
         })?;
     }

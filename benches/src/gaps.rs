@@ -1,4 +1,4 @@
-//! The gap that a client sees when something happens to the primary.
+//! Measures the write outage that a client sees during a failover or switchover.
 
 use crate::numbers::{Numbers, shown};
 use crate::page::Page;
@@ -11,16 +11,16 @@ use std::time::{Duration, Instant};
 use xenon_api::{Request, TimingStatus};
 use xenon_testkit::{Check, History, Inserter, InserterOptions, LocalCluster, Signal, check, wait_until};
 
-/// Quiet time before a fault: what the last change left to do is done.
+/// Idle time before a fault, in which the previous change of primary completes.
 const SETTLES: Duration = Duration::from_millis(1_200);
-/// Clients beside the one that is measured.
+/// The number of background clients in addition to the measured one.
 const CROWD: usize = 64;
-/// A replica that lags beside them is close enough within this.
+/// Time for a switchover target to catch up under the background load.
 const CATCHES_UP: Duration = Duration::from_secs(20);
-/// A client that waits longer than this is not served any more.
+/// A longer outage fails the run.
 const SERVED: Duration = Duration::from_secs(60);
 
-/// What happens.
+/// The failure or operation that replaces the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
     Switchover,
@@ -91,11 +91,12 @@ impl Fault {
     }
 
     pub(crate) fn runs(self, arguments: &Arguments) -> u32 {
-        // A crowd takes a quarter of a minute to come and go.
+        // Starting and stopping the background clients takes 15 s per run.
         arguments.runs * if self.is_planned() && self != Fault::SwitchoverMany { 4 } else { 1 }
     }
 
-    /// Group Replication notices a hung server and a lost host as it does a killed one, in half a minute a run.
+    /// Returns whether the fault is measured on this kind of system. Group Replication detects a hung server or a lost
+    /// host in the same way as a crash, and each run takes 30 s.
     fn strikes(self, kind: Kind) -> bool {
         kind == Kind::Agents || self.is_planned() || matches!(self, Fault::Killed | Fault::ShutDown)
     }
@@ -109,14 +110,14 @@ impl Fault {
     }
 }
 
-/// What came of all runs of one fault.
+/// The results of all runs of one fault on one system.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
-    /// Milliseconds.
+    /// The outages in milliseconds.
     pub(crate) numbers: Numbers,
     /// Rows that were acknowledged to clients, and that the survivors have.
     pub(crate) acknowledged: usize,
-    /// How the promotions went, by the agents' own words.
+    /// The promotion phases that the agents reported.
     pub(crate) phases: Phases,
     /// How many terms each change of the primary took.
     pub(crate) terms: Vec<u64>,
@@ -129,7 +130,7 @@ impl Gaps {
     }
 }
 
-/// Runs a fault so often on each system, in turns: what else the machine does meanwhile meets all alike.
+/// Repeats a fault, alternating between the systems so that other load on the machine affects them equally.
 pub(crate) async fn in_turns(
     page: &mut Page,
     fault: Fault,
@@ -151,7 +152,7 @@ pub(crate) async fn in_turns(
     all.into_iter().map(|(gaps, _)| gaps).collect()
 }
 
-/// A planned change harms nothing, so its cluster is kept for the next one. Every other fault strikes a new one.
+/// Performs one run on one system. Switchovers reuse their cluster, and every other fault gets a new one.
 async fn turn(
     fault: Fault,
     mut system: System,
@@ -173,7 +174,7 @@ async fn turn(
     Ok(())
 }
 
-/// One run. A row that is lost is an error.
+/// Injects the fault once and records the outage. Fails if an acknowledged row is lost.
 pub(crate) async fn once(
     fault: Fault,
     system: &System,
@@ -193,7 +194,7 @@ pub(crate) async fn once(
                 .await?,
         );
     }
-    // The fault comes at any moment between two inserts, heartbeats and probes.
+    // Vary the fault's timing relative to inserts, heartbeats and probes.
     tokio::time::sleep(SETTLES + Duration::from_micros(rand::random_range(0..250_000))).await;
 
     let begun = match system.kind {
@@ -221,7 +222,7 @@ pub(crate) async fn once(
         system.primary(cluster).await?;
     }
     crowd.push(client);
-    // Each ends after its next pause: all at once.
+    // A client stops only after its next pause, so stop them concurrently.
     let ending: Vec<_> =
         crowd.into_iter().map(|client| tokio::task::spawn_blocking(|| client.finish())).collect();
     let mut histories: Vec<History> = Vec::new();
@@ -249,14 +250,14 @@ pub(crate) async fn kill_and_heal(
 
 /// Waits until a killed server follows again, and its vote counts.
 pub(crate) async fn heal(cluster: &LocalCluster, killed: usize) -> Result<()> {
-    // One that dies again and again is started rarely, unless somebody asks.
+    // The agent backs off after repeated crashes, so request the restart explicitly.
     cluster.caller().call(&cluster.node(killed)?.endpoint, Request::MysqlStart, STATEMENT).await?;
     cluster.wait_all_following(cluster.nodes().len() - 1, COMES_UP).await?;
     let is_trusted = async || cluster.status(killed).await.ok()?.possible_loss.is_none().then_some(());
     cluster.wait_until(COMES_UP, "its vote counts", is_trusted).await.map(drop)
 }
 
-/// The switchover of Group Replication; says when it began.
+/// Performs a Group Replication switchover and returns its start time.
 pub(crate) async fn set_as_primary(
     cluster: &LocalCluster,
     primary: usize,
@@ -271,7 +272,7 @@ pub(crate) async fn set_as_primary(
     Ok(begun)
 }
 
-/// Does it, and says when.
+/// Injects the fault and returns its start time.
 pub(crate) async fn strike(fault: Fault, cluster: &LocalCluster, leader: usize) -> Result<Instant> {
     let signalled = |signal: Signal| -> Result<Instant> {
         let mysqld = cluster.mysqld(leader)?;
@@ -284,7 +285,7 @@ pub(crate) async fn strike(fault: Fault, cluster: &LocalCluster, leader: usize) 
             let target = cluster.node((leader + 1) % cluster.nodes().len())?.id();
             let endpoint = cluster.node(leader)?.endpoint;
             let begun = Instant::now();
-            // Beside many clients the target may lag: as an operator would with --wait, while writes go on.
+            // The target may lag under load. Wait for it while writes continue, as `--wait` does.
             let request = match fault {
                 Fault::SwitchoverMany => {
                     let wait_ms = CATCHES_UP.as_millis() as u64;

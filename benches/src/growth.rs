@@ -1,4 +1,4 @@
-//! What an idle agent costs, and how everything grows with the nodes of a cluster and the clusters of a fleet.
+//! The resource use of idle agents, and scaling with the number of nodes and clusters.
 
 use crate::Arguments;
 use crate::gaps::{Fault, Gaps, kill_and_heal, once};
@@ -11,11 +11,10 @@ use rustix::param::clock_ticks_per_second;
 use std::time::Duration;
 use xenon_testkit::{LocalCluster, Options, Process};
 
-/// For so long idle agents are watched.
 const WATCHED: Duration = Duration::from_secs(20);
-/// Before that, what the start left to do is done.
+/// Time for startup work to finish before sampling begins.
 const SETTLES: Duration = Duration::from_secs(3);
-/// Of an agent of three: percent of a core, and MB.
+/// The target for one agent of a three-node cluster: percent of a core, and MB.
 const TARGET: (f64, f64) = (1.0, 30.0);
 const ROUNDS: usize = 3;
 const GROUPS: u64 = 1_000;
@@ -91,7 +90,7 @@ async fn with_rarer_timers(options: &Options) -> Result<Vec<String>> {
     idle(&cluster, system.primary(&cluster).await?).await
 }
 
-/// The cells of the leader's agent and of another, each with a client that does nothing.
+/// Returns the table cells for the leader's agent and a follower's, each with one idle client.
 async fn idle(cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
     let nodes = cluster.nodes();
     let (mut agents, mut clients) = (Vec::new(), Vec::new());
@@ -116,7 +115,7 @@ async fn idle(cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
     agents.iter().zip(before).map(cell).collect()
 }
 
-/// Processor time that a process has used, in the clock's ticks.
+/// Returns a process's CPU time in clock ticks.
 fn ticks(process: &Process) -> Result<f64> {
     let text = std::fs::read_to_string(format!("/proc/{}/stat", process.pid))?;
     let (_, rest) = text.rsplit_once(')').context("a name in parentheses")?;
@@ -125,7 +124,6 @@ fn ticks(process: &Process) -> Result<f64> {
     Ok(next()? + next()?)
 }
 
-/// Its memory.
 pub(crate) fn resident_kib(process: &Process) -> Result<f64> {
     let text = std::fs::read_to_string(format!("/proc/{}/status", process.pid))?;
     let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("VmRSS")?;

@@ -1,4 +1,4 @@
-//! How long `xenoncli cluster status` takes, and a load balancer's check.
+//! The latency of `xenoncli cluster status` and of a load balancer's health check.
 
 use crate::numbers::{Numbers, shown};
 use crate::page::{Page, judged};
@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use xenon_testkit::{LocalCluster, Options, Signal};
 use xenon_tests::http;
 
-/// So often.
 const RUNS: usize = 20;
-/// Checks of a node whose mysqld hangs, one after the other: from before its agent knows until well after.
+/// Consecutive health checks of a node with a hung mysqld. They span the time before and after its agent detects the
+/// hang.
 const CHECKS: usize = 500;
 
 pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {

@@ -16,18 +16,18 @@ pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long one round lasts.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// What clients got, a value for each round.
+/// Throughput and latency, with one sample per round.
 #[derive(Debug, Default)]
 pub(crate) struct Served {
-    /// Statements a second.
+    /// Statements per second.
     pub(crate) rate: Numbers,
-    /// The time of an answer, milliseconds: the median, and the 99th percentile.
+    /// The median and the 99th percentile of the latency, in milliseconds.
     pub(crate) usual_ms: Numbers,
     pub(crate) slow_ms: Numbers,
 }
 
 impl Served {
-    /// One more round of so many clients.
+    /// Runs and records one round with concurrent clients.
     pub(crate) async fn round(
         &mut self,
         cluster: &LocalCluster,
@@ -62,7 +62,8 @@ impl Served {
         Ok(())
     }
 
-    /// A round of inserts at the primary. Replicas have applied them when it ends: they would take the next round's time.
+    /// Runs a round of inserts on the primary. Then waits for the replicas, whose backlog would slow down the next
+    /// round.
     pub(crate) async fn commits(
         &mut self,
         cluster: &LocalCluster,
@@ -74,7 +75,7 @@ impl Served {
     }
 }
 
-/// Waits until every server has all that the primary has.
+/// Waits until every replica has applied the primary's transactions.
 pub(crate) async fn applied(cluster: &LocalCluster, primary: usize) -> Result<()> {
     let (position, wait) = match cluster.base().family {
         Family::MySql => ("SELECT @@global.gtid_executed", "WAIT_FOR_EXECUTED_GTID_SET"),

@@ -1,6 +1,6 @@
-//! `bench`: how long clients wait when something happens to the primary, and what it costs while nothing does.
+//! `bench` measures write outages and steady-state overhead on real servers on this machine.
 //!
-//! All of it on real servers of this machine; the numbers go to a Markdown file and a picture beside it.
+//! It writes the results to a Markdown file, and a chart into the same directory.
 
 mod cost;
 mod cut_off;
@@ -29,7 +29,7 @@ use page::Page;
 use std::path::{Path, PathBuf};
 use xenon_testkit::{Base, Bins, Family, Options};
 
-/// What is measured beside the faults, in the order of the page.
+/// The sections that follow the fault tables, in page order.
 const SECTIONS: [&str; 12] = [
     "saturation-mariadb",
     "saturation-switchover",
@@ -49,7 +49,7 @@ const SECTIONS: [&str; 12] = [
 #[derive(Parser)]
 #[command(name = "bench", version)]
 struct Arguments {
-    /// Runs of every fault; four times as many of switchovers and under pressure.
+    /// Runs per fault. Switchovers and the pressure section run four times as often.
     #[arg(long, default_value_t = 5, env = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     runs: u32,
     /// Crashes of each system after 30 s at saturation.
@@ -61,13 +61,13 @@ struct Arguments {
     /// The agent of the previous release, whose outage after `kill -9` at light load is the target.
     #[arg(long)]
     previous: Option<PathBuf>,
-    /// The Markdown file, with the picture beside it; docs/bench.md for a whole run, else target/bench.md.
+    /// The Markdown output file (default: docs/bench.md for a full run, otherwise target/bench.md).
     #[arg(long)]
     out: Option<PathBuf>,
-    /// Only these faults and sections, by the names that --list lists; with `group-replication`, faults strike that, too.
+    /// Run only these faults and sections (see --list). Add `group-replication` to measure the faults on it too.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Another build of the agent, which meets the same faults in turns with this one: NAME=PATH.
+    /// Compare with another build of the agent in alternating runs: NAME=PATH.
     #[arg(long)]
     beside: Option<String>,
     /// Milliseconds between two rows of each of the 64 clients of `switchover-64`.
@@ -76,10 +76,10 @@ struct Arguments {
     /// Planned switchovers of `sysbench`, through the client port and again through HAProxy.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     switchovers: u32,
-    /// So many threads a core that only compute, beside everything that is measured.
+    /// CPU-bound background threads per core during all measurements.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=64))]
     busy: u32,
-    /// List the names and end.
+    /// List the names of the faults and sections, and exit.
     #[arg(long)]
     list: bool,
 }
@@ -90,7 +90,7 @@ impl Arguments {
     }
 }
 
-/// Parts of sections have names, too.
+/// Maps the name of a subsection to its section.
 fn section_of(name: &str) -> &str {
     match name {
         "idle" => "growth",

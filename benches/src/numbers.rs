@@ -1,4 +1,4 @@
-//! Some numbers of the same kind: median and spread.
+//! Repeated measurements, with their median and range.
 
 /// Measured values, sorted.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -14,12 +14,12 @@ impl Numbers {
         self.0.insert(self.0.partition_point(|other| *other < value), value);
     }
 
-    /// Its median is no greater, or there is none.
+    /// Returns whether the median is at most the limit, or there are no samples.
     pub(crate) fn is_within(&self, target: f64) -> bool {
         self.0.is_empty() || self.median() <= target
     }
 
-    /// Milliseconds as a cell: the median, the least and the greatest in one unit.
+    /// Formats milliseconds as a table cell: median, minimum and maximum in a common unit.
     pub(crate) fn times(&self) -> String {
         let (by, digits) = match self.median() {
             ms if self.0.len() < 2 => return shown(ms),
@@ -30,7 +30,7 @@ impl Numbers {
         format!("{} ({:.digits$}–{:.digits$})", shown(self.median()), self.min() / by, self.max() / by)
     }
 
-    /// The same of whole numbers.
+    /// Formats the median, minimum and maximum as integers.
     pub(crate) fn counts(&self) -> String {
         match self.values() {
             [] => "–".to_owned(),
@@ -51,7 +51,7 @@ impl Numbers {
         self.0.last().copied().unwrap_or(f64::NAN)
     }
 
-    /// Of an even count the mean of the two in the middle.
+    /// Returns the middle value, or the mean of the two middle values.
     pub(crate) fn median(&self) -> f64 {
         let upper = self.0.get(self.0.len() / 2).copied().unwrap_or(f64::NAN);
         if self.0.len() % 2 == 1 {
@@ -62,7 +62,7 @@ impl Numbers {
     }
 }
 
-/// A number of milliseconds for people: three digits, seconds from one second on.
+/// Formats milliseconds with three significant digits, switching to seconds at 1,000 ms.
 pub(crate) fn shown(ms: f64) -> String {
     match ms {
         ms if ms.is_nan() => "–".to_owned(),

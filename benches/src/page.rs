@@ -29,7 +29,7 @@ impl Page {
         self.paragraph(&table);
     }
 
-    /// The result, or a note of the failure, which costs its own cell and no more.
+    /// Returns the value, or records the error so that the other measurements can continue.
     pub(crate) fn keep<T>(&mut self, name: &str, result: Result<T>) -> Option<T> {
         let note = |error: anyhow::Error| {
             eprintln!("{name}: not measured: {error:?}");
@@ -53,7 +53,7 @@ impl Page {
     }
 }
 
-/// A cell, bold where it misses its target.
+/// Formats a table cell, in bold if it misses its target.
 pub(crate) fn judged(cell: String, is_met: bool) -> String {
     if is_met { cell } else { format!("**{cell}**") }
 }

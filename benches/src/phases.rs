@@ -1,4 +1,4 @@
-//! What the time of a promotion goes into, by the new leader's own clock.
+//! The duration of each promotion phase, as measured by the new leader.
 
 use crate::numbers::Numbers;
 
@@ -7,7 +7,7 @@ use crate::numbers::Numbers;
 pub(crate) struct Phases(Vec<(String, Vec<f64>)>);
 
 impl Phases {
-    /// One promotion: names with the milliseconds since its beginning at which each phase ended.
+    /// Records one promotion, given each phase's name and end time in milliseconds since the start.
     pub(crate) fn add(&mut self, ends: &[(String, f64)]) {
         let mut before = 0.0;
         for (name, end) in ends {
@@ -20,7 +20,7 @@ impl Phases {
         }
     }
 
-    /// Each phase with the median of how long it took, milliseconds.
+    /// Formats the median duration of each phase in milliseconds.
     pub(crate) fn told(&self) -> String {
         let each = self
             .0

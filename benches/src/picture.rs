@@ -3,13 +3,13 @@
 use crate::numbers::{Numbers, shown};
 
 const WIDTH: f64 = 960.0;
-/// The titles' column, and the room behind the scale.
+/// The margins around the plot. The left one holds the titles.
 const LEFT: f64 = 400.0;
 const RIGHT: f64 = 50.0;
 const TOP: f64 = 84.0;
 const ROW: f64 = 56.0;
 const BAR: f64 = 14.0;
-/// The scale, from a millisecond on, each ten times the one before.
+/// The labels of the logarithmic axis.
 const MARKS: [&str; 6] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s", "100 s"];
 
 const INK: &str = "#1b2733";
@@ -18,14 +18,14 @@ const OURS: &str = "#1f9d8b";
 const PEER: &str = "#e08a1e";
 const FASTEST_PEER: &str = "#8a5a9e";
 
-/// One fault, milliseconds.
+/// The outages of one fault in milliseconds.
 pub(crate) struct Row {
     pub(crate) title: String,
     /// Xenon, default Group Replication, and the fastest Group Replication. A series that was not measured is empty.
     pub(crate) series: [Numbers; 3],
 }
 
-/// The picture as SVG.
+/// Renders the chart as SVG.
 pub(crate) fn svg(rows: &[Row], version: &str) -> String {
     let foot = TOP + ROW * rows.len() as f64;
     let height = foot + 36.0;
@@ -61,7 +61,7 @@ pub(crate) fn svg(rows: &[Row], version: &str) -> String {
     lines.join("\n") + "\n</svg>\n"
 }
 
-/// Where a number of milliseconds is on the scale.
+/// Returns the x coordinate of a duration in milliseconds.
 fn x(ms: f64) -> f64 {
     LEFT + (ms.log10() / (MARKS.len() - 1) as f64).clamp(0.0, 1.0) * (WIDTH - LEFT - RIGHT)
 }

@@ -1,4 +1,4 @@
-//! A host in trouble: threads that only compute on every core, a disk that is slow to sync, or a long way to the others.
+//! Failover under CPU contention, slow disk syncs or network latency.
 
 use crate::gaps::{Gaps, kill_and_heal};
 use crate::page::{Page, judged};
@@ -13,7 +13,7 @@ use std::thread::JoinHandle;
 use tempfile::{NamedTempFile, TempDir};
 use xenon_testkit::{Node, Options};
 
-/// Every kill is over within this, milliseconds.
+/// The target for the longest outage.
 const TARGET_MS: f64 = 1_500.0;
 
 pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
@@ -61,7 +61,8 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     Ok(())
 }
 
-/// The pressure lasts as long as what `press` gives: from before a kill until the rows are checked.
+/// Measures crashes under pressure. The guard that `press` returns is held from before the crash until the rows are
+/// checked.
 async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Result<T>) -> Result<Gaps> {
     let mut gaps = Gaps::default();
     for _ in 0..arguments.runs {
@@ -74,7 +75,7 @@ async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Re
             kill_and_heal(system, &cluster, arguments, &mut gaps, press()?).await?;
             let has_missed = gaps.numbers.values().iter().filter(|ms| **ms > TARGET_MS).count() > missed;
             if has_missed || gaps.terms.last() > Some(&1) {
-                // The cluster is gone by the time that anybody asks why.
+                // Read the logs now, because they are removed with the cluster.
                 for (log, from) in logs.iter().zip(before) {
                     let text = std::fs::read(log)?;
                     eprintln!(
@@ -89,7 +90,7 @@ async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Re
     Ok(gaps)
 }
 
-/// Builds a C file that lies beside this one.
+/// Compiles a C file from this source directory.
 pub(crate) fn compile(source: &str, options: &[&str], to: &Path) -> Result<()> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(source);
     let built = Command::new("cc").args(options).arg("-o").arg(to).arg(&source).status().context("cc")?;
@@ -117,7 +118,7 @@ impl SlowDisk {
     }
 }
 
-/// Keeps the host busy as long as it lives.
+/// Threads that load the CPU until this value is dropped.
 pub(crate) struct Busy {
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
@@ -141,7 +142,7 @@ impl Drop for Busy {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
-            // It can only have ended.
+            // The threads only spin, so they have no error to report.
             let _ = thread.join();
         }
     }

@@ -1,4 +1,4 @@
-//! How long it takes until a node that failed follows again, beside what it takes without us.
+//! The time until a failed node replicates again, compared with a manual restart or CLONE.
 
 use crate::numbers::{Numbers, shown};
 use crate::page::{Page, judged};
@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 use xenon_testkit::Signal;
 use xenon_tests::{FourPositions, HEALS, REBUILT, Story, options, strike};
 
-/// Of what takes seconds.
+/// Runs of the measurements that take a few seconds.
 const RUNS: usize = 3;
-/// Of a copy of some hundred MB.
+/// Runs of the rebuild that copies a few hundred MB.
 const COPIES: usize = 3;
-/// The rows of the copied table are doubled so often: 64 KB times 4096.
+/// The copied table is doubled this many times, to 4,096 rows of 64 KB.
 const DOUBLINGS: u32 = 12;
-/// Of the large copy: so many such tables beside the first, 2.1 GB in all.
+/// Additional tables of that size for the large copy, which has 2.1 GB in total.
 const MORE_TABLES: u32 = 7;
 const STATEMENT: Duration = Duration::from_secs(10);
-/// A CLONE, or the end of a server.
+/// The timeout of a CLONE or a server shutdown.
 const LONG: Duration = Duration::from_secs(120);
 
 pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
@@ -51,7 +51,8 @@ pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
     Ok(())
 }
 
-/// The preferred new primary is not the most recent, and the dead one has a transaction that nobody else has.
+/// Measures a failover whose preferred candidate lags, while the dead primary has a transaction that no replica
+/// received.
 async fn four_positions() -> Result<(Numbers, Numbers)> {
     let mut took = Numbers::default();
     for _ in 0..RUNS {
@@ -120,7 +121,7 @@ async fn copies(more_tables: u32) -> Result<(Numbers, Numbers)> {
     Ok((Numbers::new(rebuilt), Numbers::new(cloned)))
 }
 
-/// As a person would do it: CLONE in place, and the server started again.
+/// Measures the manual procedure: CLONE in place, and a restart of the server.
 async fn bare_clone(story: &Story, node: usize, donor: usize) -> Result<Duration> {
     let (at, accounts) = (story.cluster.node(donor)?, story.cluster.accounts());
     story.cluster.kill_agent(node)?;
@@ -136,7 +137,7 @@ async fn bare_clone(story: &Story, node: usize, donor: usize) -> Result<Duration
         "CLONE INSTANCE FROM '{}'@'{}':{} IDENTIFIED BY '{}'",
         accounts.replication.user, at.address, at.mysql_port, accounts.replication.password
     );
-    // Without a monitor the server ends after it, which the client hears as an error.
+    // Without a supervisor, the server exits after CLONE, and the client receives an error.
     match sql.run(&clone, LONG).await {
         Err(error) if !format!("{error:#}").contains("3707") => return Err(error),
         _ => {}
@@ -154,7 +155,7 @@ async fn answers(story: &Story, node: usize, since: Instant) -> Result<Duration>
     Ok(since.elapsed())
 }
 
-/// A server's command line, to start it again as it was.
+/// A server's command line, saved for restarting it.
 struct Mysqld(Vec<String>);
 
 impl Mysqld {
@@ -168,7 +169,7 @@ impl Mysqld {
     fn start(&self) -> Result<()> {
         let (program, arguments) = self.0.split_first().context("a command line")?;
         let mut child = Command::new(program).args(arguments).stdin(Stdio::null()).spawn()?;
-        // It may be killed later, and no server starts beside one that is not reaped.
+        // Reap the server when it is killed, because a zombie's PID prevents the next start.
         std::thread::spawn(move || child.wait());
         Ok(())
     }

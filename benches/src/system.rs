@@ -1,6 +1,6 @@
-//! What is compared: the same servers under the agents, in Group Replication, and without either.
+//! The compared systems: the same servers under Xenon, in Group Replication, and with neither.
 //!
-//! Every number depends on the machine's disk and processor more than on anything else, so it says little without a peer's.
+//! Results depend mostly on the machine's disk and CPU, so they are meaningful only in comparison.
 
 use anyhow::{Context, Result};
 use std::net::{Ipv4Addr, TcpListener};
@@ -9,10 +9,10 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use xenon_testkit::{Base, Family, LocalCluster, Options, Sql, wait_until};
 
-/// A cluster comes up, or heals, within this.
+/// Time for a cluster to start or recover.
 pub(crate) const COMES_UP: Duration = Duration::from_secs(120);
 pub(crate) const STATEMENT: Duration = Duration::from_secs(60);
-/// Any name will do: its members reach nobody but each other.
+/// The group name can be constant, because members contact only their own cluster.
 const GROUP: &str = "5b1f7f0e-6f0a-4b52-9d42-0f3f6c3a9d11";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl System {
         system
     }
 
-    /// A new cluster that serves.
+    /// Starts a new cluster and waits until it accepts writes.
     pub(crate) async fn start(&self) -> Result<LocalCluster> {
         let cluster = LocalCluster::create(self.options.clone())?;
         match self.kind {
@@ -82,7 +82,7 @@ impl System {
         Ok(cluster)
     }
 
-    /// The node that takes writes; under the agents once all others follow it.
+    /// Returns the primary's index. Under Xenon, waits until all other nodes replicate from it.
     pub(crate) async fn primary(&self, cluster: &LocalCluster) -> Result<usize> {
         match self.kind {
             Kind::Agents => Ok(cluster.wait_all_following(self.options.nodes - 1, COMES_UP).await?.value),
@@ -121,9 +121,9 @@ async fn follow_the_first(cluster: &LocalCluster) -> Result<()> {
     Ok(())
 }
 
-/// The first is its primary.
+/// Bootstraps Group Replication with the first node as primary.
 async fn form_group(cluster: &LocalCluster) -> Result<()> {
-    // Only an address that an interface has is allowed: the ports tell the members apart.
+    // Group Replication accepts only addresses assigned to an interface, so the members differ by port.
     let ports = {
         let free = (0..cluster.nodes().len())
             .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))

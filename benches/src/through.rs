@@ -1,4 +1,5 @@
-//! Through the client port: what it costs, beside HAProxy and MySQL Router, and what a client meets when the primary changes.
+//! The client port: its overhead compared with HAProxy and MySQL Router, and pauses and errors when the primary
+//! changes.
 
 use crate::gaps::heal;
 use crate::load::{ANSWER_TIMEOUT, INSERT, Served, TABLE, applied, connect, server};
@@ -16,19 +17,19 @@ use tokio::time::{sleep, timeout};
 use xenon_api::{Reply, Request};
 use xenon_testkit::{Base, LocalCluster, Options, Signal, wait_until};
 
-/// Every way is measured so often, in turns.
+/// Rounds per route. The routes alternate.
 const ROUNDS: usize = 5;
 const BY_KEY: &str = "SELECT text FROM notes WHERE id = 1";
-/// Clients at once, and what they send.
+/// The number of concurrent clients, and their statement.
 const LOADS: [(usize, &str); 4] =
     [(1, BY_KEY), (16, BY_KEY), (16, "SELECT MAX(text) FROM notes WHERE id <= 1000"), (16, INSERT)];
 const FILL: &str = "INSERT INTO app.notes (text) SELECT 'one' FROM information_schema.columns LIMIT 1000";
-/// Of each run on the command line so many switchovers and kills.
+/// The numbers of switchovers and crashes are these multiples of `--runs`.
 const SWITCHOVERS: u32 = 20;
 const KILLS: u32 = 4;
 const OURS: &str = "client port";
 
-/// What a client met while the primary changed: the longest wait of each time, milliseconds, and errors.
+/// A client's longest wait in each change of primary, in milliseconds, and its errors.
 #[derive(Debug, Default)]
 struct Met {
     waits: Numbers,
@@ -66,7 +67,7 @@ pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Re
     Ok(())
 }
 
-/// A program between client and server, ended with this value.
+/// A proxy process, which runs until this value is dropped.
 pub(crate) struct Peer {
     name: &'static str,
     pub(crate) address: String,
@@ -84,7 +85,7 @@ pub(crate) fn free_port() -> Result<u16> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
 }
 
-/// Starts a program with a configuration; `None` where it is not installed.
+/// Starts a proxy with a configuration. Returns `None` if it is not installed.
 fn start(
     name: &'static str,
     program: &Path,
@@ -100,7 +101,7 @@ fn start(
     std::fs::write(config, text)?;
     let log = std::fs::File::create(config.with_extension("log"))?;
     let process = Command::new(program)
-        // Only the router has libraries of its own, and its plugins do not look for them beside the program.
+        // MySQL Router bundles libraries that its plugins cannot find without this path.
         .env("LD_LIBRARY_PATH", program.with_file_name("../lib/mysql-router"))
         .args(words)
         .arg(config)
@@ -198,7 +199,7 @@ async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<
 }
 
 impl Met {
-    /// Inserts without a pause by one connection, after an error by the next, until well after the primary has changed.
+    /// Inserts continuously until well after the primary has changed, reconnecting after each error.
     async fn during(
         &mut self,
         cluster: &LocalCluster,

@@ -1,4 +1,4 @@
-//! The tables of how long clients wait: on MySQL beside the peer, and on MariaDB.
+//! The outage tables for MySQL, with Group Replication as a comparison, and for MariaDB.
 
 use crate::Arguments;
 use crate::gaps::{Fault, Gaps, in_turns};
@@ -9,10 +9,10 @@ use crate::system::{Kind, System};
 use anyhow::{Context, Result};
 use xenon_testkit::{Base, Family, Options};
 
-/// The peer's name on the command line.
+/// The `--only` value that selects Group Replication.
 pub(crate) const PEER: &str = "group-replication";
 
-/// Gives the rows of the picture.
+/// Writes the MySQL table and returns the rows of the chart.
 pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<Vec<Row>> {
     let mut systems = vec![System::of(Kind::Agents, options)];
     if arguments.wants(PEER) {
