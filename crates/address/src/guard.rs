@@ -134,7 +134,7 @@ fn log_message(answer: &Answer, agent_is_there: bool) -> Option<String> {
                 .to_owned(),
         ),
         Answer::Removed(_) => Some(
-            "the guard removed the service address: the agent was gone when its time was over".to_owned(),
+            "the guard removed the service address: the agent was gone when the lease expired".to_owned(),
         ),
         Answer::Failed(why) => Some(format!("the guard cannot remove the service address: {why}")),
     }

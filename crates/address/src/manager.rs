@@ -36,7 +36,7 @@ const RENEW_THRESHOLD: Duration = Duration::from_secs(2);
 /// The maximum number of conflicting hosts that are tracked.
 const CONFLICTS_MAX: usize = 8;
 
-const LEASE_EXPIRED: &str = "leadership has ended meanwhile";
+const LEASE_EXPIRED: &str = "this node is no longer the leader";
 
 /// Addresses with their interfaces.
 type Places = Vec<(Service, Link)>;

@@ -62,7 +62,7 @@ impl Wire {
     /// Sending fails, for example because the interface is down.
     pub fn ask(&self, ip: IpAddr) -> Result<(), Error> {
         self.send(&frame::probe(ip, self.mac))
-            .map_err(|error| Error::of(format!("asking who has {ip}"), error))
+            .map_err(|error| Error::of(format!("probing the network for {ip}"), error))
     }
 
     /// Announces that the address is here.

@@ -38,7 +38,9 @@ pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
 
 /// Formats the warning for client ports that could not start.
 pub(crate) fn not_served(error: &anyhow::Error) -> String {
-    format!("clients are not served: {error:#}; mend it, and restart the agent")
+    format!(
+        "the client port cannot start: {error:#}; correct the client section of xenon.json, and restart the agent"
+    )
 }
 
 fn options(config: &Config) -> anyhow::Result<Options> {
@@ -102,8 +104,10 @@ async fn serve(address: ListenAddress, port: Port, router: Router, events: Event
             // The agent must keep managing its server even without this port.
             Err(error) if !told => {
                 told = true;
-                let text =
-                    format!("clients cannot be served at {address}: {error}; retrying (section client)");
+                let text = format!(
+                    "the client port cannot listen on {address}: {error}; retrying (see the client section of \
+                         xenon.json)"
+                );
                 events.push(EventKind::Warning, text);
             }
             Err(_) => {}

@@ -152,7 +152,7 @@ fn take_role(role: RoleWord, config: &mut xenon_config::Config) {
     match role {
         RoleWord::Idle => config.raft.super_idle = true,
         RoleWord::Leader | RoleWord::Follower => {
-            tracing::info!("-r changes nothing: the election decides who leads");
+            tracing::info!("-r has no effect: an election chooses the leader");
         }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) async fn handle(incoming: Incoming, inputs: mpsc::Sender<Input>) -> A
 fn on_message(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing {
     let envelope: Envelope = match serde_json::from_slice(&incoming.body) {
         Ok(envelope) => envelope,
-        Err(error) => return Outgoing::text(400, format!("not a message of an agent: {error}")),
+        Err(error) => return Outgoing::text(400, format!("invalid agent message: {error}")),
     };
     if envelope.version != PROTOCOL_VERSION {
         let (theirs, ours) = (envelope.version, PROTOCOL_VERSION);
@@ -50,7 +50,7 @@ fn on_message(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing {
     // Drop the message if the event loop is behind: the next one is more useful than a backlog.
     match inputs.try_send(input.into()) {
         Ok(()) => Outgoing { status: 200, body: b"{}".to_vec() },
-        Err(_) => Outgoing::text(503, "this agent is behind with its messages"),
+        Err(_) => Outgoing::text(503, "this agent's message queue is full"),
     }
 }
 
@@ -118,7 +118,7 @@ async fn on_call(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing 
         Ok(Err(_)) => Outgoing::text(503, "this agent is stopping"),
         Err(_) => Outgoing::json(&Reply::Refused(Refusal {
             what: format!("this agent did not answer within {} s", CALL_TIMEOUT.as_secs()),
-            hint: "check its log".to_owned(),
+            hint: "check that agent's log".to_owned(),
             ask: None,
             transient: false,
         })),

@@ -192,7 +192,7 @@ impl Listener {
             // Compare by kind, because the text of the same DNS failure varies.
             let kind = std::mem::discriminant(&obstacle);
             if logged.replace(kind) != Some(kind) {
-                events.push(EventKind::Warning, format!("{text}. It is tried every second"));
+                events.push(EventKind::Warning, format!("{text}. Retrying every second"));
             }
             warning_tx.send_replace(Some(text));
             let found = loop {
@@ -209,7 +209,7 @@ impl Listener {
                 Ok(server) => {
                     events.push(
                         EventKind::Agent,
-                        format!("listens at {}: others reach it now", server.local_addr()),
+                        format!("listens at {} and is reachable by other agents", server.local_addr()),
                     );
                     warning_tx.send_replace(None);
                     return server;

@@ -93,7 +93,7 @@ impl Supervisor {
         if let Some(socket) = &self.socket
             && let Err(error) = socket.send(message.as_bytes())
         {
-            tracing::debug!(%error, message, "systemd did not take a message");
+            tracing::debug!(%error, message, "cannot notify systemd");
         }
     }
 }

@@ -67,7 +67,7 @@ pub fn parse_set(text: &str) -> Result<Vec<Assignment>, NotUnderstood> {
     let text = text.trim().strip_suffix(';').unwrap_or(text.trim());
     let mut lexer = Lexer::new(text.as_bytes(), Syntax::default());
     if !lexer.accept(&["SET"]) {
-        return reject("only SET GLOBAL and SET PERSIST statements are taken");
+        return reject("only SET GLOBAL and SET PERSIST statements are accepted");
     }
     let mut assignments = Vec::new();
     loop {
@@ -131,7 +131,7 @@ fn assignment(lexer: &mut Lexer<'_>) -> Result<Assignment, NotUnderstood> {
     };
     let scoped_name = String::from_utf8_lossy(&scoped_name).to_ascii_lowercase();
     let Some((scope @ ("global" | "persist"), name)) = scoped_name.split_once('.') else {
-        return reject("GLOBAL or PERSIST must stand before every variable: session variables cannot be set");
+        return reject("GLOBAL or PERSIST must precede every variable: session variables cannot be set");
     };
     if !is_variable_name(name) {
         return reject("the name of a variable is missing or invalid");
@@ -152,7 +152,7 @@ fn value(lexer: &mut Lexer<'_>, name: &str) -> Result<Value, NotUnderstood> {
     if let [quote @ (b'\'' | b'"'), ..] = *lexer.rest {
         return match lexer.next_token() {
             Token::Quoted(text) if !lexer.has_unclosed_quote => Ok(Value::Text(unescape(text, quote))),
-            _ => reject("a quote is opened and never closed"),
+            _ => reject("unterminated quote"),
         };
     }
     match &*String::from_utf8_lossy(take_until(lexer, b",;")) {

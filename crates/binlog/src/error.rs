@@ -11,7 +11,7 @@ use crate::header::EventKind;
 pub enum ScanError {
     /// The file lacks the binlog magic number.
     #[error(
-        "it is no binary log (it begins with {found:02x?}); is the path that of a binlog or relay log file?"
+        "it has no binary log header (it begins with {found:02x?}); is the path that of a binlog or relay log file?"
     )]
     NotALog {
         /// The first four bytes.
@@ -36,7 +36,7 @@ pub enum ScanError {
     },
     /// The file is longer than its initial length.
     #[error(
-        "it changed from {promised_bytes} to at least {seen_bytes} bytes while it was read; does a mysqld run?"
+        "it changed from {promised_bytes} to at least {seen_bytes} bytes while it was read; is mysqld running?"
     )]
     Grew {
         /// The length it had at first, bytes.
@@ -45,7 +45,7 @@ pub enum ScanError {
         seen_bytes: u64,
     },
     /// The file is shorter than its initial length.
-    #[error("it changed from {promised_bytes} to {seen_bytes} bytes while it was read; does a mysqld run?")]
+    #[error("it changed from {promised_bytes} to {seen_bytes} bytes while it was read; is mysqld running?")]
     Shrank {
         /// The length it had at first, bytes.
         promised_bytes: u64,
@@ -112,21 +112,21 @@ impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Length { event_bytes } => {
-                write!(f, "no event can have a length of {event_bytes} bytes there")
+                write!(f, "invalid event length of {event_bytes} bytes")
             }
             Self::EndPosition { by_length, stated } => {
                 write!(f, "the event ends at {by_length} by its length, and at {stated} by its position")
             }
             Self::Checksum { kind } => write!(f, "the checksum of the {kind} event is wrong"),
-            Self::Malformed { kind } => write!(f, "the {kind} event does not have the form of its type"),
+            Self::Malformed { kind } => write!(f, "the {kind} event is malformed"),
             Self::TooLong { kind, event_bytes } => {
-                write!(f, "the {kind} event has {event_bytes} bytes, more than are read of this type")
+                write!(f, "the {kind} event has {event_bytes} bytes, which exceeds the limit for its type")
             }
             Self::NoFormat { kind } => {
                 write!(f, "the first event is {kind}, where Format_description was expected")
             }
             Self::UnknownFormat => f.write_str("the format is none that MySQL 8.0 to 9.7 or MariaDB writes"),
-            Self::OutOfPlace { kind } => write!(f, "a {kind} event cannot stand here"),
+            Self::OutOfPlace { kind } => write!(f, "unexpected {kind} event at this position"),
             Self::TransactionLength { stated_bytes, seen_bytes } => {
                 write!(f, "the transaction has {seen_bytes} bytes, and {stated_bytes} by its Gtid event")
             }

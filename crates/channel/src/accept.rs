@@ -183,7 +183,7 @@ impl Acceptor {
         addr: SocketAddr,
     ) -> Option<(Box<TlsStream<TcpStream>>, Peer)> {
         if let Err(error) = sockets::tune(&stream) {
-            tracing::debug!(%addr, %error, "a connection was gone before its handshake");
+            tracing::debug!(%addr, %error, "a connection closed before its TLS handshake");
             return None;
         }
         let identity = self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -221,7 +221,7 @@ impl Acceptor {
 
     fn log_garbage(&self, addr: SocketAddr, reason: &str) {
         if let Some(left_out) = self.log.garbage.allow() {
-            tracing::info!(%addr, reason, left_out, "dropped a connection that is no client of this port");
+            tracing::info!(%addr, reason, left_out, "dropped a connection that does not use the agents' protocol");
         }
     }
 

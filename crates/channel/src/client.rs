@@ -149,7 +149,7 @@ impl Client {
             return Err(too_large(peer, path, "request to", detail));
         }
         let uri = path.parse::<Uri>().ok().filter(|_| path.starts_with('/')).ok_or_else(|| {
-            ChannelError::Protocol { peer: peer.to_owned(), reason: format!("{path:?} is no path") }
+            ChannelError::Protocol { peer: peer.to_owned(), reason: format!("{path:?} is not a valid path") }
         })?;
         let max_response_bytes = self.inner.options.max_response_bytes;
         Ok(Call { pool, uri, path, body, max_response_bytes, progress: Progress::new() })
@@ -216,7 +216,7 @@ impl Call<'_> {
             return Err(refused.err().unwrap_or_else(|| self.protocol("it refused without a reason")));
         }
         if response.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes) != Some(STREAM_TYPE.as_bytes()) {
-            return Err(self.protocol(&format!("its answer to {} is no stream", self.path)));
+            return Err(self.protocol(&format!("its answer to {} is not a stream", self.path)));
         }
         Ok(Inflow {
             peer: self.pool.endpoint.clone(),

@@ -12,7 +12,7 @@ pub enum ChannelError {
     /// Nobody listens there, no route leads there, or the connection broke. The request was
     /// not handled, unless the connection broke while its answer was awaited.
     #[error(
-        "{peer} cannot be reached: {reason}; check that xenon runs there and that the network lets this host in"
+        "{peer} cannot be reached: {reason}; check that xenon runs there and that no firewall blocks this host"
     )]
     Unreachable {
         /// The endpoint that was called.
@@ -116,7 +116,7 @@ pub enum ChannelError {
     },
     /// The two sides do not understand each other: no TLS, no HTTP, not the JSON that was expected.
     #[error(
-        "{peer} and this host do not understand each other: {reason}; check both versions of xenon, and the port"
+        "{peer} and this host have a protocol mismatch: {reason}; check both versions of xenon, and the port"
     )]
     Protocol {
         /// The endpoint that was called.
@@ -182,7 +182,7 @@ impl ChannelError {
             Tls::InvalidCertificate(reason) => {
                 refused(format!("its certificate is not accepted here ({reason})"))
             }
-            Tls::NoCertificatesPresented => refused("it shows no certificate".to_owned()),
+            Tls::NoCertificatesPresented => refused("it presented no certificate".to_owned()),
             Tls::AlertReceived(alert) if is_about_certificates(*alert) => {
                 refused(format!("it does not accept this host's certificate ({alert:?})"))
             }

@@ -16,7 +16,7 @@ pub fn certificate_expiry(path: &Path) -> Result<i64, String> {
         Some(Err(error)) => return Err(format!("{name}: {error}")),
         None => return Err(format!("{name} holds no certificate")),
     };
-    not_after(&first).ok_or_else(|| format!("the certificate in {name} is not understood"))
+    not_after(&first).ok_or_else(|| format!("the certificate in {name} cannot be parsed"))
 }
 
 /// The end of `Validity`, the fifth part of a certificate's inner sequence (the fourth when it names no version).

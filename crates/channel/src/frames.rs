@@ -117,7 +117,7 @@ impl Reader {
                 }
                 _ => {
                     return Err(format!(
-                        "its stream holds what is no part of one (kind {kind:#04x}, {length} bytes)"
+                        "its stream contains an invalid frame (kind {kind:#04x}, {length} bytes)"
                     ));
                 }
             }

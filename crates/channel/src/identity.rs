@@ -190,7 +190,7 @@ pub enum IdentityError {
     #[error("the cluster secret is empty; make one with `xenoncli init`, or give server.secret")]
     EmptySecret,
     /// The name is not an endpoint.
-    #[error("{name:?} is no name for a node; give its endpoint as host:port, or [address]:port for IPv6")]
+    #[error("{name:?} is not a valid endpoint; give its endpoint as host:port, or [address]:port for IPv6")]
     BadName {
         /// What was given.
         name: String,

@@ -67,7 +67,7 @@ impl Inflow {
                     let mine = EndMark { bytes: self.bytes, sha256: self.hash.clone().finalize().into() };
                     if mark != mine {
                         return Err(self.protocol(format!(
-                            "a stream is not what was sent: {} bytes came of {}, or they are others",
+                            "the stream is truncated or corrupt: received {} of {} bytes",
                             mine.bytes, mark.bytes
                         )));
                     }

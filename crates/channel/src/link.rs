@@ -178,7 +178,7 @@ async fn confirmation(open: Option<&mut LinkConnection>) -> io::Result<()> {
     let Some(open) = open else { return std::future::pending().await };
     open.stream.read_u8().await?;
     let Some((_, has_come @ false)) = &mut open.asked else {
-        return Err(io::Error::other("it confirms what was not asked"));
+        return Err(io::Error::other("it sent an unexpected acknowledgement"));
     };
     *has_come = true;
     open.unconfirmed[0].clear();
@@ -200,7 +200,7 @@ impl LinkConnection {
         };
         let stream = timeout_at(until, work).await;
         let stream =
-            stream.map_err(|_| pool.unreachable("no connection within a message's time".to_owned()))??;
+            stream.map_err(|_| pool.unreachable("the connection attempt timed out".to_owned()))??;
         Ok(stream.map(|stream| Self { stream, pool, asked: None, unconfirmed: Default::default() }))
     }
 

@@ -60,7 +60,7 @@ where
 fn log_refusal(answer: &Outgoing, peer: &Peer, shared: &Shared) {
     let why = || String::from_utf8_lossy(&answer.body);
     if answer.status >= 500 {
-        tracing::debug!(peer = %peer.addr(), why = ?why(), "a message was not taken");
+        tracing::debug!(peer = %peer.addr(), why = ?why(), "a message was rejected");
     } else if answer.status >= 300
         && let Some(left_out) = shared.refusals.allow()
     {
@@ -75,7 +75,7 @@ async fn read<'a>(
     shared: &'a Shared,
 ) -> io::Result<(Vec<u8>, SemaphorePermit<'a>)> {
     if length as usize > limit {
-        return Err(io::Error::other(format!("a frame has {length} bytes; this node takes {limit}")));
+        return Err(io::Error::other(format!("a frame has {length} bytes; this node's limit is {limit}")));
     }
     let bodies =
         shared.reserve_body(length).ok_or_else(|| io::Error::other("too many large requests at once"))?;

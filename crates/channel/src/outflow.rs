@@ -44,7 +44,7 @@ pub struct Outflow {
 
 /// The caller has hung up, or the connection broke: nothing more can be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the caller has hung up")]
+#[error("the caller has disconnected")]
 pub struct HungUp;
 
 impl Outflow {

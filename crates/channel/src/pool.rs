@@ -54,7 +54,7 @@ impl Pool {
     ) -> Result<Self, ChannelError> {
         let bad = || ChannelError::Protocol {
             peer: endpoint.to_owned(),
-            reason: "this is no endpoint (host:port, or [address]:port for IPv6)".to_owned(),
+            reason: "this is not an endpoint (host:port, or [address]:port for IPv6)".to_owned(),
         };
         let (host, port) = names::split_endpoint(endpoint).ok_or_else(bad)?;
         let max_calls = options.max_connections_per_peer.clamp(1, Semaphore::MAX_PERMITS);

@@ -181,7 +181,7 @@ async fn receive<'a>(
     let path = request.uri().path().to_owned();
     let mut body = request.into_body();
     let Some(length) = body.size_hint().exact() else {
-        return Err(Outgoing::text(411, "say the length of the body (Content-Length)"));
+        return Err(Outgoing::text(411, "the request needs a Content-Length header"));
     };
     let limit = shared.limits.max_body_bytes;
     let length = match u32::try_from(length) {
@@ -190,7 +190,7 @@ async fn receive<'a>(
             if length <= (limit as u64).saturating_mul(DRAIN_FACTOR) {
                 while let Some(Ok(_)) = body.frame().await {}
             }
-            let sentence = format!("the request has {length} bytes; this node takes {limit}");
+            let sentence = format!("the request has {length} bytes; this node's limit is {limit}");
             return Err(Outgoing::text(413, sentence));
         }
     };

@@ -102,7 +102,7 @@ pub enum BindError {
         addr: SocketAddr,
     },
     /// No interface of this host has the address.
-    #[error("{addr} is no address of this host; see `ip address`, and correct server.endpoint")]
+    #[error("{addr} is not an address of this host; see `ip address`, and correct server.endpoint")]
     AddressNotHere {
         /// The address asked for.
         addr: SocketAddr,

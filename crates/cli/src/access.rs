@@ -41,7 +41,7 @@ impl Access {
         match (&self.config, &self.context) {
             (Some(_), Some(_)) => {
                 return Err(Failure::new("-c and --context name two clusters")
-                    .hint("leave one of them out")
+                    .hint("use only one of these options")
                     .usage());
             }
             (Some(path), None) => return Ok(Found::Config(path.clone())),
@@ -56,7 +56,9 @@ impl Access {
                     "{} and {ENVIRONMENT} are both set, and name two clusters",
                     xenon_config::ENVIRONMENT
                 );
-                Err(Failure::new(both).hint("unset one of them, or say which with -c or --context").usage())
+                Err(Failure::new(both)
+                    .hint("unset one of them, or select the cluster with -c or --context")
+                    .usage())
             }
             (None, Some(name)) => read(named(&name)?),
             _ => match usual(config) {

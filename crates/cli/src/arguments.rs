@@ -40,7 +40,7 @@ use std::path::PathBuf;
     name = "xenoncli",
     version,
     after_help = "Examples:\n  \
-        xenoncli playground                  a real cluster on this machine, to break\n  \
+        xenoncli playground                  start a local test cluster\n  \
         xenoncli cluster add 192.168.0.12:8801,192.168.0.13:8801\n  \
         xenoncli status\n  \
         xenoncli switchover --dry-run\n  \
@@ -49,7 +49,7 @@ use std::path::PathBuf;
         The configuration is found through -c, XENON_CONFIG, a file config.path here or beside this\n\
         program, or is /etc/xenon/xenon.json; on hosts without a node: xenoncli context --help.\n\n\
         Data goes to standard output, everything else to standard error. Exit codes: 0 done, 1 refused\n\
-        or failed, 2 wrong usage; more in status --help.\n\n\
+        or failed, 2 wrong usage; status --help lists more.\n\n\
         With --output json standard output holds one JSON object: the data; after a change\n\
         {\"ok\":true,\"message\":\u{2026},\"node\":\u{2026}}; after a failure \
         {\"ok\":false,\"what\":\u{2026},\"cure\":\u{2026}}."
@@ -71,12 +71,12 @@ pub(crate) enum Command {
         xenoncli status\n  \
         xenoncli status --watch\n  \
         xenoncli status --check              for monitors and scripts\n\n\
-        What is wrong stands below the table, the worst first. Lines that begin with Note: need nothing.\n\n\
-        Exit codes of --check: 0 all is well; 1 no agent answers; 3 no primary, or two; 4 writes go on, but a node \
-        is down or cannot take over, or failovers are off; 5 something else needs attention.\n\n\
-        JSON: {\"ok\":\u{2026},\"state\":\u{2026},\"text\":\u{2026},\"primary\":{node, address, for_s} or null,\
-        \"nodes\":[{node, role, server, lag_s, behind}],\"findings\":[{state, nodes, text}]}. All that the agents \
-        say: xenoncli cluster status --output json")]
+        Problems are listed below the table, the most serious first. Lines that begin with Note: need no action.\n\n\
+        Exit codes of --check: 0 healthy; 1 no agent answers; 3 no primary, or two; 4 writes work, but a node is \
+        down or cannot take over, or failovers are off; 5 something else needs attention.\n\n\
+        JSON: {\"ok\":\u{2026},\"state\":\u{2026},\"text\":\u{2026},\"primary\":{node, address, for_s} or \
+        null,\"nodes\":[{node, role, server, lag_s, behind}],\"findings\":[{state, nodes, text}]}. For each agent's \
+        full status: xenoncli cluster status --output json")]
     Status(StatusArguments),
     /// Print host:port of the primary's MySQL server, for scripts.
     #[command(after_help = "Example:\n  \
@@ -89,24 +89,25 @@ pub(crate) enum Command {
         xenoncli switchover 192.168.0.12:8801 --wait 60\n  \
         xenoncli switchover --at 'tomorrow 04:00'\n  \
         xenoncli switchover --cancel\n\n\
-        Long transactions and statements, DDL and LOCK TABLES on the primary are blockers. Nothing is lost: if it \
-        fails, the old primary takes writes again by itself.")]
+        Long transactions and statements, DDL and LOCK TABLES on the primary are blockers. If the switchover fails, \
+        the old primary accepts writes again and no data is lost.")]
     Switchover(Confirmed<SwitchoverArguments>),
     /// Events of all nodes, by time; with --follow, as they happen.
     #[command(after_help = "Examples:\n  \
         xenoncli events --follow\n  \
         xenoncli events --since 1h --kind trouble\n\n\
-        --output json: one object a line: {seq, unix_ms, node, kind, text, since_start_ms}")]
+        --output json prints one object per line: {seq, unix_ms, node, kind, text, since_start_ms}")]
     Events(EventsArguments),
     /// Back up this host's data into a folder, and verify the backup.
     #[command(after_help = "Example:\n  \
         xenoncli backup --to=/backup/2026-11-28\n\n\
-        The server goes on serving. More about the folder: xenoncli mysql backup --help")]
+        The server stays online. DIR must be outside the data folder, and be new, empty or an older backup of this \
+        cluster. Details: xenoncli mysql backup --help")]
     Backup(BackupArguments),
     /// Replace this host's data with a backup.
     #[command(after_help = "Example:\n  \
         xenoncli restore --from=/backup/2026-11-28\n\n\
-        For a fresh node, which then joins by xenoncli cluster add. More: xenoncli mysql restore --help")]
+        Restore on a fresh node, then add it with xenoncli cluster add. Details: xenoncli mysql restore --help")]
     Restore(Confirmed<RestoreArguments>),
     /// Rebuild a node's server from another member's data.
     #[command(after_help = "Examples:\n  \
@@ -124,8 +125,9 @@ pub(crate) enum Command {
         xenoncli maintenance 192.168.0.13:8801 --for 2h\n  \
         xenoncli maintenance --until 15:00\n  \
         xenoncli maintenance 192.168.0.13:8801 --end\n\n\
-        A primary hands over first. The node votes and acknowledges commits as ever. A server that is shut down \
-        meanwhile stays down until the end, or until xenoncli mysql start. Nobody rebuilds the node.")]
+        A primary hands over first. The node still votes and acknowledges commits, and is not rebuilt \
+        automatically. If you shut mysqld down, it stays down until the maintenance ends or you run xenoncli mysql \
+        start.")]
     Maintenance(Confirmed<MaintenanceArguments>),
     /// Members, priorities and pauses of the cluster, and its tables of old.
     Cluster {
@@ -176,7 +178,7 @@ pub(crate) enum Command {
         xenoncli top\n  \
         xenoncli top --interval 5\n  \
         xenoncli top --once\n\n\
-        q or Ctrl-C ends it. When standard output is no terminal, one frame is printed.")]
+        Press q or Ctrl-C to quit. When standard output is not a terminal, one frame is printed.")]
     Top(TopArguments),
     /// Diagnostics of this host's mysqld.
     Perf {
@@ -282,12 +284,12 @@ pub(crate) enum RaftCommand {
     /// Purge binary logs on this node as soon as no member can need them.
     #[command(after_help = "Example:\n  \
         xenoncli raft enablepurgebinlog\n\n\
-        The files, and the members that they are kept for: detail.purge in xenoncli cluster status --output json")]
+        To see which members hold back purging, read detail.purge in xenoncli cluster status --output json")]
     Enablepurgebinlog,
     /// Purge no binary logs on this node, until it is enabled again or the agent restarts.
     #[command(after_help = "Example:\n  \
         xenoncli raft disablepurgebinlog\n\n\
-        Permanently: raft.purge-binlog-disabled in xenon.json.")]
+        To disable purging permanently, set raft.purge-binlog-disabled in xenon.json.")]
     Disablepurgebinlog,
 }
 

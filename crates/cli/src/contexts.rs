@@ -59,8 +59,8 @@ impl Context {
         if config.server.tls_key.is_some() {
             return Err(Failure::new("this node has its certificate from an authority of your own (server.tls-ca)")
                 .hint(
-                    "have that authority sign one for the other host, and run there: xenoncli context add NAME NODE \
-                     --tls-ca FILE --tls-cert FILE --tls-key FILE",
+                    "have your CA sign a certificate for the other host, and run there: xenoncli context add NAME \
+                     NODE --tls-ca FILE --tls-cert FILE --tls-key FILE",
                 ));
         }
         let secret = config.cluster_secret().map_err(|error| Failure::new(error.to_string()))?;
@@ -72,7 +72,7 @@ impl Context {
         let name = path.display();
         let text = text(path)?;
         let again = "make it again: xenoncli context add, or on a node: xenoncli context export";
-        let damaged = |why: String| Failure::new(format!("{name} is no whole context: {why}")).hint(again);
+        let damaged = |why: String| Failure::new(format!("{name} is not a valid context: {why}")).hint(again);
         if let Ok(Versioned { version }) = serde_json::from_str(&text)
             && version > VERSION
         {
@@ -88,7 +88,7 @@ impl Context {
             return Err(damaged("it names no nodes".to_owned()));
         }
         if let Some(bad) = kept.nodes.iter().find(|node| node.parse::<Endpoint>().is_err()) {
-            return Err(damaged(format!("{} is no endpoint", crate::output::printable(bad))));
+            return Err(damaged(format!("{} is not an endpoint", crate::output::printable(bad))));
         }
         let proof = match (kept.secret, kept.tls_ca, kept.tls_cert, kept.tls_key) {
             (Some(secret), None, None, None) if !secret.is_empty() => {
@@ -97,7 +97,7 @@ impl Context {
             (None, Some(ca), Some(cert), Some(key)) => Credentials::Certificate { ca, cert, key },
             _ => {
                 return Err(damaged(
-                    "it has neither the cluster's secret nor all of a certificate".to_owned(),
+                    "it has neither the cluster's secret nor a complete set of TLS files".to_owned(),
                 ));
             }
         };
@@ -140,7 +140,7 @@ fn text(path: &Path) -> Outcome<String> {
     let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {
         return Err(Failure::new(format!(
-            "{name} lets its reader command the cluster, and others can read or change it (mode {mode:03o})"
+            "{name} gives full control of the cluster, and others can read or change it (mode {mode:03o})"
         ))
         .hint(format!("chmod 600 {name}; if others may have read it, change the cluster's secret, too")));
     }
@@ -151,7 +151,7 @@ fn text(path: &Path) -> Outcome<String> {
 
 fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(format!("{} cannot be written: {error}", path.display()))
-        .hint("see who owns the folder; XDG_CONFIG_HOME names another")
+        .hint("check the folder's owner and permissions, or set XDG_CONFIG_HOME")
 }
 
 /// The contexts of this user.
@@ -184,8 +184,8 @@ impl Contexts {
         if !path.exists() {
             let known: Vec<String> = self.names()?.iter().map(Name::to_string).collect();
             let hint = match known.as_slice() {
-                [] => format!("keep it first: xenoncli context add {name} --help"),
-                known => format!("there are {}; to keep another: xenoncli context add", known.join(", ")),
+                [] => format!("add it first: xenoncli context add {name} --help"),
+                known => format!("there are {}; to add another: xenoncli context add", known.join(", ")),
             };
             return Err(Failure::new(format!("there is no context {name}")).hint(hint));
         }
@@ -261,12 +261,12 @@ mod tests {
             (&whole[..whole.len() - 3], "line 1"),
             (r#"{"nodes": ["10.0.0.1:8801"], "secret": "x"}"#, "line 1"),
             (r#"{"version": 1, "nodes": [], "secret": "x"}"#, "names no nodes"),
-            (r#"{"version": 1, "nodes": ["10.0.0.1"], "secret": "x"}"#, "10.0.0.1 is no endpoint"),
+            (r#"{"version": 1, "nodes": ["10.0.0.1"], "secret": "x"}"#, "10.0.0.1 is not an endpoint"),
             (r#"{"version": 1, "nodes": ["h:1"]}"#, "neither the cluster's secret"),
             (r#"{"version": 1, "nodes": ["h:1"], "secret": ""}"#, "neither the cluster's secret"),
             (
                 r#"{"version": 1, "nodes": ["h:1"], "tls-ca": "/a", "tls-key": "/k"}"#,
-                "nor all of a certificate",
+                "nor a complete set of TLS files",
             ),
             (r#"{"version": 2, "hosts": {}}"#, "a newer xenoncli (format 2)"),
         ];

@@ -63,7 +63,7 @@ pub(crate) async fn events(session: &Session, nodes: &[String], query: &EventQue
         return Err(failure);
     }
     for (node, failure) in silent {
-        output::note(&format!("without the events of {node}: {}", failure.what()));
+        output::note(&format!("cannot get the events of {node}: {}", failure.what()));
     }
     Ok(merged_events(all))
 }

@@ -83,13 +83,13 @@ impl Names {
             [member] => Ok(NodeId::new(member.id.as_str())),
             [] => {
                 let what = match self.members.is_empty() {
-                    true => format!("{word} is no endpoint, and no member is known"),
+                    true => format!("{word} is not an endpoint, and no member is known"),
                     false => {
-                        format!("{word} is no member of this cluster; the members are {}", self.members())
+                        format!("{word} is not a member of this cluster; the members are {}", self.members())
                     }
                 };
                 Err(Failure::new(what)
-                    .hint("name one of them; a node that is to join by its endpoint, like 192.168.0.12:8801")
+                    .hint("name a member, or give a new node's endpoint, such as 192.168.0.12:8801")
                     .usage())
             }
             several => Err(Failure::new(format!("{word} may mean {}", list(several.iter().copied())))
@@ -288,7 +288,7 @@ mod tests {
             ("db9.example.com", unclear("db9.example.com:8801, db9.example.com (db1.example.com:8801)")),
             (
                 "db",
-                Err("db is no member of this cluster; the members are db1 (10.0.0.1:8801), db2".to_owned()),
+                Err("db is not a member of this cluster; the members are db1 (10.0.0.1:8801), db2".to_owned()),
             ),
             ("", Err(" is no member".to_owned())),
         ] {

@@ -102,7 +102,7 @@ impl Screen {
         });
         // From here on, `Drop` restores the terminal.
         let screen = Self { before, quit, ended, resized, paint: Paint::stdout(), page: None };
-        reader.map_err(|error| Failure::new(format!("no thread for the keys: {error}")))?;
+        reader.map_err(|error| Failure::new(format!("cannot start the keyboard thread: {error}")))?;
         write(b"\x1b[?1049h\x1b[?25l")?;
         Ok(screen)
     }

@@ -143,7 +143,7 @@ impl Session {
                 Err(error) => return Err(self.failure(&node, &error)),
             }
         }
-        Err(Failure::new("the leader is changing: each node names another one")
+        Err(Failure::new("the leader is changing: the nodes keep redirecting the request")
             .hint("see xenoncli status, then repeat the command"))
     }
 

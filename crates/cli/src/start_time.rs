@@ -72,7 +72,7 @@ fn moment(text: &str, now: &Zoned) -> Result<Zoned, String> {
 }
 
 fn tomorrow(now: &Zoned) -> Result<jiff::civil::Date, String> {
-    now.date().tomorrow().map_err(|_| "there is no tomorrow".to_owned())
+    now.date().tomorrow().map_err(|_| "the date is out of range".to_owned())
 }
 
 fn at(now: &Zoned, date: jiff::civil::Date, clock: Time) -> Result<Zoned, String> {

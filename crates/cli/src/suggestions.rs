@@ -31,7 +31,7 @@ fn without_option(error: &mut clap::Error) {
         return;
     };
     if FOR_NODES.contains(&option.as_str()) && usage.to_string().contains("NODE") {
-        let tip = StyledStr::from("a node is given without an option");
+        let tip = StyledStr::from("pass the node as a positional argument, without an option");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
 }
@@ -61,8 +61,14 @@ mod tests {
             (&["xenoncli", "nodes"], "'raft nodes'"),
             (&["xenoncli", "mysql", "explain"], "'explain'"),
             (&["xenoncli", "cluster", "stauts"], "'status'"),
-            (&["xenoncli", "cluster", "switchover", "--to", "db2"], "a node is given without an option"),
-            (&["xenoncli", "switchover", "--target=db2"], "a node is given without an option"),
+            (
+                &["xenoncli", "cluster", "switchover", "--to", "db2"],
+                "pass the node as a positional argument, without an option",
+            ),
+            (
+                &["xenoncli", "switchover", "--target=db2"],
+                "pass the node as a positional argument, without an option",
+            ),
         ] {
             let mut error = Arguments::try_parse_from(line).expect_err("no such command");
             add_suggestion(&mut error);

@@ -80,16 +80,13 @@ impl FromStr for Endpoint {
         let (host, port) = split(text)?;
         let Some(host) = host else {
             return invalid(
-                format!("{} has no host, and the endpoint is the node's name for the others", quoted(text)),
+                format!("{} has no host, but other nodes connect to this endpoint", quoted(text)),
                 format!("write this host's address before it, like \"192.168.0.11:{port}\""),
             );
         };
         if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
             return invalid(
-                format!(
-                    "{} is every address of this host, and the endpoint is the node's name for the others",
-                    quoted(text)
-                ),
+                format!("{} is a wildcard address, but other nodes connect to this endpoint", quoted(text)),
                 format!("write this host's own address, like \"192.168.0.11:{port}\""),
             );
         }
@@ -190,7 +187,7 @@ fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
     };
     let port = match port.parse::<u16>() {
         Ok(number) if number > 0 && port.bytes().all(|b| b.is_ascii_digit()) => number,
-        _ => return invalid(format!("{} is no port", quoted(port)), "give a port from 1 to 65535"),
+        _ => return invalid(format!("{} is not a valid port", quoted(port)), "give a port from 1 to 65535"),
     };
     if host.is_empty() {
         return Ok((None, port));
@@ -202,10 +199,7 @@ fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
 /// Checks a host without port, an IPv6 address without brackets; it must be one host that others can reach.
 pub(crate) fn check_lone_host(host: &str) -> Result<(), AddressError> {
     if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
-        return invalid(
-            format!("{} is every address of this host", quoted(host)),
-            "write the host's own address",
-        );
+        return invalid(format!("{} is a wildcard address", quoted(host)), "write the host's own address");
     }
     check_host(host, host.matches(':').count() > 1)
 }
@@ -215,16 +209,17 @@ fn check_host(host: &str, in_brackets: bool) -> Result<(), AddressError> {
     if in_brackets {
         return match host.parse::<Ipv6Addr>() {
             Ok(_) => Ok(()),
-            Err(_) => {
-                invalid(format!("{} is no IPv6 address", quoted(host)), "write it like \"[fd00::11]:8801\"")
-            }
+            Err(_) => invalid(
+                format!("{} is not a valid IPv6 address", quoted(host)),
+                "write it like \"[fd00::11]:8801\"",
+            ),
         };
     }
     if host.parse::<Ipv4Addr>().is_ok() {
         return Ok(());
     }
     if host.bytes().all(|b| b.is_ascii_digit() || b == b'.') {
-        return invalid(format!("{} is no IPv4 address", quoted(host)), "correct the address");
+        return invalid(format!("{} is not a valid IPv4 address", quoted(host)), "correct the address");
     }
     // A fully qualified name may end with a dot.
     let labels = host.strip_suffix('.').unwrap_or(host).split('.');

@@ -244,7 +244,7 @@ impl Check<'_> {
             self.error(
                 "raft.priority",
                 format!("{} is too high", raft.priority),
-                "give 0 (never leads) to 100",
+                "give 0 (last resort) to 100",
             );
         }
         if raft.witness && raft.super_idle {
@@ -291,7 +291,7 @@ impl Check<'_> {
             if ip.is_loopback() || ip.is_multicast() || ip == IpAddr::V4(Ipv4Addr::BROADCAST) {
                 self.error(
                     KEY,
-                    format!("{ip} is no address that clients reach a server at"),
+                    format!("{ip} cannot be used as a service address"),
                     "give a free address of their network",
                 );
             } else if own.contains(&Some(ip)) {
@@ -300,11 +300,11 @@ impl Check<'_> {
             } else if vip.prefix == 0 {
                 self.error(
                     KEY,
-                    format!("{vip} has a prefix of no bits"),
-                    format!("give that of the network, like {ip}/24"),
+                    format!("{vip} has a prefix length of 0"),
+                    format!("give the network's prefix length, like {ip}/24"),
                 );
             } else if vips.iter().take(index).any(|before| before.address == ip) {
-                self.error(KEY, format!("{ip} is given twice"), "leave one of them out");
+                self.error(KEY, format!("{ip} is given twice"), "use only one of these options");
             } else if config.raft.leader_start_command.command().is_some_and(|text| names(text, ip)) {
                 let what = format!("{ip} is moved by the agent and by raft.leader-start-command");
                 self.warn(KEY, what, "take the address out of the command, or leave it to the command alone");
@@ -322,7 +322,7 @@ impl Check<'_> {
                 if name.len() > 15
                     || name.contains(|letter: char| letter == '/' || letter.is_whitespace()) =>
             {
-                let what = format!("{} is no name of a network interface", crate::node::quoted(name));
+                let what = format!("{} is not a valid interface name", crate::node::quoted(name));
                 self.error("address.service-interface", what, "see their names with: ip link");
             }
             _ => {}
@@ -343,13 +343,13 @@ impl Check<'_> {
         self.time("mysql.ping-timeout", mysql.ping_timeout_ms);
         if mysql.admit_defeat_ping_count == 0 {
             mysql.admit_defeat_ping_count = 1;
-            let what = "is 0, and mysqld is not dead without a failed probe; one counts";
+            let what = "is 0, but at least one probe must fail; using 1";
             self.warn("mysql.admit-defeat-ping-count", what, "give at least 1");
         }
         const VERSIONS: [&str; 5] = ["mysql56", "mysql57", "mysql80", "mysql84", "mysql9"];
         if !VERSIONS.contains(&mysql.version.as_str()) {
             let what = format!(
-                "{} is not known; the server's own answer decides",
+                "{} is unknown; the agent detects the server's version",
                 crate::node::quoted(&mysql.version)
             );
             self.warn("mysql.version", what, format!("known are {}", VERSIONS.join(", ")));
@@ -382,11 +382,10 @@ impl Check<'_> {
     fn replication(&mut self, config: &Config) {
         let replication = &config.replication;
         if !self.gives("replication") {
-            let what =
-                "section not given, so replicas connect as repl with the password that everybody knows";
+            let what = "section not given, so replicas connect as repl with the public default password";
             self.warn("replication", what, "give replication.user and replication.passwd");
         } else if !self.gives("replication.passwd") && replication.passwd_file.is_none() {
-            let what = "not given, so it is the one that everybody knows";
+            let what = "not given, so the public default password is used";
             self.warn("replication.passwd", what, "give a random password");
         }
         if let Some(host) = &replication.host
@@ -410,7 +409,7 @@ impl Check<'_> {
         if replication.passwd.is_empty() {
             self.error(
                 "replication.passwd",
-                "is empty, and the account reads everything",
+                "is empty, although the account can read all data",
                 "give a random password",
             );
         }
@@ -419,8 +418,7 @@ impl Check<'_> {
     fn backup(&mut self, config: &Config) {
         let backup = &config.backup;
         if !backup.ssh_passwd.is_empty() {
-            let what = "not used, because agents talk to each other, so this password of the host is here without \
-                        need";
+            let what = "not used: agents need no SSH, so this host password is exposed needlessly";
             self.warn("backup.ssh-passwd", what, "remove it");
         }
         let ssh = ["ssh-host", "ssh-user", "ssh-port"].map(|key| format!("backup.{key}"));
@@ -439,8 +437,8 @@ impl Check<'_> {
             self.warn("backup.backupdir", what, "give the data folder's full path");
         }
         if backup.throttle_mib_s > 65_536 {
-            let what = format!("{} is too much: it counts MiB a second", backup.throttle_mib_s);
-            self.error("backup.throttle-mib-s", what, "give 1 to 65536, or 0 for as fast as it goes");
+            let what = format!("{} is too large: the unit is MiB per second", backup.throttle_mib_s);
+            self.error("backup.throttle-mib-s", what, "give 1 to 65536, or 0 for no limit");
         }
         if backup.max_allowed_local_trx_count > 0 {
             let what = "not used: a node is rebuilt by itself however many errant transactions it has, which are kept \
@@ -468,11 +466,7 @@ impl Check<'_> {
         }
         if client.listen.is_none() && client.read_listen.is_none() {
             if self.gives("client") && self.is_valid("client.listen") && self.is_valid("client.read-listen") {
-                self.warn(
-                    "client",
-                    "listens nowhere without client.listen",
-                    "give it, or remove the section",
-                );
+                self.warn("client", "has no effect without client.listen", "give it, or remove the section");
             }
             return;
         }
@@ -500,12 +494,16 @@ impl Check<'_> {
             };
             self.error(
                 given,
-                format!("is of no use without {missing}"),
+                format!("has no effect without {missing}"),
                 format!("give client.{missing}, too"),
             );
         }
         if client.max_connections == 0 {
-            self.error("client.max-connections", "0 lets nobody in", "give a number, or remove the section");
+            self.error(
+                "client.max-connections",
+                "0 would refuse all clients",
+                "give a number, or remove the section",
+            );
         }
     }
 
@@ -606,7 +604,7 @@ impl Findings {
         letters.sort_unstable();
         letters.dedup();
         if text.len() < SECRET_MIN_BYTES || letters.len() < 8 {
-            let what = "is short or monotonous, and whoever sees one connection can try guesses offline";
+            let what = "is short or repetitive, so an eavesdropper could guess it offline";
             let hint = "give a random text of 32 characters, like the output of: openssl rand -hex 16";
             self.push(Finding::new(Severity::Warning, place, key, what, hint));
         }

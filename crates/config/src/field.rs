@@ -99,7 +99,7 @@ impl Field for u16 {
         let number = whole(node)?;
         match u16::try_from(number) {
             Ok(port) if port > 0 => Ok(port),
-            _ => Err(Mismatch::new(format!("{number} is no port"), "give a port from 1 to 65535")),
+            _ => Err(Mismatch::new(format!("{number} is not a valid port"), "give a port from 1 to 65535")),
         }
     }
 

@@ -97,7 +97,7 @@ fn read_bytes(path: &Path, limit: u64) -> Result<(Vec<u8>, Metadata), Finding> {
     // Checked before it is opened: opening a pipe would wait for its writer.
     let before = std::fs::metadata(path).map_err(unreadable)?;
     if !before.is_file() {
-        let what = if before.is_dir() { "is a folder" } else { "is no regular file" };
+        let what = if before.is_dir() { "is a folder" } else { "is not a regular file" };
         return Err(Finding::new(Severity::Error, None, "", what, "name the file"));
     }
     let mut file = File::open(path).map_err(unreadable)?;
@@ -173,9 +173,7 @@ fn check_permissions(metadata: &Metadata, loaded: &mut Loaded) {
     }
     if mode & 0o022 != 0 {
         let who = if mode & 0o002 != 0 { "everybody on this host" } else { "its group" };
-        let what = format!(
-            "{who} can change it (mode {mode:04o}), and the agent runs the commands that stand in it"
-        );
+        let what = format!("{who} can change it (mode {mode:04o}), and the agent runs the commands in it");
         loaded.warnings.push(Finding::new(Severity::Warning, None, "", what, format!("chmod go-w {file}")));
     }
 }

@@ -95,7 +95,7 @@ fn named(line: &str, cwd: &Path, directory: &Path) -> PathBuf {
 
 fn first_line(pointer: &Path) -> Result<String, String> {
     match std::fs::metadata(pointer) {
-        Ok(metadata) if !metadata.is_file() => return Err("no regular file".to_owned()),
+        Ok(metadata) if !metadata.is_file() => return Err("not a regular file".to_owned()),
         // In a world-writable directory, another user's pointer could direct passwords to that user's agent.
         Ok(metadata) if !is_trusted(&metadata) => {
             return Err("not followed: it belongs to another user, or everybody can write it".to_owned());

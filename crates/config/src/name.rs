@@ -49,10 +49,10 @@ impl FromStr for Name {
             return refuse("is longer than 40 characters");
         }
         if !text.starts_with(|first: char| first.is_ascii_alphanumeric()) {
-            return refuse("begins with no letter and no digit");
+            return refuse("does not begin with a letter or digit");
         }
         if !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
-            return refuse("has characters that no name has");
+            return refuse("contains invalid characters");
         }
         Ok(Name(text.to_owned()))
     }
@@ -69,15 +69,15 @@ mod tests {
         }
         let long = "a".repeat(LENGTH_MAX + 1);
         for (bad, why) in [
-            ("", "begins with no letter and no digit"),
-            ("-c", "begins with no letter and no digit"),
-            (".", "begins with no letter and no digit"),
-            ("../x", "begins with no letter and no digit"),
-            ("a/b", "has characters that no name has"),
-            ("a b", "has characters that no name has"),
-            ("a,b", "has characters that no name has"),
-            ("db1:8801", "has characters that no name has"),
-            ("größe", "has characters that no name has"),
+            ("", "does not begin with a letter or digit"),
+            ("-c", "does not begin with a letter or digit"),
+            (".", "does not begin with a letter or digit"),
+            ("../x", "does not begin with a letter or digit"),
+            ("a/b", "contains invalid characters"),
+            ("a b", "contains invalid characters"),
+            ("a,b", "contains invalid characters"),
+            ("db1:8801", "contains invalid characters"),
+            ("größe", "contains invalid characters"),
             ("10.0.0.1", "is an address"),
             ("fd00::1", "is an address"),
             (long.as_str(), "is longer than 40 characters"),

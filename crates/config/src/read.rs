@@ -213,7 +213,7 @@ impl Reader<'_> {
         let homes = sections_with_key(&member.key, "");
         let hint = match near {
             Some(name) => format!("did you mean \"{name}\"?"),
-            None if !homes.is_empty() => format!("it belongs into the section {}", listed(&homes)),
+            None if !homes.is_empty() => format!("it belongs in the section {}", listed(&homes)),
             None => format!("the sections are {}", names.join(", ")),
         };
         if near.is_none() && homes.is_empty() && is_sentence(&member.key) {
@@ -234,7 +234,7 @@ impl Reader<'_> {
         let all = elsewhere.flat_map(|(_, keys)| keys.iter().copied());
         let homes = sections_with_key(&member.key, section);
         let (hint, is_new) = if !homes.is_empty() {
-            (format!("it belongs into the section {}", listed(&homes)), is_new_in(&homes, &member.key))
+            (format!("it belongs in the section {}", listed(&homes)), is_new_in(&homes, &member.key))
         } else if let Some(near) = nearest(&member.key, keys.iter().copied()) {
             (format!("did you mean \"{near}\"?"), is_new(section, near))
         } else if let Some(near) = nearest(&member.key, all) {

@@ -73,9 +73,9 @@ impl ClusterSecret {
         match self.source {
             ClusterSecretSource::Explicit | ClusterSecretSource::File => None,
             ClusterSecretSource::DerivedFromReplicationAccount => Some(
-                "agents know each other by a secret derived from the replication account: every server of the cluster \
-                 and its backups can give it away, and whoever reaches an agent's port can try passwords without \
-                 asking again; set server.secret (the same text on every node) to a random one",
+                "the cluster secret is derived from the replication account, so any server or backup can reveal it, \
+                 and anyone who reaches an agent's port can guess it offline; set server.secret to the same random \
+                 text on every node",
             ),
         }
     }

@@ -47,9 +47,9 @@ fn message_and_hint(code: ErrorCode) -> (&'static str, &'static str) {
             ("expected a comma or ] here", "look for a comma missing before this place")
         }
         E::ExpectedColon => ("expected a colon between key and value here", "write \"key\": value"),
-        E::ExpectedComment => ("a single / is no comment", "begin a comment with //"),
+        E::ExpectedComment => ("a single / does not start a comment", "begin a comment with //"),
         E::ExpectedIdentifier | E::InvalidKey => {
-            ("expected a key here", "put keys in double quotes, and look for a comma too much")
+            ("expected a key here", "put keys in double quotes, and look for an extra comma")
         }
         E::ExpectedValue | E::ExpectedNull | E::ExpectedBool | E::ExpectedNumber => {
             ("expected a value here", "put text in double quotes; otherwise a number, true or false")

@@ -132,7 +132,7 @@ fn variable(item: &str) -> Result<SysVar, Mismatch> {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '.');
     if !name_fits {
         return problem(
-            format!("{} is no name of a variable", quoted(name)),
+            format!("{} is not a valid variable name", quoted(name)),
             "use letters, digits, _ and . only, without @@ or GLOBAL",
         );
     }

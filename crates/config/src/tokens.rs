@@ -41,7 +41,9 @@ pub(crate) fn parse_tokens(text: &str) -> Result<Vec<ApiToken>, (usize, String, 
         let role = match words.next() {
             Some("read") => ApiRole::Read,
             Some("operate") => ApiRole::Operate,
-            _ => return wrong("begins with no role", "write: read TOKEN NAME, or: operate TOKEN NAME"),
+            _ => {
+                return wrong("does not begin with a role", "write: read TOKEN NAME, or: operate TOKEN NAME");
+            }
         };
         let Some(token) = words.next() else {
             return wrong("has no token", "write: read TOKEN NAME, or: operate TOKEN NAME");
@@ -52,7 +54,7 @@ pub(crate) fn parse_tokens(text: &str) -> Result<Vec<ApiToken>, (usize, String, 
         }
         let is_plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
         if !is_plain(token) || token.len() > 256 || name.len() > 64 || name.chars().any(char::is_control) {
-            return wrong("holds what a token cannot be made of", "make one with: openssl rand -hex 24");
+            return wrong("has a token with invalid characters", "make one with: openssl rand -hex 24");
         }
         if token.len() < TOKEN_MIN_BYTES {
             return wrong("has a token that could be guessed", "make one with: openssl rand -hex 24");
@@ -61,7 +63,7 @@ pub(crate) fn parse_tokens(text: &str) -> Result<Vec<ApiToken>, (usize, String, 
             return wrong("repeats a token", "give every line a token of its own");
         }
         if tokens.len() == TOKENS_MAX {
-            return wrong("is one token too many", "remove those that nobody uses");
+            return wrong("exceeds the limit on the number of tokens", "remove unused tokens");
         }
         tokens.push(ApiToken { role, token: Secret::from(token), name: name.to_owned() });
     }

@@ -19,7 +19,7 @@ pub struct Vip {
 
 /// An invalid virtual IP address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no IP address; write it like 192.168.0.100 or 192.168.0.100/24")]
+#[error("{0:?} is not an IP address; write it like 192.168.0.100 or 192.168.0.100/24")]
 pub struct VipError(pub String);
 
 impl FromStr for Vip {
@@ -51,7 +51,7 @@ impl Field for Vip {
     fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
         let text = text(node)?.trim();
         text.parse().map_err(|_: VipError| {
-            Mismatch::new(format!("{} is no IP address", quoted(text)), "write it like \"10.0.0.100/24\"")
+            Mismatch::new(format!("{} is not an IP address", quoted(text)), "write it like \"10.0.0.100/24\"")
         })
     }
 

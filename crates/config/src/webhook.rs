@@ -72,7 +72,7 @@ impl FromStr for WebhookUrl {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let is_tls = scheme.eq_ignore_ascii_case("https");
         if !is_tls && !scheme.eq_ignore_ascii_case("http") {
-            return refuse("is no URL of http or https", example);
+            return refuse("is not an http or https URL", example);
         }
         // The fragment is never sent.
         let rest = rest.split('#').next().unwrap_or_default();
@@ -89,7 +89,7 @@ impl FromStr for WebhookUrl {
         let port = match port.map(str::parse) {
             None => default_port(is_tls),
             Some(Ok(port)) if port > 0 => port,
-            Some(_) => return refuse("has a port that is none", "give a port from 1 to 65535, or none"),
+            Some(_) => return refuse("has an invalid port", "give a port from 1 to 65535, or none"),
         };
         let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         if check_lone_host(host).is_err() {
@@ -98,10 +98,7 @@ impl FromStr for WebhookUrl {
         let is_sent_as_is =
             |byte: u8| byte.is_ascii_alphanumeric() || b"-._~%!$&'()*+,;=:@/?".contains(&byte);
         if !path.bytes().all(is_sent_as_is) {
-            return refuse(
-                "holds characters that no URL has",
-                "write each of them as % and two hexadecimal digits",
-            );
+            return refuse("contains characters that are invalid in a URL", "percent-encode them");
         }
         let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
         Ok(WebhookUrl { is_tls, host: host.to_owned(), port, path })

@@ -20,26 +20,26 @@ fn endpoints() {
     let like = "write it like \"192.168.0.11:8801\"";
     let like6 = "write it like \"[fd00::11]:8801\"";
     let port = "give a port from 1 to 65535";
-    let every = "is every address of this host, and the endpoint is the node's name for the others; write this host's own address, like \"192.168.0.11:8801\"";
+    let every = "is a wildcard address, but other nodes connect to this endpoint; write this host's own address, like \"192.168.0.11:8801\"";
     let name = "use an address, or a name of letters, digits, - and .";
     let long = format!("{}:1", "a".repeat(64));
     let refused = [
         ("", format!("is empty; {like}")),
         ("192.168.0.11", format!("\"192.168.0.11\" has no port; {like}")),
         ("http://192.168.0.11:8801", format!("\"http://192.168.0.11:8801\" is a URL; {like}")),
-        (":8801", "\":8801\" has no host, and the endpoint is the node's name for the others; write this host's address before it, like \"192.168.0.11:8801\"".to_owned()),
+        (":8801", "\":8801\" has no host, but other nodes connect to this endpoint; write this host's address before it, like \"192.168.0.11:8801\"".to_owned()),
         ("0.0.0.0:8801", format!("\"0.0.0.0:8801\" {every}")),
         ("[::]:8801", format!("\"[::]:8801\" {every}")),
         ("::1:8080", format!("\"::1:8080\" is an IPv6 address without brackets; {like6}")),
         ("[::1:8080", format!("\"[::1:8080\" has no closing bracket; {like6}")),
         ("[::1]", format!("\"[::1]\" has no port; {like}")),
         ("[::1]8080", format!("\"[::1]8080\" has no port; {like}")),
-        ("[10.0.0.1]:1", format!("\"10.0.0.1\" is no IPv6 address; {like6}")),
-        ("300.1.1.1:80", "\"300.1.1.1\" is no IPv4 address; correct the address".to_owned()),
-        ("10.0.0.1:0", format!("\"0\" is no port; {port}")),
-        ("10.0.0.1:65536", format!("\"65536\" is no port; {port}")),
-        ("10.0.0.1:+80", format!("\"+80\" is no port; {port}")),
-        ("10.0.0.1:", format!("\"\" is no port; {port}")),
+        ("[10.0.0.1]:1", format!("\"10.0.0.1\" is not a valid IPv6 address; {like6}")),
+        ("300.1.1.1:80", "\"300.1.1.1\" is not a valid IPv4 address; correct the address".to_owned()),
+        ("10.0.0.1:0", format!("\"0\" is not a valid port; {port}")),
+        ("10.0.0.1:65536", format!("\"65536\" is not a valid port; {port}")),
+        ("10.0.0.1:+80", format!("\"+80\" is not a valid port; {port}")),
+        ("10.0.0.1:", format!("\"\" is not a valid port; {port}")),
         ("a b:1", format!("\"a b\" is neither an address nor a host name; {name}")),
         ("-a:1", format!("\"-a\" is neither an address nor a host name; {name}")),
         ("a..b:1", format!("\"a..b\" is neither an address nor a host name; {name}")),

@@ -27,13 +27,13 @@ fn what_works_and_what_does_not() {
         assert_eq!(told(good), "", "{good}");
     }
     for (bad, what) in [
-        ("wait: 5", "client: listens nowhere without client.listen"),
+        ("wait: 5", "client: has no effect without client.listen"),
         ("listen: ':3306'", "client.listen: its port 3306 is that of mysql.port"),
         ("'read-listen': ':8801'", "client.read-listen: its port 8801 is that of server.endpoint"),
         ("listen: ':1', 'read-listen': ':1'", "its port 1 is that of the other port for clients"),
-        ("listen: ':1', 'tls-cert': 'c'", "client.tls-cert: is of no use without tls-key"),
-        ("listen: ':1', 'tls-key': 'k'", "client.tls-key: is of no use without tls-cert"),
-        ("listen: ':1', 'max-connections': 0", "client.max-connections: 0 lets nobody in"),
+        ("listen: ':1', 'tls-cert': 'c'", "client.tls-cert: has no effect without tls-key"),
+        ("listen: ':1', 'tls-key': 'k'", "client.tls-key: has no effect without tls-cert"),
+        ("listen: ':1', 'max-connections': 0", "client.max-connections: 0 would refuse all clients"),
         ("listen: 'x'", "client.listen"),
     ] {
         assert!(told(bad).contains(what), "{bad}\n{}", told(bad));

@@ -65,12 +65,12 @@ fn unknown_keys_and_sections() {
         (
             "raft",
             r#""ping-timeout": 1000"#,
-            r#"6:1: warning: raft.ping-timeout: unknown key, ignored; it belongs into the section "mysql""#,
+            r#"6:1: warning: raft.ping-timeout: unknown key, ignored; it belongs in the section "mysql""#,
         ),
         (
             "raft",
             r#""passwd": "x""#,
-            r#"6:1: warning: raft.passwd: unknown key, ignored; it belongs into the section "mysql" or "replication""#,
+            r#"6:1: warning: raft.passwd: unknown key, ignored; it belongs in the section "mysql" or "replication""#,
         ),
         (
             "rpc",
@@ -98,7 +98,7 @@ fn unknown_keys_and_sections() {
         (r#"{"sever": {}}"#, r#"1:2: warning: sever: unknown section, ignored; did you mean "server"?"#),
         (
             r#"{"endpoint": "h:1"}"#,
-            r#"1:2: warning: endpoint: unknown key, ignored; it belongs into the section "server""#,
+            r#"1:2: warning: endpoint: unknown key, ignored; it belongs in the section "server""#,
         ),
         (
             r#"{"binlog": {}}"#,
@@ -116,11 +116,7 @@ fn mistyped_keys_that_the_go_tool_never_had_end_the_start() {
     check(&[
         ("server", r#""secert": "x""#, r#"4:1: server.secert: unknown key; did you mean "secret"?"#),
         ("raft", r#""witnes": true"#, r#"6:1: raft.witnes: unknown key; did you mean "witness"?"#),
-        (
-            "raft",
-            r#""secret": "x""#,
-            r#"6:1: raft.secret: unknown key; it belongs into the section "server""#,
-        ),
+        ("raft", r#""secret": "x""#, r#"6:1: raft.secret: unknown key; it belongs in the section "server""#),
     ]);
     for (text, wanted) in [
         (r#"{"sever": {"secret": "x"}}"#, r#"1:2: sever: unknown section; did you mean "server"?"#),
@@ -128,7 +124,7 @@ fn mistyped_keys_that_the_go_tool_never_had_end_the_start() {
             r#"{"adress": {"service-address": []}}"#,
             r#"1:2: adress: unknown section; did you mean "address"?"#,
         ),
-        (r#"{"secret": "x"}"#, r#"1:2: secret: unknown key; it belongs into the section "server""#),
+        (r#"{"secret": "x"}"#, r#"1:2: secret: unknown key; it belongs in the section "server""#),
     ] {
         assert!(told(text).lines().any(|line| line == wanted), "{text}\n{}", told(text));
     }
@@ -208,14 +204,18 @@ fn values_of_the_wrong_type() {
             r#""priority": 99999999999"#,
             "6:13: raft.priority: 99999999999 is too large; give at most 4294967295",
         ),
-        ("raft", r#""priority": 101"#, "6:13: raft.priority: 101 is too high; give 0 (never leads) to 100"),
+        ("raft", r#""priority": 101"#, "6:13: raft.priority: 101 is too high; give 0 (last resort) to 100"),
         (
             "mysql",
             r#""passwd": 213456"#,
             "10:11: mysql.passwd: expected text, found a number; put it in double quotes",
         ),
-        ("mysql", r#""port": 0"#, "10:9: mysql.port: 0 is no port; give a port from 1 to 65535"),
-        ("mysql", r#""port": 70000"#, "10:9: mysql.port: 70000 is no port; give a port from 1 to 65535"),
+        ("mysql", r#""port": 0"#, "10:9: mysql.port: 0 is not a valid port; give a port from 1 to 65535"),
+        (
+            "mysql",
+            r#""port": 70000"#,
+            "10:9: mysql.port: 70000 is not a valid port; give a port from 1 to 65535",
+        ),
         (
             "mysql",
             r#""mysqld-args": "--x""#,
@@ -297,7 +297,7 @@ fn timeouts_that_cannot_work() {
         (
             "mysql",
             r#""admit-defeat-ping-count": 0"#,
-            "10:28: warning: mysql.admit-defeat-ping-count: is 0, and mysqld is not dead without a failed probe; one counts; give at least 1",
+            "10:28: warning: mysql.admit-defeat-ping-count: is 0, but at least one probe must fail; using 1; give at least 1",
         ),
     ]);
 }
@@ -329,7 +329,7 @@ fn bad_names_are_not_used() {
     let hint = "write a short word of letters, digits, -, _ and ., like db1";
     let text = with("server", r#""name": "my db", "cluster-name": "10.0.0.1""#);
     let wanted = format!(
-        "4:9: warning: server.name: \"my db\" has characters that no name has, so it is not used; {hint}\n\
+        "4:9: warning: server.name: \"my db\" contains invalid characters, so it is not used; {hint}\n\
          4:34: warning: server.cluster-name: \"10.0.0.1\" is an address, so it is not used; {hint}\n"
     );
     assert_eq!(told(&text), wanted);
@@ -375,12 +375,12 @@ fn secrets_certificates_and_accounts() {
         (
             "server",
             r#""secret": "hunter2""#,
-            "4:11: warning: server.secret: is short or monotonous, and whoever sees one connection can try guesses offline; give a random text of 32 characters, like the output of: openssl rand -hex 16",
+            "4:11: warning: server.secret: is short or repetitive, so an eavesdropper could guess it offline; give a random text of 32 characters, like the output of: openssl rand -hex 16",
         ),
         (
             "server",
             r#""secret": "00000000000000000000000000000000""#,
-            "4:11: warning: server.secret: is short or monotonous, and whoever sees one connection can try guesses offline; give a random text of 32 characters, like the output of: openssl rand -hex 16",
+            "4:11: warning: server.secret: is short or repetitive, so an eavesdropper could guess it offline; give a random text of 32 characters, like the output of: openssl rand -hex 16",
         ),
         (
             "server",
@@ -402,13 +402,13 @@ fn secrets_certificates_and_accounts() {
         (
             "replication",
             r#""host": "::""#,
-            r#"13:9: replication.host: "::" is every address of this host; write the host's own address"#,
+            r#"13:9: replication.host: "::" is a wildcard address; write the host's own address"#,
         ),
         ("mysql", r#""host": "", "basedir": "", "defaults-file": """#, ""),
         (
             "mysql",
             r#""version": "mariadb""#,
-            r#"10:12: warning: mysql.version: "mariadb" is not known; the server's own answer decides; known are mysql56, mysql57, mysql80, mysql84, mysql9"#,
+            r#"10:12: warning: mysql.version: "mariadb" is unknown; the agent detects the server's version; known are mysql56, mysql57, mysql80, mysql84, mysql9"#,
         ),
         (
             "raft",
@@ -441,11 +441,11 @@ fn secrets_certificates_and_accounts() {
         ),
         (
             r#"{"replication": {"user": " ", "passwd": ""}}"#,
-            "1:41: replication.passwd: is empty, and the account reads everything; give a random password",
+            "1:41: replication.passwd: is empty, although the account can read all data; give a random password",
         ),
         (
             r#"{"replication": {"user": "r"}}"#,
-            "warning: replication.passwd: not given, so it is the one that everybody knows; give a random password",
+            "warning: replication.passwd: not given, so the public default password is used; give a random password",
         ),
         (
             r#"{"mysql": {"admin": "abcdefghijklmnopqrstuvwxyz0123456"}}"#,
@@ -472,10 +472,10 @@ fn everything_is_told_at_once_in_the_order_of_the_lines() {
 }"#;
     assert_eq!(
         told(text),
-        r#"2:26: server.endpoint: "0.0.0.0:8801" is every address of this host, and the endpoint is the node's name for the others; write this host's own address, like "192.168.0.11:8801"
+        r#"2:26: server.endpoint: "0.0.0.0:8801" is a wildcard address, but other nodes connect to this endpoint; write this host's own address, like "192.168.0.11:8801"
 4:5: warning: raft.electon-timeout: unknown key, ignored; did you mean "election-timeout"?
 5:26: raft.heartbeat-timeout: expected a whole number, found the text "1"; write 1 without quotes
-7:21: mysql.port: 99999 is no port; give a port from 1 to 65535
+7:21: mysql.port: 99999 is not a valid port; give a port from 1 to 65535
 7:46: warning: mysql.master-sysvars: "(select 1)" as the value of b is not one plain value, and is left out; give a number, a word, or a text in single quotes
 7:46: warning: mysql.master-sysvars: "c" has no value, and is left out; write name=value, with ; between them
 8:27: replication.user: is empty; give the name of an account
@@ -504,9 +504,9 @@ fn mistakes_of_syntax() {
         ),
         (
             "{\"log\": {},,}",
-            "1:12: expected a key here; put keys in double quotes, and look for a comma too much",
+            "1:12: expected a key here; put keys in double quotes, and look for an extra comma",
         ),
-        ("{,}", "1:2: expected a key here; put keys in double quotes, and look for a comma too much"),
+        ("{,}", "1:2: expected a key here; put keys in double quotes, and look for an extra comma"),
         ("{} {}", "1:4: something follows the end of the object; remove it, or the } that ends it too early"),
         (
             "{\"log\": \"a\nb\"}",

@@ -63,7 +63,7 @@ log.level = DEBUG  (line 55)
         loaded.warnings.to_string(),
         "\
 xenon.json:37:16: note: backup.ssh-host: not used: agents talk to each other, without SSH; the keys beginning with ssh- can be removed
-xenon.json:39:18: warning: backup.ssh-passwd: not used, because agents talk to each other, so this password of the host is here without need; remove it"
+xenon.json:39:18: warning: backup.ssh-passwd: not used: agents need no SSH, so this host password is exposed needlessly; remove it"
     );
     assert_eq!(loaded.config.replication_host(), "10.20.0.11");
     assert_eq!(loaded.config.mysql.passwd.expose(), "rootpw");
@@ -144,7 +144,7 @@ fn an_empty_object_is_all_defaults_with_warnings() {
         "\
 xenon.json: warning: server.endpoint: not given, so this node is 127.0.0.1:8080, which no other host can reach; write this host's address, like \"192.168.0.11:8801\"
 xenon.json: warning: mysql: section not given, so the agent connects to localhost:3306 as root without a password; give mysql.admin, mysql.passwd and mysql.port
-xenon.json: warning: replication: section not given, so replicas connect as repl with the password that everybody knows; give replication.user and replication.passwd"
+xenon.json: warning: replication: section not given, so replicas connect as repl with the public default password; give replication.user and replication.passwd"
     );
 }
 

@@ -56,7 +56,10 @@ fn tokens_of_the_api_are_for_their_owner_only() {
     );
     file(folder.path(), "tokens", &format!("operator {token} ann\n"), 0o600);
     let findings = told(folder.path(), &load());
-    assert!(findings.starts_with(&format!("{at}: line 1 begins with no role; write: read")), "{findings}");
+    assert!(
+        findings.starts_with(&format!("{at}: line 1 does not begin with a role; write: read")),
+        "{findings}"
+    );
     assert!(!findings.contains(token));
     file(folder.path(), "tokens", &format!("operate {token} ann\n"), 0o600);
     let loaded = load().unwrap();
@@ -139,12 +142,12 @@ fn files_that_others_can_read() {
         (
             "",
             0o620,
-            "xenon.json: warning: its group can change it (mode 0620), and the agent runs the commands that stand in it; chmod go-w xenon.json\n",
+            "xenon.json: warning: its group can change it (mode 0620), and the agent runs the commands in it; chmod go-w xenon.json\n",
         ),
         (
             "",
             0o602,
-            "xenon.json: warning: everybody on this host can change it (mode 0602), and the agent runs the commands that stand in it; chmod go-w xenon.json\n",
+            "xenon.json: warning: everybody on this host can change it (mode 0602), and the agent runs the commands in it; chmod go-w xenon.json\n",
         ),
     ];
     for (server, mode, wanted) in table {
@@ -200,7 +203,7 @@ fn the_secrets_own_file() {
             0o600,
             true,
             format!(
-                "{at}: warning: server.secret-file: is short or monotonous, and whoever sees one connection can try guesses offline; give a random text of 32 characters, like the output of: openssl rand -hex 16\n"
+                "{at}: warning: server.secret-file: is short or repetitive, so an eavesdropper could guess it offline; give a random text of 32 characters, like the output of: openssl rand -hex 16\n"
             ),
         ),
     ];
@@ -231,7 +234,7 @@ fn files_that_cannot_be_read() {
     assert_eq!(tell("d.json"), "d.json: is a folder; name the file\n");
     assert_eq!(
         load(Path::new("/dev/null")).unwrap_err().to_string(),
-        "/dev/null: is no regular file; name the file"
+        "/dev/null: is not a regular file; name the file"
     );
     fs::write(at("large.json"), vec![b' '; (1 << 20) + 5]).unwrap();
     assert_eq!(

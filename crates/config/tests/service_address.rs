@@ -50,18 +50,18 @@ fn one_or_several_or_none() {
 #[test]
 fn what_cannot_be_one_is_refused_with_its_place() {
     let table = [
-        (r#""service-address": ["10.0.0"]"#, "\"10.0.0\" is no IP address"),
-        (r#""service-address": ["10.0.0.100/33"]"#, "is no IP address"),
+        (r#""service-address": ["10.0.0"]"#, "\"10.0.0\" is not an IP address"),
+        (r#""service-address": ["10.0.0.100/33"]"#, "is not an IP address"),
         (r#""service-address": [7]"#, "expected text"),
         (r#""service-address": {}"#, "expected a list of addresses"),
-        (r#""service-address": ["127.0.0.1/8"]"#, "no address that clients reach"),
-        (r#""service-address": ["224.0.0.1/24"]"#, "no address that clients reach"),
+        (r#""service-address": ["127.0.0.1/8"]"#, "cannot be used as a service address"),
+        (r#""service-address": ["224.0.0.1/24"]"#, "cannot be used as a service address"),
         (r#""service-address": ["10.0.0.1/24"]"#, "this node's own address"),
-        (r#""service-address": ["10.0.0.9/0"]"#, "prefix of no bits"),
+        (r#""service-address": ["10.0.0.9/0"]"#, "prefix length of 0"),
         (r#""service-address": ["10.0.0.9/24", "10.0.0.9/32"]"#, "given twice"),
         (
             r#""service-address": ["10.0.0.9/24"], "service-interface": "eth0; reboot""#,
-            "no name of a network interface",
+            "not a valid interface name",
         ),
     ];
     for (address, wanted) in table {

@@ -51,8 +51,7 @@ fn values_that_pass() {
 #[test]
 fn anything_else_is_left_out() {
     let plain = "is not one plain value, and is left out; give a number, a word, or a text in single quotes";
-    let name =
-        "is no name of a variable, and is left out; use letters, digits, _ and . only, without @@ or GLOBAL";
+    let name = "is not a valid variable name, and is left out; use letters, digits, _ and . only, without @@ or GLOBAL";
     let table = [
         ("a=1;b=(select user())", format!("\"(select user())\" as the value of b {plain}")),
         ("a=1, b=2", format!("\"1, b=2\" as the value of a {plain}")),

@@ -151,7 +151,8 @@ fn virtual_addresses() {
     for text in
         ["", "x", "10.0.0.1/33", "10.0.0.1/", "10.0.0.1/a", "0.0.0.0", "10.0.0.1; reboot", "fd00::1/129"]
     {
-        let wanted = format!("{text:?} is no IP address; write it like 192.168.0.100 or 192.168.0.100/24");
+        let wanted =
+            format!("{text:?} is not an IP address; write it like 192.168.0.100 or 192.168.0.100/24");
         assert_eq!(text.parse::<Vip>().unwrap_err().to_string(), wanted);
     }
 }

@@ -76,21 +76,22 @@ impl Cluster<'_> {
     fn headline(&self, findings: &[Finding]) -> (State, String) {
         let worst = findings.first().map_or(State::Healthy, |finding| finding.state);
         if self.statuses().next().is_none() {
-            return (State::NoAnswer, "no agent answers, so nothing is known of the servers".to_owned());
+            return (State::NoAnswer, "no agent answers, so nothing is known about the servers".to_owned());
         }
         if self.statuses().all(|status| status.cluster.is_none()) {
             let is_closed = self.statuses().all(|status| status.mysql.alive && !status.mysql.writable);
             let until = if is_closed { ", and until then its server takes no writes" } else { "" };
-            let text =
-                format!("this node belongs to none yet{until}; to form one: xenoncli cluster add NODE,NODE");
+            let text = format!(
+                "this node is not in a cluster yet{until}; to form one: xenoncli cluster add NODE,NODE"
+            );
             return (State::NoCluster, text);
         }
         let writable: Vec<&str> =
             self.statuses().filter(|it| it.takes_writes()).map(|it| it.id.as_str()).collect();
         if writable.len() > 1 {
             let text = format!(
-                "clients can write to {}. The agent of the one that does not lead closes it; if it does not, run \
-                 there: xenoncli mysql shutdown",
+                "split brain: clients can write to {}. The agent of the node that does not lead should make its \
+                 server read-only; otherwise run there: xenoncli mysql shutdown",
                 writable.join(" and ")
             );
             return (State::TwoWritable, text);
@@ -98,14 +99,14 @@ impl Cluster<'_> {
         let Some(primary) = self.primary() else {
             let leader = self.statuses().find_map(|status| status.leader.as_ref());
             let who = leader.map_or("nobody".to_owned(), ToString::to_string);
-            return (worst.min(State::NodeDown), format!("{who} leads, and does not answer here"));
+            return (worst.min(State::NodeDown), format!("{who} leads, but is unreachable from this host"));
         };
         let text = format!("{} has been the primary for {}", primary.id, text::span(primary.state_uptime_s));
         if primary.warns_of(&[Code::Degraded]) {
             return (State::Degraded, format!("{text}, and commits wait for no replica"));
         }
         if let Some(why) = commits_blocked(primary) {
-            return (worst.min(State::Weakened), format!("{text}, and no commit ends: {why}"));
+            return (worst.min(State::Weakened), format!("{text}, but all commits hang: {why}"));
         }
         if !matches!(worst, State::NodeDown | State::ServerDown | State::AgentDown | State::Invalid) {
             return (worst, text);

@@ -41,8 +41,8 @@ pub fn maintenance(maintenance: &Maintenance, kept_back: usize) -> String {
     let by = if maintenance.by.is_empty() { String::new() } else { format!(" by {}", maintenance.by) };
     let kept_back = match kept_back {
         0 => String::new(),
-        1 => "; 1 warning is kept back".to_owned(),
-        count => format!("; {count} warnings are kept back"),
+        1 => "; 1 warning is suppressed".to_owned(),
+        count => format!("; {count} warnings are suppressed"),
     };
     format!("{maintenance}{by}{kept_back}; to end it: xenoncli maintenance {} --end", maintenance.node)
 }

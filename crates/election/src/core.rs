@@ -397,7 +397,7 @@ impl Election {
     fn disable(&mut self, out: &mut Out) {
         if self.state() == State::Leader {
             return out.refuse(
-                "this node leads: without it nobody would watch the primary",
+                "this node leads, and disabling it would leave the primary unmonitored",
                 "hand over first: xenoncli raft trytoleader on another node",
             );
         }

@@ -27,8 +27,10 @@ impl Election {
         self.chosen_by_operator = true;
         if let Some(why) = self.unfit_ignoring_priority() {
             self.chosen_by_operator = false;
-            return out
-                .refuse(format!("this node may not lead: {why}"), "repair that, and repeat the command");
+            return out.refuse(
+                format!("this node may not lead: {why}"),
+                "resolve this fault (xenoncli status shows how), and repeat the command",
+            );
         }
         out.arm(Timer::Election, Delay::Now);
         out.answer(format!(

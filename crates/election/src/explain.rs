@@ -106,10 +106,7 @@ impl Election {
             _ if leads => {
                 let open = self.followed().is_some_and(|(_, info)| info.open);
                 let word = if open { "is open for writes" } else { "does not take writes yet" };
-                why.push(format!(
-                    "it is heard as the leader of term {}; its server {word}",
-                    self.record.term
-                ));
+                why.push(format!("it is the leader of term {}; its server {word}", self.record.term));
                 true
             }
             _ => {
@@ -173,10 +170,7 @@ impl Election {
             return false;
         }
         let Some(peer) = leader.peers.get(id).filter(|_| leader.hears(id)) else {
-            why.push(
-                "the leader does not hear it: its agent or its host is down, or the network between"
-                    .to_owned(),
-            );
+            why.push("the leader does not hear it: its agent, its host or the network is down".to_owned());
             return false;
         };
         let report = &peer.report;
@@ -212,7 +206,7 @@ impl Election {
         if !left_behind.is_empty() {
             let names: Vec<_> = left_behind.iter().map(NodeId::as_str).collect();
             why.push(format!(
-                "its binary logs do not have all that {} may lack, so others are preferred",
+                "its binary logs lack transactions that {} may need, so other nodes are preferred",
                 names.join(", ")
             ));
         }
@@ -222,7 +216,7 @@ impl Election {
         let place = self.succession(leader).iter().position(|other| other == id);
         if let Some(place) = place {
             why.push(format!(
-                "its priority is {}; it is number {} of those that may take over",
+                "its priority is {}; it is number {} among the candidates",
                 config.priority(id),
                 place + 1
             ));
@@ -245,12 +239,12 @@ impl Election {
         let unfit = self.unfit();
         match &unfit {
             Some(unfit) => why.push(format!("it may not lead: {unfit}")),
-            None => why.push("its own agent finds nothing that keeps it from campaigning".to_owned()),
+            None => why.push("its own agent reports no reason why it could not be elected".to_owned()),
         }
         if !self.record.errant.is_empty() && self.leader().is_none() {
             why.push(
-                "if all others that could lead are gone for good, let it lead, and its errant transactions become the \
-                 cluster's: xenoncli raft trytoleader --with-errant"
+                "if all other candidates are permanently lost, you can promote it, and its errant transactions \
+                 become the cluster's: xenoncli raft trytoleader --with-errant"
                     .to_owned(),
             );
         }
@@ -259,7 +253,7 @@ impl Election {
             let theirs = Position::of(&info.received, &config.cluster, &GtidSet::new());
             let leader = format!("leader {leader}");
             why.push(compared(&mine, &theirs, self.record.term, &leader));
-            why.push(format!("it hears {leader}, so it does not campaign"));
+            why.push(format!("it receives heartbeats from {leader}, so it does not campaign"));
         }
         if let Some(server) = self.local.server.as_ref().filter(|server| server.unapplied > 0) {
             why.push(format!("its applier is {} transaction(s) behind", server.unapplied));
@@ -290,7 +284,7 @@ impl Election {
             return "if the primary died now, nobody would be elected: the cluster is paused".to_owned();
         }
         let Some(next) = self.most_recent(leader) else {
-            return "if the primary died now, nobody could be elected: no other voter is heard that may lead"
+            return "if the primary died now, nobody could be elected: no other eligible voter answers"
                 .to_owned();
         };
         let order = self.succession(leader);
@@ -332,7 +326,7 @@ fn no_voter(config: &GroupConfig, id: &NodeId) -> Option<String> {
         }
         Some(Standing::Leaving) => Some("it is being removed from the cluster".to_owned()),
         Some(Standing::Idle) => Some("it is idle: it replicates, and never votes or leads".to_owned()),
-        None => Some("it is no member any more".to_owned()),
+        None => Some("it is no longer a member".to_owned()),
     }
 }
 

@@ -9,7 +9,8 @@ impl Election {
     pub fn unfit(&self) -> Option<String> {
         self.unfit_ignoring_priority().or_else(|| {
             let never = self.config().is_some_and(|config| config.priority(&self.id) == 0);
-            (never && !self.chosen_by_operator).then(|| "its priority is 0: it never leads".to_owned())
+            (never && !self.chosen_by_operator)
+                .then(|| "its priority is 0: it leads only as a last resort".to_owned())
         })
     }
 

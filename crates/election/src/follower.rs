@@ -116,7 +116,7 @@ impl Election {
             // Only the leader creates configs in its term, so it already has the newest.
             Role::Leader(_) => {
                 return out.warning(format!(
-                    "config {} ignored: it is of this leader's term, and not made by it",
+                    "config {} ignored: it has this leader's term, but another node created it",
                     members.id
                 ));
             }
@@ -132,8 +132,7 @@ impl Election {
         });
         if members.given_up().any(|id| *id == self.id) {
             out.warning(
-                "this node was given up as lost for good: it is no member any more, and takes no part. Its data stays \
-                 as it is",
+                "this node was given up as lost for good: it is no longer a member. Its data is unchanged",
             );
         }
         let is_forced = self.config().is_some_and(|mine| members.forced_in() > mine.forced_in());

@@ -24,19 +24,21 @@ impl Election {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");
         };
         if !self.enabled {
-            return out.refuse("this node takes no part", "end that first: xenoncli raft enable");
+            return out.refuse("this node is disabled", "enable it first: xenoncli raft enable");
         }
         if let Some(leader) = self.leader() {
-            let what = format!("{leader} leads, so a majority is there");
+            let what = format!("{leader} leads, so the cluster has a quorum");
             return out.refuse(what, "remove members through it: xenoncli cluster remove");
         }
         if let Some(why) = self.unfit_server().filter(|_| !repair) {
-            return out
-                .refuse(format!("this node cannot be the primary: {why}"), "repair that, and try again");
+            return out.refuse(
+                format!("this node cannot be the primary: {why}"),
+                "resolve this fault (xenoncli status shows how), and try again",
+            );
         }
         if lost.contains(&self.id) || !next.members.contains_key(&self.id) {
             return out.refuse(
-                "the members that are given up must be others of this node's cluster",
+                "the lost nodes must be other members of this node's cluster",
                 "see xenoncli status",
             );
         }

@@ -33,7 +33,7 @@ impl Election {
         members.entry(self.id.clone()).or_insert_with(Member::voter);
         let count = members.len();
         if count > MEMBERS_MAX {
-            return out.refuse(format!("a cluster has at most {MEMBERS_MAX} members"), "begin with fewer");
+            return out.refuse(format!("a cluster has at most {MEMBERS_MAX} members"), "name fewer nodes");
         }
         let config = GroupConfig {
             cluster,
@@ -44,7 +44,10 @@ impl Election {
             forced: None,
         };
         if config.voters().count() == 0 {
-            return out.refuse("a cluster needs a node that may lead", "leave out super-idle on one node");
+            return out.refuse(
+                "a cluster needs a node that may lead",
+                "remove raft.super-idle from one node's configuration",
+            );
         }
         if after > self.record.term {
             // Otherwise a joining node with a newer term would depose the leader.
@@ -101,12 +104,12 @@ impl Election {
                 "see xenoncli status",
             );
         }
-        out.note(Note::Config { what: format!("cluster {cluster} is given up: it never had a leader") });
+        out.note(Note::Config { what: format!("cluster {cluster} is dissolved: it never had a leader") });
         let (term, vote) = (self.record.term.max(1), self.record.vote.clone());
         self.leave(Record { term, vote, ..Record::default() });
         out.disarm(Timer::Election);
         out.disarm(Timer::Offer);
-        out.answer("the cluster is given up");
+        out.answer("the cluster is dissolved");
     }
 
     fn enter(&mut self, config: GroupConfig, out: &mut Out) {

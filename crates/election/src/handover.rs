@@ -143,7 +143,9 @@ impl Election {
         };
         let below: Vec<NodeId> = self.replicas_to_repoint(&target).into_iter().collect();
         let behind = excessive_lag(leader, &target).map(|long| Refused {
-            what: format!("{target} is {long} behind: writes would be closed until it has applied all"),
+            what: format!(
+                "{target} is {long} behind: writes would be closed until it has applied its backlog"
+            ),
             hint: "wait until it has (--wait SECONDS), or name another node".to_owned(),
             transient: true,
         });
@@ -190,15 +192,15 @@ impl Election {
                 None => {
                     return refused(
                         "no other member is fit to lead and has caught up",
-                        "see why: xenoncli status, and explain",
+                        "see why: xenoncli explain",
                     );
                 }
             },
         };
         if !config.is_voter(&target) {
             return refused(
-                format!("{target} is no voter of this cluster"),
-                "name one of: xenoncli raft nodes",
+                format!("{target} is not a voter of this cluster"),
+                "name a voter; list the members with: xenoncli raft nodes",
             );
         }
         if !leader.hears(&target) {
@@ -208,7 +210,10 @@ impl Election {
             );
         }
         if let Some(unfit) = leader.peers.get(&target).and_then(|peer| peer.report.unfit.clone()) {
-            return refused(format!("{target} may not lead: {unfit}"), "repair that, or name another node");
+            return refused(
+                format!("{target} may not lead: {unfit}"),
+                "repair that node (xenoncli status shows how), or name another node",
+            );
         }
         if !self.has_caught_up(leader, &target) {
             // T1: writes would stay closed for as long as it takes to catch up, and then be opened again.
@@ -310,8 +315,9 @@ impl Election {
         }
         let target = target.clone();
         if let Some(long) = long {
-            let why =
-                format!("{target} is {long} behind, and writes would be closed until it has applied all");
+            let why = format!(
+                "{target} is {long} behind, and writes would be closed until it has applied its backlog"
+            );
             return self.undo_handover(&why, out);
         }
         let ticket = self.ticket();

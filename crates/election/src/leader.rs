@@ -142,7 +142,7 @@ impl Election {
         let term = self.record.term;
         out.note(Note::Leading { term, resumed: false });
         // S3: the winner has every acknowledged transaction (I2), or every surviving one (C6).
-        self.clear_possible_loss("it was elected, so no other voter has more", out);
+        self.clear_possible_loss("it was elected, so no other voter has more recent data", out);
         self.adopt_errant_transactions();
         out.disarm(Timer::HandOver);
         let mut leader = Leader { handed_over: old.is_some(), ..Leader::new(position.data.clone(), false) };

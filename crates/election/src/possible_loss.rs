@@ -74,7 +74,7 @@ impl Election {
             self.dirty = true;
             if known.is_some() {
                 self.possible_loss(
-                    "mysqld has another server_uuid: its data folder is another one",
+                    "mysqld has another server_uuid: its data folder was replaced",
                     PossibleLoss::with_holes,
                     out,
                 );

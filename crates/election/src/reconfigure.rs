@@ -377,7 +377,7 @@ impl Election {
         if alone {
             self.change_config(
                 next,
-                &format!("{lost} is not reached: a learner until it has caught up again"),
+                &format!("{lost} is unreachable, and loses its vote until it has caught up"),
                 out,
             );
         }
@@ -428,7 +428,7 @@ impl Election {
                 }
                 Standing::Voter if self.must_demote(leader, id) => {
                     next.members.insert(id.clone(), Member { standing: Standing::Joining, ..member.clone() });
-                    let what = format!("{id} is not reached: a learner until it has caught up again");
+                    let what = format!("{id} is unreachable, and loses its vote until it has caught up");
                     return Some((next, what, Vec::new()));
                 }
                 Standing::Joining
@@ -460,7 +460,7 @@ impl Election {
                 member.standing = Standing::Leaving;
             }
         }
-        Some((next, format!("{leaving} votes no more"), Vec::new()))
+        Some((next, format!("{leaving} no longer votes"), Vec::new()))
     }
 
     /// Returns a config with the names from the members' config files, if any has changed.
@@ -534,7 +534,7 @@ impl Election {
 }
 
 fn no_members(nodes: &[NodeId]) -> String {
-    let verb = if nodes.len() == 1 { "is no member" } else { "are no members" };
+    let verb = if nodes.len() == 1 { "is not a member" } else { "are not members" };
     format!("{} {verb} of this cluster", name_list(nodes))
 }
 

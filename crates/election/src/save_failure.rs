@@ -51,7 +51,7 @@ impl Election {
             Event::Observed(view) => self.local = *view,
             Event::Request(_) => out.refuse(
                 "this agent cannot save its record, so it accepts no requests",
-                "make room on the disk of raft.meta-datadir",
+                "free space on the disk of raft.meta-datadir",
             ),
             // Everything else could lead to a message that depends on the unsaved state.
             _ => {}

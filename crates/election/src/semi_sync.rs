@@ -94,7 +94,7 @@ impl Election {
             return Some(why.clone());
         }
         if let Some(id) = self.lost_beside_witness(config) {
-            return Some(format!("{id} is not reached and was made a learner; the witness has no data"));
+            return Some(format!("{id} is unreachable and was made a learner; the witness has no data"));
         }
         let off = self.local.server.as_ref().is_some_and(|server| !server.semi_sync_on);
         let should = leader.open && config.acknowledgements() > 0 && self.is_in_every_majority();
@@ -126,7 +126,7 @@ impl Election {
         }
         match &now {
             Some(why) => out.warning(format!(
-                "DEGRADED: {why}; commits do not wait for it. Nothing is lost as long as this node's disk is not"
+                "DEGRADED: {why}; commits do not wait for it. New commits exist only on this node's disk"
             )),
             None => out.over("DEGRADED: commits wait for a replica again"),
         }
@@ -215,7 +215,7 @@ impl Election {
             leader.strict_wait = None;
             leader.strict_wait_not_before = observations + OBSERVATIONS_BETWEEN_ATTEMPTS;
             out.warning(
-                "a change of members is put off: no replica has caught up while commits waited for it",
+                "a membership change is postponed: no replica has caught up while commits waited for it",
             );
         }
         false

@@ -83,7 +83,10 @@ impl Election {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");
         };
         let Some(member) = next.members.get_mut(node) else {
-            return out.refuse(format!("{node} is no member"), "name one of: xenoncli raft nodes");
+            return out.refuse(
+                format!("{node} is not a member"),
+                "name a voter; list the members with: xenoncli raft nodes",
+            );
         };
         if let Some(priority) = priority.filter(|_| member.witness) {
             return out.refuse(
@@ -96,13 +99,14 @@ impl Election {
             member.priority = priority;
         }
         if !next.data_voters().any(|id| next.members.get(id).is_some_and(|member| member.priority > 0)) {
-            return out.refuse("no member could lead any more", "give another node a priority above 0 first");
+            return out
+                .refuse("every member would have priority 0", "give another node a priority above 0 first");
         }
         if let Err(refused) = self.may_change_settings() {
             return out.refuse_with(refused);
         }
         let what = match priority {
-            Some(0) => format!("{node} never leads: an operator has set its priority to 0"),
+            Some(0) => format!("{node} leads only as a last resort: an operator has set its priority to 0"),
             Some(priority) => format!("{node} has priority {priority}, set by an operator"),
             None => format!("{node} has the priority of its own config file again"),
         };

@@ -108,7 +108,7 @@ impl DutiesWatch {
     pub(crate) fn reply(&self, me: &NodeId) -> Reply {
         let takes_up = self.led && self.primary().is_some_and(|primary| primary != me);
         match takes_up || self.last_observation.is_some() {
-            true => Reply::retry_later("the duties of a primary are being handed over"),
+            true => Reply::retry_later("the primary's scheduled events and channels are being handed over"),
             false => Reply::Ok(Response::Duties(Box::new(self.answer()))),
         }
     }

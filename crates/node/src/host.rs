@@ -87,7 +87,7 @@ pub(crate) async fn status_of(host: &impl Host, node: &NodeId) -> Result<Box<Nod
     match host.call(node, Request::Status, Duration::from_secs(2)).await {
         Ok(Reply::Ok(Response::Status(status))) => Ok(status),
         Ok(Reply::Refused(refusal)) => Err(refusal.what),
-        Ok(_) => Err("it sends an answer of another kind".to_owned()),
+        Ok(_) => Err("it sent an unexpected reply".to_owned()),
         Err(error) => Err(error.to_string()),
     }
 }

@@ -124,7 +124,7 @@ impl MaintenanceWatch {
         let note = Note { until_unix_ms, by, stays_down: is_left_down(cx) };
         self.next_notification = None;
         let mut message = format!(
-            "in maintenance until {}: others lead, and its warnings are kept back; to end it before: xenoncli \
+            "in maintenance until {}: other nodes lead, and its warnings are suppressed; to end it early: xenoncli \
              maintenance {} --end",
             (cx.agent.calendar)(until_unix_ms),
             cx.core.id()
@@ -133,7 +133,7 @@ impl MaintenanceWatch {
             message = format!("{message}. mysqld stays down until then, or until: xenoncli mysql start");
         }
         let note = self.set_note(note);
-        let if_not = "it ends with this agent";
+        let if_not = "it will end if this agent restarts";
         out.act(Action::Note(note.answering(caller, message, if_not)));
     }
 
@@ -163,7 +163,7 @@ impl MaintenanceWatch {
         self.others.retain(|_, it| it.until_unix_ms > unix_ms);
         let note = self.note.clone()?;
         if note.until_unix_ms <= unix_ms {
-            return self.end(cx, out, "its time has come");
+            return self.end(cx, out, "the scheduled end was reached");
         }
         let stays_down = is_left_down(cx);
         if note.stays_down != stays_down {
@@ -231,7 +231,7 @@ fn cannot_be_maintained(cx: &Context, until_unix_ms: u64, rebuild: Option<Phase>
     if cx.core.record().config.is_none() {
         return Some(Reply::refused(
             "this node belongs to no cluster",
-            "nobody counts on it: do what you want",
+            "this node needs no maintenance window: work on it directly",
         ));
     }
     if until_unix_ms <= now {
@@ -240,7 +240,7 @@ fn cannot_be_maintained(cx: &Context, until_unix_ms: u64, rebuild: Option<Phase>
     }
     if until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS {
         let what = format!("{at} is more than {} days away", Maintenance::DAYS_MAX);
-        return Some(Reply::refused(what, "remove a node that is gone for so long: xenoncli cluster remove"));
+        return Some(Reply::refused(what, "for a longer absence, remove the node: xenoncli cluster remove"));
     }
     if cx.leads() {
         return Some(Reply::refused("this node leads", "switch over first: xenoncli switchover"));

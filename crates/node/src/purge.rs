@@ -248,7 +248,7 @@ impl Purge {
         } else if self.configured {
             "no binlogs are purged on this node until it is enabled again or the agent restarts: watch its disk"
         } else {
-            "no binlogs are purged on this node by the agent, as its config says"
+            "this node's configuration already disables binlog purging"
         };
         Reply::Ok(Response::Done { message: message.to_owned() })
     }

@@ -48,7 +48,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         accepts: Accepts::AllBut("0"),
         fix: Fix::Other("give every server its own server_id in the option file, and restart it"),
-        risk: "replicas cannot tell it apart",
+        risk: "replicas cannot distinguish it from other servers",
         ..setting("server-id", "server_id", "1", Error)
     },
     Setting {
@@ -65,7 +65,7 @@ pub const SETTINGS: &[Setting] = &[
             "SET GLOBAL gtid_mode step by step to ON (OFF_PERMISSIVE, ON_PERMISSIVE, ON) on every node, \
              and in the option file",
         ),
-        risk: "elections rest on GTIDs",
+        risk: "elections depend on GTIDs",
         ..setting("gtid-mode", "gtid_mode", "ON", Error)
     },
     Setting {
@@ -79,7 +79,7 @@ pub const SETTINGS: &[Setting] = &[
         flavors: &[MariaDb],
         in_file: &[MariaDb],
         fix: Fix::Online,
-        risk: "a transaction out of order would go unnoticed, and elections rest on the order",
+        risk: "a transaction out of order would go unnoticed, and elections depend on the order",
         ..setting("gtid-strict-mode", "gtid_strict_mode", "ON", Error)
     },
     Setting {
@@ -204,7 +204,7 @@ pub const SETTINGS: &[Setting] = &[
         flavors: &[MariaDb],
         condition: Condition::Primary,
         fix: Fix::Online,
-        risk: "clients read rows that no replica has, and a failover takes them back",
+        risk: "clients read rows that no replica has, and a failover loses them",
         ..setting("semi-sync", "rpl_semi_sync_master_wait_point", "AFTER_SYNC", Error)
     },
     Setting {

@@ -279,17 +279,18 @@ fn account_warnings(account: &str, refused: &[&Refused]) -> Vec<String> {
             _ => ("cannot be given its password, or kept from expiring", "ALTER"),
         };
         let hint = if PASSWORD_POLICY_ERRORS.contains(code) {
-            "give replication.passwd a password that the server's policy takes, the same on all nodes, and restart \
-             the agents"
+            "give replication.passwd a password that the server's policy accepts, the same on all nodes, and \
+             restart the agents"
                 .to_owned()
         } else {
             format!(
-                "as an administrator who may: {verb} USER {account} IDENTIFIED BY '(replication.passwd)' PASSWORD \
+                "run as an administrator: {verb} USER {account} IDENTIFIED BY '(replication.passwd)' PASSWORD \
                  EXPIRE NEVER ACCOUNT UNLOCK"
             )
         };
         warnings.push(format!(
-            "the replication account {account} {what}, so replicas may not get into this server: {answer}; {hint}"
+            "the replication account {account} {what}, so replicas may be unable to log in to this server: \
+             {answer}; {hint}"
         ));
     }
     // Failed grants are not reported if the account could not be created.
@@ -318,7 +319,7 @@ fn account_warnings(account: &str, refused: &[&Refused]) -> Vec<String> {
         .map(|(scope, names)| format!("GRANT {} ON {scope} TO {account}", names.join(", ")))
         .collect();
     warnings.push(format!(
-        "the replication account {account} lacks rights that the agent may not give it: {needs} ({answer}); on the \
+        "the replication account {account} lacks privileges that the agent cannot grant: {needs} ({answer}); on the \
          primary, as an administrator with GRANT OPTION: {}",
         grants.join("; ")
     ));

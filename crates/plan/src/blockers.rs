@@ -92,7 +92,7 @@ fn blocker(work: &Work) -> Option<Blocker> {
     // Some of these statements take the same lock by themselves.
     if work.locks_tables && !defines {
         return Some(Blocker {
-            what: format!("{whose} holds LOCK TABLES, behind which super_read_only waits"),
+            what: format!("{whose} holds LOCK TABLES, which blocks super_read_only"),
             hint: format!("let it UNLOCK TABLES, {kill}"),
         });
     }

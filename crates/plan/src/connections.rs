@@ -80,8 +80,8 @@ impl Room {
         self.is_raised().then(|| {
             format!(
                 "clients held all {usual} connections, so replicas, for which commits wait, could not connect: \
-                 max_connections is {limit} until enough are free again. If that happens again, raise it for good \
-                 (SET PERSIST max_connections), or let applications open fewer"
+                 max_connections is {limit} until enough are free again. If that happens again, raise it \
+                 permanently (SET PERSIST max_connections), or let applications open fewer"
             )
         })
     }

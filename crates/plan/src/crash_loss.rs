@@ -41,8 +41,8 @@ pub fn may_reuse_gtids(history: Option<&RunHistory>, boot: Option<&str>) -> bool
 pub fn reused_gtids_reason(receiver_error: &str) -> Option<&'static str> {
     let is_reported = receiver_error.contains("1236") && receiver_error.contains("has more GTIDs than the");
     is_reported.then_some(
-        "it has transactions that the primary had written and has lost, as after a loss of power with sync_binlog \
-         other than 1, and whose GTIDs it gives to others",
+        "it has transactions that the primary lost (for example in a power loss with sync_binlog other than 1), and \
+         the primary is reusing their GTIDs",
     )
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
             // gives no reason to send them all through crash recovery.
             plan.warnings.push(
                 Code::ServerUnresponsive
-                    .warning("mysqld hangs; it is closed to clients, so it is left to come back by itself"),
+                    .warning("mysqld hangs; it is closed to clients, so the agent waits for it to recover"),
             );
         }
         return None;
@@ -74,7 +74,7 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     }
     // T1: a server that a handover took offline stays so until clients can find the new primary.
     if server.offline_mode && seen.offline_is_ours && !may_wait || sent_away {
-        plan.push(Step::GoOnline, "nobody can write here any more, and readers need not be kept out");
+        plan.push(Step::GoOnline, "the server is read-only, so clients may connect again");
     }
     Some(server)
 }
@@ -110,8 +110,9 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
     }
     match seen.health {
         Verdict::Hung => {
-            plan.warnings.push(Code::ServerUnresponsive.warning("mysqld hangs while no majority is heard; nothing that it does can be acknowledged, so it is left \
-                 alone"));
+            plan.warnings.push(Code::ServerUnresponsive.warning(
+                "mysqld hangs while no majority is heard; it cannot acknowledge commits, so it is left alone",
+            ));
             return;
         }
         Verdict::Dying if may_be_open(seen) => {
@@ -149,7 +150,7 @@ fn lockout_reason(seen: &Seen) -> Option<&'static str> {
         Some(LockedOut::Full) => Some("its clients have taken every connection"),
         // With an observation at hand, closing is still tried, because an existing session may work.
         Some(LockedOut::Refused(_) | LockedOut::Unsupported(_)) if seen.server.is_none() => {
-            Some("it does not let this agent in")
+            Some("it denies this agent access")
         }
         Some(LockedOut::NoWay(_)) if seen.server.is_none() => Some("this agent cannot connect to it"),
         _ => None,

@@ -107,15 +107,13 @@ impl Disk {
         match self {
             Disk::Unknown | Disk::Well | Disk::Slow { .. } => "",
             Disk::Low { .. } | Disk::Full => {
-                "make room: remove what is not the server's, or give it a larger disk; binary logs that no member \
-                 lacks are purged by the agent, unless that is switched off"
+                "free disk space: delete files that do not belong to the server, or enlarge the disk. The agent \
+                 purges binary logs that no member needs, unless purging is disabled"
             }
             Disk::ReadOnly => {
-                "read the kernel's log (dmesg), and mount it for writing again when it is sound"
+                "check the kernel log (dmesg), repair the file system, and remount it read-write"
             }
-            Disk::Failing(_) | Disk::Stalled { .. } => {
-                "read the kernel's log (dmesg), and check the storage below it"
-            }
+            Disk::Failing(_) | Disk::Stalled { .. } => "check the kernel log (dmesg) and the storage device",
         }
     }
 

@@ -23,8 +23,8 @@ impl DuplicateUuid {
     pub fn unfit(&self) -> Option<String> {
         let (uuid, node) = self.0.as_ref()?;
         Some(format!(
-            "its server_uuid, {uuid}, is that of the server of {node}, too (a copied data folder), so that GTIDs do \
-             not tell what it lacks: xenoncli mysql rebuildme --force there gives it sound data and a server_uuid of \
+            "its server_uuid, {uuid}, is that of the server of {node}, too (a copied data folder), so its GTIDs are \
+             unreliable. Run xenoncli mysql rebuildme --force there to give it consistent data and a server_uuid of \
              its own"
         ))
     }

@@ -145,8 +145,8 @@ pub fn take_over(former: &Duties, here: &ServerActivity) -> Succession {
     }
     if !unknown.is_empty() {
         by_hand.push(format!(
-            "scheduled event(s) made moments before the former primary was gone do not run here, since it is not \
-             known whether they were enabled: {}. ALTER EVENT … ENABLE, or DISABLE",
+            "scheduled event(s) created just before the former primary failed do not run here, since it is not \
+             known whether they were enabled: {}. Run ALTER EVENT … ENABLE, or DISABLE",
             names(&unknown)
         ));
     }

@@ -116,8 +116,8 @@ impl Faults {
                 self.data_folder
             ))),
             Folder::Deleted => warnings.push(Code::DataDirectoryLost.warning(format!(
-                "the data folder {} was deleted under the running mysqld: what it has exists only in the files that \
-                 it holds open, and is gone when it ends; rebuild this node",
+                "the data folder {} was deleted under the running mysqld: its data exists only in open files, and \
+                 is lost when it exits; rebuild this node",
                 self.data_folder
             ))),
             Folder::Missing => warnings.push(Code::DataDirectoryLost.warning(format!(
@@ -142,7 +142,7 @@ impl Faults {
         {
             warnings.push(
                 Code::CommitsStalled
-                    .warning(format!("{why}; its own log and SHOW ENGINE INNODB STATUS may tell why")),
+                    .warning(format!("{why}; check its error log and SHOW ENGINE INNODB STATUS")),
             );
         }
         if self.slow_receivers {
@@ -153,8 +153,8 @@ impl Faults {
         }
         if let Some(set) = &self.unreleased {
             warnings.push(Code::AcknowledgementLost.warning(format!(
-                "enough voters have {}, and its commits wait all the same: an acknowledgement was lost (MySQL bugs \
-                 104015, 101056)",
+                "enough voters have {}, but commits still wait: an acknowledgement was lost (MySQL bugs 104015, \
+                 101056)",
                 brief(set)
             )));
         }
@@ -162,17 +162,17 @@ impl Faults {
             Some(LockedOut::Full) => warnings.push(Code::AgentLockedOut.warning("mysqld has no free connection, not even for this agent: raise max_connections, give it an \
                  admin_address, or take SUPER and CONNECTION_ADMIN from the clients' accounts").about("connections")),
             Some(LockedOut::Refused(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
-                "mysqld does not let this agent in, which can neither observe nor change it: {why}. Give the account \
-                 of mysql.admin the password of mysql.passwd again (ALTER USER), or correct the file and restart the \
-                 agent"
+                "mysqld does not let this agent in, so the agent cannot monitor or manage it: {why}. Reset the \
+                 password of the mysql.admin account to mysql.passwd (ALTER USER), or correct xenon.json and \
+                 restart the agent"
             )).about("login")),
             Some(LockedOut::Unsupported(why)) => warnings.push(
                 Code::AgentLockedOut.warning(format!("this agent cannot manage mysqld: {why}")).about("version"),
             ),
             Some(LockedOut::NoWay(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
-                "mysqld runs, but this agent cannot connect to it, and can neither observe nor change it: {why}. If \
-                 its socket's file was removed, restart mysqld; else set mysql.socket, or mysql.host and mysql.port, \
-                 to where it listens"
+                "mysqld runs, but this agent cannot connect to it to monitor or manage it: {why}. If its socket \
+                 file was removed, restart mysqld; otherwise set mysql.socket, or mysql.host and mysql.port, to \
+                 where it listens"
             )).about("socket")),
             None => {}
         }

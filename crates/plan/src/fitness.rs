@@ -28,7 +28,7 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     }
     let Some(server) = &seen.server else {
         return Some(match &seen.faults.locked_out {
-            Some(LockedOut::Refused(_)) => "its mysqld does not let its agent in".to_owned(),
+            Some(LockedOut::Refused(_)) => "its mysqld denies its agent access".to_owned(),
             Some(LockedOut::Unsupported(_)) => "its mysqld is not supported".to_owned(),
             _ => "its mysqld has not answered yet".to_owned(),
         });
@@ -42,7 +42,7 @@ pub fn unfit(seen: &Seen) -> Option<String> {
         return Some("it has no binlog: set log_bin".to_owned());
     }
     if !server.log_replica_updates {
-        return Some("log_replica_updates is off: it could not pass on what it received".to_owned());
+        return Some("log_replica_updates is off: its binary log lacks replicated transactions".to_owned());
     }
     if let Some(why) = seen.faults.cannot_serve() {
         return Some(why);
@@ -84,7 +84,7 @@ pub fn never_follows(server: &ServerState) -> Option<String> {
             server.gtid_domain
         ));
     }
-    (server.server_id == 0).then(|| "server_id is 0: give every server its own".to_owned())
+    (server.server_id == 0).then(|| "server_id is 0: give every server a unique value".to_owned())
 }
 
 /// A setting that can lose acknowledged rows, and that only an operator can correct.
@@ -128,7 +128,7 @@ pub fn lacks_rows(server: &ServerState) -> Option<Danger> {
     if !filters.is_empty() {
         return Some(Danger {
             check: "replication-filters",
-            what: format!("its replication filters leave out what others have ({filters})"),
+            what: format!("its replication filters skip data ({filters})"),
             hint: match server.takes_in_order {
                 true => "remove them from its option file and restart mysqld; it needs a rebuild then",
                 false => {

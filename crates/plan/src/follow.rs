@@ -30,7 +30,7 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
         semi_sync_source_off(server, seen, plan);
         plan.push(
             Step::ForgetOwn { gtids: own },
-            "they change no rows, and the source gives out the same numbers (FLUSH and the like)",
+            "they change no rows, and the source uses the same sequence numbers (FLUSH and the like)",
         );
         // This step stops replication, so planning continues from the next observation.
         return;
@@ -63,7 +63,7 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
         // This comes last, so that a failed repair cannot keep a voter from acknowledging. The history must be applied
         // first, because a CREATE USER in it fails if the account exists.
         let members = seen.members.clone();
-        let why = "the others need it on this server when it becomes the primary";
+        let why = "replicas need the account when this server becomes the primary";
         plan.push(Step::EnsureAccount { members }, why);
     }
     if seen.variables != Some(Variables::Replica) {
@@ -83,7 +83,7 @@ fn semi_sync_replica(acknowledge: bool, server: &ServerState, seen: &Seen, plan:
         _ => {
             plan.push(
                 Step::SemiSyncReplica { on: acknowledge },
-                if acknowledge { "voters acknowledge" } else { "this node is not to acknowledge" },
+                if acknowledge { "voters acknowledge" } else { "this node must not acknowledge commits" },
             );
             true
         }

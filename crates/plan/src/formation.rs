@@ -71,7 +71,7 @@ impl fmt::Display for Undecided {
                 nodes.join(" and ")
             ),
             Undecided::CannotBeKept(node) => {
-                write!(f, "{node} is none of the nodes that can begin this cluster with their data")
+                write!(f, "{node} cannot provide the initial data of this cluster")
             }
         }
     }

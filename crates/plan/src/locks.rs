@@ -127,8 +127,8 @@ pub fn holds_all_writes(waits: &[LockWait]) -> Option<Warning> {
     let wait = waits.iter().find(|wait| wait.is_global() && wait.is_blocking())?;
     let LockWait { session, client, .. } = wait;
     let message = format!(
-        "all writes wait for session {session} of {client}, which holds {}, for a backup perhaps. They go on when it \
-         releases that; to end it, on the primary: KILL {session}",
+        "all writes wait for session {session} of {client}, which holds {}, for a backup perhaps. They resume when \
+         it releases the lock; to end it, on the primary: KILL {session}",
         wait.what()
     );
     Some(Code::WritesLocked.warning(message).about(client))

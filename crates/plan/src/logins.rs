@@ -22,7 +22,8 @@ impl Logins {
     pub fn told(&self, waited_ms: u64) -> String {
         let seconds = waited_ms / 1000;
         let what = format!(
-            "replicas have been logging in to this server for {seconds} s, and it opens when they are in"
+            "replicas have been logging in to this server for {seconds} s, and it opens for writes once they are \
+             connected"
         );
         if self.names_are_looked_up {
             format!(
@@ -30,7 +31,7 @@ impl Logins {
                  Repair name resolution, or put skip_name_resolve=ON into [mysqld] on every node"
             )
         } else {
-            format!("{what}: look for a network or a mysqld that is overloaded")
+            format!("{what}: check whether the network or mysqld is overloaded")
         }
     }
 }

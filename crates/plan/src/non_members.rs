@@ -135,9 +135,9 @@ impl NonMembers {
     pub fn warning(&self) -> Option<String> {
         let found = self.named()?;
         Some(format!(
-            "{found} acknowledges commits and is no voter of this cluster, so each commit waits for {} more \
-             acknowledgement(s). Switch that off there: SET PERSIST rpl_semi_sync_replica_enabled = OFF; STOP REPLICA \
-             IO_THREAD; START REPLICA IO_THREAD",
+            "{found} acknowledges commits and is not a voter of this cluster, so each commit waits for {} more \
+             acknowledgement(s). Switch that off there: SET PERSIST rpl_semi_sync_replica_enabled = OFF; STOP \
+             REPLICA IO_THREAD; START REPLICA IO_THREAD",
             self.extra
         ))
     }
@@ -148,11 +148,11 @@ impl NonMembers {
         Some(crate::Danger {
             check: "outside-replicas",
             what: format!(
-                "{found} acknowledges commits and is no voter of this cluster, so a failover loses a row that only it \
-                 has received"
+                "{found} acknowledges commits and is not a voter of this cluster, so a failover loses a row that \
+                 only it has received"
             ),
-            hint: "there, SET GLOBAL rpl_semi_sync_slave_enabled = OFF; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD, \
-                   and in its option file",
+            hint: "on that replica, run SET GLOBAL rpl_semi_sync_slave_enabled = OFF; STOP SLAVE IO_THREAD; START \
+                 SLAVE IO_THREAD, and disable it in the option file",
         })
     }
 

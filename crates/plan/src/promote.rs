@@ -100,7 +100,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     if !keep_clients_away(server, seen, plan) && server.offline_mode {
         let why = match seen.offline_is_ours {
             true => "this node is still the leader, and clients may come back",
-            false => "somebody has set offline_mode, and neither clients nor replicas get into the primary",
+            false => "offline_mode was set manually, and locks clients and replicas out of the primary",
         };
         plan.push(Step::GoOnline, why);
     }
@@ -126,7 +126,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     }
     if !server.is_writable() || is_closed {
         let why = if marks_later {
-            "it goes on where the old primary has ended"
+            "this server takes over from the old primary"
         } else {
             "the marker is acknowledged"
         };
@@ -202,7 +202,7 @@ fn await_replicas(wait: Wait, server: &ServerState, plan: &mut Plan) {
     }
     plan.push(
         Step::AwaitReplicas { count: wait.acknowledgements },
-        "a replica that connects after semi-sync is on is heard a second later",
+        "a replica that connects after semi-sync is on would delay the first acknowledgement by a second",
     );
 }
 
@@ -271,7 +271,10 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
         plan.push(Step::CloseWrites, "it is open before its term's marker is written");
     }
     if receiving {
-        plan.push(Step::StopReceiver, format!("nothing of an older leader is accepted in term {term}"));
+        plan.push(
+            Step::StopReceiver,
+            format!("no transactions from an older leader are accepted in term {term}"),
+        );
         // Only the next observation shows the final set to apply.
         return false;
     }
@@ -285,7 +288,7 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
             return false;
         }
         // This step stops replication, so planning continues from the next observation.
-        let why = "they change no rows, and stand in the way of what was received";
+        let why = "they change no rows, and block the received transactions";
         plan.push(Step::ForgetOwn { gtids: own }, why);
         return false;
     }
@@ -306,7 +309,7 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
             "everything received may have been acknowledged",
         );
     }
-    plan.push(Step::StopReplication, "everything is applied, and a primary replicates from nobody");
+    plan.push(Step::StopReplication, "everything is applied, and a primary has no replication source");
     true
 }
 
@@ -320,7 +323,7 @@ fn disable_semi_sync_source(server: &ServerState, plan: &mut Plan) {
 
 fn remove_source(server: &ServerState, plan: &mut Plan) {
     let Some(replication) = &server.replication else { return };
-    let why = "a primary replicates from nobody";
+    let why = "a primary has no replication source";
     let receiving = replication.receiver != ReceiverState::Stopped;
     if (receiving || replication.applier_running) && !plan.has(&Step::StopReplication) {
         plan.push(Step::StopReplication, why);
@@ -332,7 +335,7 @@ fn remove_source(server: &ServerState, plan: &mut Plan) {
     if !server.unapplied().is_empty() {
         plan.warnings.push(Code::PrimaryReplicates.warning(format!(
             "replication was started on the primary by hand, and {} received transaction(s) are not applied; their \
-             relay logs are kept. When they are not wanted: RESET REPLICA ALL",
+             relay logs are kept. To discard them: RESET REPLICA ALL",
             server.unapplied().count()
         )));
         return;

@@ -111,7 +111,7 @@ pub struct PurgeWatch {
     holding: BTreeMap<String, u64>,
 }
 
-const OTHER_MEMBERS: &str = "it knows other members than this node";
+const OTHER_MEMBERS: &str = "its member list differs from this node's";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct MemberProgress {
@@ -156,14 +156,14 @@ impl MemberProgress {
             self.disagrees_ms.filter(|ms| *ms > limit_ms / 2 && self.silent_ms == 0 && self.hold.is_none())
         {
             let (stage, so) = match ms > limit_ms {
-                true => (PurgeStage::LetGo, "binlogs are purged all the same".to_owned()),
+                true => (PurgeStage::LetGo, "binlogs are purged regardless".to_owned()),
                 false => (
                     PurgeStage::Warned,
                     format!("no binlogs are purged for {} more", duration(limit_ms - ms)),
                 ),
             };
             let text = format!(
-                "{id} has known other members than this node for {}, and {so}: let it take part in elections again \
+                "{id} has had a different member list for {}, and {so}: let it take part in elections again \
                  (xenoncli raft enable, there), or remove it from the cluster (xenoncli cluster remove {id})",
                 duration(ms)
             );
@@ -188,8 +188,8 @@ impl MemberProgress {
             (PurgeStage::LetGo, text)
         } else if waits > limit_ms / 2 && is_held {
             let text = format!(
-                "{what} for {}: for {} more, and then only what it has not executed is kept; see what keeps it so \
-                 long, or end it",
+                "{what} for {}: for {} more, and then only what it has not executed is kept; find the cause of the \
+                 delay, or cancel the job",
                 duration(waits),
                 duration(limit_ms - waits)
             );

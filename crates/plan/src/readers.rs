@@ -105,8 +105,8 @@ impl Readers {
             return None;
         }
         Some(format!(
-            "{} read the binary log of the former primary, and not of this one: point what is still wanted here, with \
-             the GTIDs that it has (change data capture, outside replicas)",
+            "{} read the binary log of the former primary, but not of this one: repoint any external replicas and \
+             change data capture that you still need, using their own GTID sets",
             named(missing)
         ))
     }
@@ -121,13 +121,14 @@ pub fn switchover_warning(readers: &[Reader], successor: &str, lacks: &GtidSet) 
     let history = match lacks.is_empty() {
         true => String::new(),
         false => format!(
-            ". {successor} has no binary log of {} (it was rebuilt, or has purged it): one that has yet to read that \
-             fails there with error 1236, so let it catch up first, or name another target",
+            ". {successor} has no binary log of {} (it was rebuilt, or has purged it): a reader that still needs \
+             those transactions fails there with error 1236, so let it catch up first, or name another target",
             brief(lacks)
         ),
     };
     Some(format!(
-        "{} read(s) this primary's binary log and is no member: afterwards it must read that of {successor}{history}",
+        "{} read(s) this primary's binary log and is not a member: afterwards it must read that of \
+         {successor}{history}",
         named(readers)
     ))
 }

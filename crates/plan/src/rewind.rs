@@ -115,7 +115,7 @@ pub fn next(waiting: &Waiting) -> Next {
     }
     let Some(leader) = waiting.leader else {
         let (bound_ms, why) = match waiting.needed {
-            true => (NEEDED_START_DELAY_MS, "too few others are heard to elect anyone without it"),
+            true => (NEEDED_START_DELAY_MS, "too few other voters answer to elect a leader without it"),
             false => (ELECTION_TIMEOUTS_MAX * waiting.election_ms, "no other leader was elected"),
         };
         if waiting.waited_ms >= bound_ms {
@@ -227,8 +227,8 @@ pub enum Decision {
 }
 
 /// The advice for a node that cannot be rewound.
-pub const HINT: &str = "read the transactions (mysqlbinlog), write those that are wanted on the primary, then rebuild \
-                        this node: xenoncli mysql rebuildme";
+pub const HINT: &str = "review the transactions with mysqlbinlog, replay those that you need on the primary, then rebuild this node: \
+     xenoncli mysql rebuildme";
 
 /// Checks each condition of W1 for a safe rewind.
 pub fn decide(facts: &Facts) -> Decision {
@@ -245,7 +245,7 @@ pub fn decide(facts: &Facts) -> Decision {
         || tail.gtids.last_number(&facts.markers).is_some_and(|term| term >= facts.leader_term)
     {
         return Decision::Start {
-            why: "what the leader does not report yet was written by that leader".to_owned(),
+            why: "the transactions that the leader has not reported yet originated on that leader".to_owned(),
         };
     }
     let named = tail.gtids.count();
@@ -269,7 +269,9 @@ pub fn decide(facts: &Facts) -> Decision {
         ));
     }
     if !tail.in_use {
-        return refuse("mysqld has ended its binlog in order, so all that is in it is committed".to_owned());
+        return refuse(
+            "mysqld closed its binlog cleanly, so all transactions in it are committed".to_owned(),
+        );
     }
     if let Some(named) = &tail.in_earlier_file {
         return refuse(format!(

@@ -74,8 +74,8 @@ impl StartCommand {
                  not run: run that by hand, and repair the command"
             ),
             End::GivenUp => format!(
-                "leader-start-command failed {} times and does not run again; at first: {first}. Do by hand what it \
-                 should have done, and repair the command",
+                "leader-start-command failed {} times and does not run again; first error: {first}. Perform its \
+                 steps manually, and repair the command",
                 self.failures
             ),
         })

@@ -17,7 +17,11 @@ fn moved() -> Folder {
 fn what_keeps_a_server_from_serving_makes_it_unfit_and_is_told() {
     type Case = (fn(&mut Faults), &'static str, &'static str);
     let table: [Case; 9] = [
-        (|faults| faults.disk = Disk::Full, "the disk of /data is full", "remove what is not the server's"),
+        (
+            |faults| faults.disk = Disk::Full,
+            "the disk of /data is full",
+            "delete files that do not belong to the server",
+        ),
         (|faults| faults.disk = Disk::ReadOnly, "the disk of /data is read-only", "dmesg"),
         (|faults| faults.disk = Disk::Failing("EIO".to_owned()), "the disk of /data fails: EIO", "dmesg"),
         (
@@ -170,7 +174,7 @@ fn d3_a_deposed_primary_that_lets_its_agent_in_no_more_is_not_left_open() {
     // A session from before may do.
     assert_eq!(names(&fenced(), &seen)[..2], ["go-offline", "close-writes"]);
     seen.server = None;
-    assert_eq!(unfit(&seen).as_deref(), Some("its mysqld does not let its agent in"));
+    assert_eq!(unfit(&seen).as_deref(), Some("its mysqld denies its agent access"));
     for role in [fenced(), follow("new")] {
         seen.term_stands = false;
         assert_eq!(names(&role, &seen), ["kill-mysqld"], "{role:?}");

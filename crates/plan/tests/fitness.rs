@@ -34,7 +34,7 @@ fn every_reason_is_told() {
         (|seen| server_of(seen).server_id = 0, "server_id is 0"),
         (
             |seen| replication_of(seen).left_out = "Replicate_Do_DB=shop".to_owned(),
-            "its replication filters leave out what others have (Replicate_Do_DB=shop)",
+            "its replication filters skip data (Replicate_Do_DB=shop)",
         ),
         (|seen| replication_of(seen).delay_s = 3_600, "SOURCE_DELAY is 3600 s"),
         (

@@ -208,7 +208,7 @@ fn nothing_goes_while_members_change() {
     }
     let other = PurgeAnswer { agrees: false, ..has(50) };
     let told = why(group.round(&[("b", has(50)), ("c", other.clone())]));
-    assert!(told.contains("c holds them: it knows other members"), "{told}");
+    assert!(told.contains("c holds them: its member list differs"), "{told}");
 
     // One that was disabled hears of no change for ever.
     let disabled = |last| PurgeAnswer { agrees: false, ..has(last) };
@@ -218,9 +218,7 @@ fn nothing_goes_while_members_change() {
     assert_eq!(group.round(&[("b", has(62)), ("c", disabled(60))]), within(59), "not for ever");
     let warnings = group.watch.warnings();
     assert!(
-        warnings[0]
-            .text
-            .contains("c has known other members than this node for 11 s, and binlogs are purged"),
+        warnings[0].text.contains("c has had a different member list for 11 s, and binlogs are purged"),
         "{warnings:?}"
     );
 

@@ -177,7 +177,7 @@ fn w1_each_condition_is_named_when_it_fails() {
             }),
             "were not written first by this server",
         ),
-        (with(|tail| tail.in_use = false), "ended its binlog in order"),
+        (with(|tail| tail.in_use = false), "closed its binlog cleanly"),
         (
             with(|tail| tail.in_earlier_file = named("changes of rows")),
             "in a binlog file before the last one",

@@ -39,7 +39,7 @@ impl fmt::Display for Step {
 pub(super) fn restarts(leader: &NodeStatus, only: &[NodeId]) -> Outcome<Vec<Step>> {
     let has_data = |id: &NodeId| leader.members.iter().any(|member| member.id == *id && !member.witness);
     if let Some(unknown) = only.iter().find(|id| !has_data(id)) {
-        let what = format!("{unknown} is no member with a server");
+        let what = format!("{unknown} is not a member with a server");
         return Err(Failed::new(what).hint("list the members: xenoncli raft nodes").of_kind(Kind::Usage));
     }
     let is_meant = |id: &NodeId| has_data(id) && (only.is_empty() || only.contains(id));

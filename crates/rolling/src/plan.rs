@@ -110,7 +110,7 @@ impl Plan {
     /// Returns the first blocker.
     pub fn check(&self) -> Outcome {
         let Some(blocker) = &self.blocker else { return Ok(()) };
-        Err(Failed::new(format!("not begun: {blocker}")).hint("see to that first: xenoncli status"))
+        Err(Failed::new(format!("not begun: {blocker}")).hint("restore a primary first: xenoncli status"))
     }
 
     /// Describes the effect on clients, if there is any.
@@ -121,7 +121,7 @@ impl Plan {
         let at_start = self.group(|one| one.assignment.at_start);
         let why = match at_start.is_empty() {
             true => String::new(),
-            false => format!("{} takes a restart. ", names(&at_start)),
+            false => format!("{} requires a restart. ", names(&at_start)),
         };
         let from = self.steps.iter().find_map(|step| match step {
             Step::SwitchOver(from) => Some(from),
@@ -166,7 +166,7 @@ impl Plan {
         let mut work = Executor::new(agents, wait, self.leader.id.as_str(), self.unfit.clone());
         let ended = tokio::select! {
             ended = self.all_steps(agents, &mut work) => ended,
-            () = stop => Err(Failed::new("interrupted; what had begun is finished by the agents")),
+            () = stop => Err(Failed::new("interrupted; the agents finish the step in progress")),
         };
         // If this fails, the maintenance expires by itself.
         let _ = work.end_maintenance().await;
@@ -179,7 +179,7 @@ impl Plan {
         let message = format!("{}. Done: {}. Not done: {}", failed.what, list(&done), list(&left));
         let resume_hint = self.resume_hint(&left);
         let hint = match failed.hint.as_str() {
-            "" => format!("see to that (xenoncli status), then {resume_hint}"),
+            "" => format!("resolve this fault (xenoncli status), then {resume_hint}"),
             hint => format!("{hint}; then {resume_hint}"),
         };
         Ended { ok: false, message, hint, done, left }
@@ -226,7 +226,7 @@ impl Plan {
         }
         let former = self.settings.iter().map(|one| format!("{} was {}", one.assignment.name, one.now));
         let former = former.collect::<Vec<_>>().join("; ");
-        format!("give the same command again, or set the former values ({former})")
+        format!("repeat the command, or set the former values ({former})")
     }
 }
 
@@ -236,7 +236,7 @@ impl Setting {
         let Assignment { name, at_start, .. } = &self.assignment;
         let how = match (at_start, self.primary_first) {
             (true, _) => "for the next start: the server reads it only then",
-            (false, true) => "the primary first, since replicas must take what it writes",
+            (false, true) => "the primary first, since replicas must be able to apply its writes",
             (false, false) => "the replicas first",
         };
         format!("{name} is persisted on every node, {how} (now {})", self.now)

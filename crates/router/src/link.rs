@@ -99,7 +99,7 @@ impl Link {
     pub(crate) async fn take(&mut self, most: usize) -> io::Result<BytesMut> {
         let Head { len, number, .. } = self.next().await?;
         if len > most {
-            return Err(io::Error::new(ErrorKind::InvalidData, "a packet is longer than it may be"));
+            return Err(io::Error::new(ErrorKind::InvalidData, "a packet exceeds the size limit"));
         }
         while self.input.len() < HEADER + len {
             self.fill().await?;

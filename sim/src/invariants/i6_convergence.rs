@@ -54,7 +54,7 @@ impl World {
         let config = core.record().config.as_ref()?;
         let mut members = config.members.iter();
         if let Some((id, _)) = members.find(|(_, member)| member.standing == Standing::Leaving) {
-            return Some(format!("{id} votes no more, and is not let go"));
+            return Some(format!("{id} no longer votes, and is not let go"));
         }
         (0..self.nodes.len())
             .filter(|at| *at != leader && config.members.contains_key(&self.nodes[*at].id))

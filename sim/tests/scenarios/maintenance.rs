@@ -42,7 +42,7 @@ fn others_lead_until_its_time_has_come() {
         another_serves(cluster, leader, 20 * SECOND);
         cluster.run_until("the other one leads", 20 * SECOND, |it| it.is_open(other));
         assert!(is_maintained(cluster, out));
-        cluster.run_until("its time has come", 15 * SECOND, |it| !is_maintained(it, out));
+        cluster.run_until("the scheduled end was reached", 15 * SECOND, |it| !is_maintained(it, out));
         cluster.run_for(SECOND);
         assert_eq!(status(cluster, out).unfit, None);
         assert!(status(cluster, other).maintenance.is_empty());
@@ -80,7 +80,7 @@ fn a_server_that_is_shut_down_stays_down_and_a_crashed_one_is_started() {
         cluster.run_until("its agent is back", 5 * SECOND, |it| it.status(out).is_some());
         cluster.run_for(3 * SECOND);
         assert!(!cluster.runs(out) && is_maintained(cluster, out));
-        cluster.run_until("its time has come", 25 * SECOND, |it| !is_maintained(it, out));
+        cluster.run_until("the scheduled end was reached", 25 * SECOND, |it| !is_maintained(it, out));
         cluster.run_until("it follows again", 20 * SECOND, |it| it.follows(out, leader));
     });
 }

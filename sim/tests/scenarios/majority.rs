@@ -44,7 +44,7 @@ fn c6_a_primary_that_has_lost_both_replicas_goes_on() {
     of_three(|cluster, leader| {
         let (one, two) = others(leader);
         let lost = Request::ForceMajority { lost: vec![status(cluster, one).id], dry_run: false };
-        assert!(matches!(cluster.command(leader, lost), Reply::Refused(_)), "a majority is there");
+        assert!(matches!(cluster.command(leader, lost), Reply::Refused(_)), "the cluster has a quorum");
         cluster.fault(&format!("power-loss n{one} {AWAY_MS}"));
         cluster.fault(&format!("power-loss n{two} {AWAY_MS}"));
         cluster.run_for(3 * SECOND);

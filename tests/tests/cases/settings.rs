@@ -30,7 +30,7 @@ cases! {
         steps: &[
             Only(MySql),
             Sql(On::Replica, "STOP REPLICA SQL_THREAD; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (stock)"),
-            DoctorError(On::Replica, "its replication filters leave out"),
+            DoctorError(On::Replica, "its replication filters skip data"),
         ],
     },
     statement_based_logging: Case {

@@ -36,7 +36,8 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
 
     // The appointment is kept over the restart; there is one at a time; and what was cancelled is not done.
     ensure!(story.cluster.status(leader).await?.planned_switchover == planned, "{planned:?} is forgotten");
-    ask(&story, leader, &["--at", "+2h"], "there is one already: the switchover scheduled for ").await?;
+    ask(&story, leader, &["--at", "+2h"], "a switchover is already scheduled: the switchover scheduled for ")
+        .await?;
     ask(&story, leader, &["--cancel"], "cancelled: ").await?;
     ask(&story, leader, &[first.as_str(), "--at", "+8s"], "scheduled: ").await?;
     ask(&story, leader, &["--cancel"], "cancelled: ").await?;

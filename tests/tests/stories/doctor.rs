@@ -87,8 +87,8 @@ fn nightly_who_cannot_reach_whom() -> Result<()> {
         ensure!(
             says(
                 "reach-agent",
-                format!("{one_id} does not reach the agent of {other_id}: "),
-                format!("let the host of {one_id} through the firewalls to {other_id};"),
+                format!("{one_id} cannot reach the agent of {other_id}: "),
+                format!("allow connections from the host of {one_id} to {other_id};"),
             ),
             "{found:#?}"
         );
@@ -97,7 +97,7 @@ fn nightly_who_cannot_reach_whom() -> Result<()> {
             says(
                 "reach-mysql",
                 format!("{other_id} cannot log in to the server of {one_id} at {server}, "),
-                format!("let the host of {other_id} through the firewalls to {server};"),
+                format!("allow connections from the host of {other_id} to {server};"),
             ),
             "{found:#?}"
         );

@@ -41,7 +41,7 @@ async fn it_is_named_and_counts_for_nobody() -> Result<()> {
     commits_wait_for(&story, leader, 1).await?;
     let began = Instant::now();
     let outside = follows_from_outside(&story, leader, true).await?;
-    story.warning(leader, "is no voter of this cluster", began, HEALS).await?;
+    story.warning(leader, "is not a voter of this cluster", began, HEALS).await?;
     commits_wait_for(&story, leader, 2).await?;
 
     story.cluster.admin(outside).await?.run("STOP REPLICA; RESET REPLICA ALL", STATEMENT).await?;
@@ -103,6 +103,6 @@ async fn one_that_reads_is_named_when_the_primary_changes() -> Result<()> {
 async fn nightly_on_mariadb_it_is_an_error() -> Result<()> {
     let (story, leader) = Story::begin_with(options_of(Family::MariaDb, 3)?, COMES_UP).await?;
     follows_from_outside(&story, leader, true).await?;
-    story.doctor_error(leader, "is no voter of this cluster", HEALS).await?;
+    story.doctor_error(leader, "is not a voter of this cluster", HEALS).await?;
     story.cluster.end()
 }

@@ -56,7 +56,8 @@ async fn nightly_the_agent_is_killed_before_the_swap() -> Result<()> {
     story.cluster.switch_off(other)?;
     strike(story.cluster.mysqld(node)?, Signal::KILL)?;
     story.pause_at(node, "")?;
-    let kept = |job: &xenon_api::JobStatus| job.last_error.contains("is kept until the others are well");
+    let kept =
+        |job: &xenon_api::JobStatus| job.last_error.contains("is kept until the other nodes are healthy");
     story.job(node, "its own data is not given up", SEEN, kept).await?;
     let serves = async || {
         let status = story.cluster.status(node).await.ok()?;

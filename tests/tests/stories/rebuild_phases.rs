@@ -90,7 +90,7 @@ fn at_phases(rows: &'static [(&'static str, Fault, Under)]) -> Result<()> {
     })
 }
 
-const UNTIL_WELL: &str = "is kept until the others are well";
+const UNTIL_WELL: &str = "is kept until the other nodes are healthy";
 const JOURNAL: &str = "the journal of the rebuild cannot be written";
 
 #[test]

@@ -249,8 +249,11 @@ async fn nightly_every_way_in_which_a_tool_fails() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_tool_that_gives_nothing_is_ended() -> Result<()> {
-    each_fails(&[("hang", "has given no byte for 60000 ms"), ("chatter", "has given no byte for 60000 ms")])
-        .await
+    each_fails(&[
+        ("hang", "has written no data for 60000 ms"),
+        ("chatter", "has written no data for 60000 ms"),
+    ])
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -319,7 +322,7 @@ async fn nightly_what_strikes_while_the_tool_prepares() -> Result<()> {
     prepares(3).await?;
     story.cluster.switch_off(donor)?;
     tools.mode("")?;
-    let kept = |job: &JobStatus| job.last_error.contains("is kept until the others are well");
+    let kept = |job: &JobStatus| job.last_error.contains("is kept until the other nodes are healthy");
     story.job(node, "the copy is proved, and waits for the other nodes", REBUILT, kept).await?;
     story.cluster.start_agent(donor)?;
     let job = story.rebuilt(node, REBUILT).await?;

@@ -39,7 +39,7 @@ async fn it_is_locked_and_a_switchover_says_so_or_goes_well() -> Result<()> {
     story.cluster.wait_for_successor(HEALS).await?;
     dba.run("ALTER USER repl ACCOUNT LOCK", STATEMENT).await?;
     story.some_more().await?;
-    let blocker = "the replication account does not get in there";
+    let blocker = "the replication account cannot log in there";
     story.wait_for_output(leader, &["cluster", "switchover", "--dry-run"], blocker).await?;
     // Each agent repairs it on its own server.
     let at = Instant::now();

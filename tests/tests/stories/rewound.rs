@@ -69,7 +69,7 @@ async fn nightly_and_a_table_that_differs_is_told() -> Result<()> {
     let mut sql = story.cluster.admin(now).await?;
     sql.run("SET sql_log_bin = 0; UPDATE app.t SET v = 'other'", STATEMENT).await?;
     story.rewound(leader, &died, BOUND).await?;
-    story.event(leader, "holds other rows than the leader in app.t", died.at, BOUND).await?;
+    story.event(leader, "has different rows than the leader in app.t", died.at, BOUND).await?;
     sql.run("UPDATE app.t SET v = 'kept'", STATEMENT).await?;
     story.end(2, Vec::new()).await?;
     Ok(())

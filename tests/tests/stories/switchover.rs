@@ -158,7 +158,7 @@ async fn what_stands_in_the_way_is_told_and_waited_for() -> Result<()> {
     client.run("INSERT INTO app.in_the_way VALUES (2, 2)", SHORT).await?;
     let lags = async || {
         let plan = plan_of(&story, leader, Some(target)).await.ok()?;
-        let told = "s behind: writes would be closed until it has applied all";
+        let told = "s behind: writes would be closed until it has applied its backlog";
         plan.blockers.iter().any(|found| found.contains(told)).then_some(())
     };
     story.cluster.wait_until(SHORT, "the target's lag is in the way", lags).await?;

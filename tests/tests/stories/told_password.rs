@@ -75,7 +75,7 @@ async fn nightly_an_old_primary_that_lets_its_agent_in_no_more_is_ended() -> Res
     story.served_again(at, SERVES_AGAIN).await?;
     story.cluster.start_agent(leader)?;
     story
-        .event(leader, "it does not let this agent in, so it cannot be closed any other way", at, SEEN)
+        .event(leader, "it denies this agent access, so it cannot be closed any other way", at, SEEN)
         .await?;
     ensure!(mysqld.wait_dead(Duration::from_secs(10)), "it might have been open");
     story.warning(leader, "does not let this agent in", at, HEALS).await?;

@@ -68,9 +68,8 @@ impl AddressManager {
             Err(error) => return self.set_warnings(vec![error.to_string()]),
         };
         let warning = |service: &Service| match host.place(*service, &self.settings) {
-            Ok(link) => {
-                link_problem(&link).map(|why| format!("{why}, so {} would not be reached here", service.ip))
-            }
+            Ok(link) => link_problem(&link)
+                .map(|why| format!("{why}, so clients could not reach {} here", service.ip)),
             Err(error) => Some(cannot_take_warning(*service, &error.to_string())),
         };
         self.set_warnings(self.settings.services.iter().filter_map(warning).collect());
@@ -124,7 +123,7 @@ impl AddressManager {
                 }
             }
         }
-        link_problem.map(|why| format!("{why}, so {} is not reached", service.ip))
+        link_problem.map(|why| format!("{why}, so clients cannot reach {}", service.ip))
     }
 
     fn announce_again(&mut self, now: Instant) {
@@ -159,9 +158,9 @@ impl AddressManager {
 }
 
 fn conflict_warning(ip: IpAddr, mac: Option<Mac>) -> String {
-    let whose = mac.map_or("without saying its hardware address".to_owned(), |mac| format!("at {mac}"));
+    let whose = mac.map_or("with an unknown MAC address".to_owned(), |mac| format!("at {mac}"));
     format!(
-        "another host answers for {ip}, {whose}: this node's leadership is newer, so it goes on announcing the \
+        "another host answers for {ip}, {whose}: this node's leadership is newer, so it keeps announcing the \
          address; find that host and remove the address there"
     )
 }

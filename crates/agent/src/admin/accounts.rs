@@ -120,7 +120,7 @@ fn protected(config: &Config, what: Change, user: &str, host: &str) -> Option<Re
     if lacks_name || host.is_empty() || too_long || user.chars().chain(host.chars()).any(char::is_control) {
         return Some(Reply::refused(
             "an account has a name of 1 to 32 characters and a host of 1 to 255, without control characters",
-            "for every host: '%'",
+            "use '%' for all hosts",
         ));
     }
     // The server trims names, so 'root ' means root but would pass the checks below.
@@ -133,19 +133,22 @@ fn protected(config: &Config, what: Change, user: &str, host: &str) -> Option<Re
     // The agents' accounts are protected for every host part. User names are case-sensitive, as in MySQL.
     let is = |name: &str| user == name.trim();
     if RESERVED.iter().any(|name| is(name)) {
-        return Some(Reply::refused(format!("{user} is one of MySQL's own accounts"), "leave it as it is"));
+        return Some(Reply::refused(
+            format!("{user} is one of MySQL's own accounts"),
+            "use an SQL client if you really need to change it",
+        ));
     }
     if is(&config.replication.user) {
         return Some(Reply::refused(
             format!("{user} is the replication account: the agents maintain it on every node"),
-            "replication.user and replication.passwd in every xenon.json, then restart the agents, under xenoncli \
-             cluster pause",
+            "run xenoncli cluster pause, change replication.user and replication.passwd in every xenon.json, and \
+             restart the agents",
         ));
     }
     if is(&config.mysql.admin) {
         return Some(Reply::refused(
             format!("{user} is the account that the agents log in with"),
-            "change it by hand, together with mysql.passwd in every xenon.json, under xenoncli cluster pause",
+            "run xenoncli cluster pause, then change the account with SQL and mysql.passwd in every xenon.json",
         ));
     }
     None
@@ -158,7 +161,7 @@ fn valid_password(password: &Password) -> Option<Secret> {
 }
 
 fn bad_password() -> Reply {
-    Reply::refused("a password has 1 to 256 bytes, without control characters", "choose another one")
+    Reply::refused("a password has 1 to 256 bytes, without control characters", "choose another password")
 }
 
 #[cfg(test)]

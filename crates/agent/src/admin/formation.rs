@@ -46,8 +46,8 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
     let left_out = settings.left_out();
     if !left_out.is_empty() {
         facts.never_leads.get_or_insert(format!(
-            "as a replica it would leave out what others have ({left_out}): remove these filters from its option \
-             file, and restart mysqld"
+            "its replication filters would skip data ({left_out}): remove these filters from its option file, and \
+             restart mysqld"
         ));
     }
     let open_start = judge::open_start(&settings).filter(|_| context.config.mysql.monitor_disabled);

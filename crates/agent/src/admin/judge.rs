@@ -87,7 +87,7 @@ pub(super) fn server(
             "admin-password",
             Level::Error,
             format!(
-                "the password of mysql.admin expires {} days after it was set, and no agent gets into its server then",
+                "the password of mysql.admin expires {} days after it was set, which will lock the agents out",
                 settings.password_days
             ),
             "on the primary, as an administrator: ALTER USER … PASSWORD EXPIRE NEVER for that account",
@@ -124,15 +124,17 @@ pub(super) fn server(
 /// L5: returns why this MySQL server could come up writable unless its agent starts it.
 pub(super) fn open_start(settings: &ServerSettings) -> Option<Danger> {
     let (why, hint) = if mysql57::is_mysql57(settings) {
-        ("MySQL 5.7 keeps no variables", "let the agent start it (no mysql.monitor-disabled)")
+        (
+            "MySQL 5.7 cannot persist variables",
+            "remove mysql.monitor-disabled, so that the agent starts mysqld",
+        )
     } else if settings.variables.get("persisted_globals_load").is_some_and(|value| !is_on(value)) {
         ("persisted_globals_load is OFF", "remove that line from its option file, and restart mysqld")
     } else {
         return None;
     };
-    let what = format!(
-        "its agent does not start mysqld, and {why}, so it could come up writable beside the primary"
-    );
+    let what =
+        format!("its agent does not start mysqld, and {why}, so it could start as a second writable server");
     Some(Danger { check: "closed-start", what, hint })
 }
 

@@ -84,7 +84,7 @@ impl Admin {
                 Request::Doctor { peers } => doctor::check_up(context, &check_ups, host, peers, known).await,
                 Request::FormationFacts => formation::facts(&context, known).await,
                 other => {
-                    let what = format!("{} is no request of an administrator", other.name());
+                    let what = format!("{} is not an administrative request", other.name());
                     Reply::refused(what, "report this")
                 }
             }

@@ -58,7 +58,9 @@ async fn rebuild(host: &RealHost<'_>, recipient: &Recipient, donors: &[NodeId]) 
             passed(format!("this node can be rebuilt from {donor} (method: {})", method.word()))
         }
         Ok(None) if donors.is_empty() => passed("the agent can replace the data directory".to_owned()),
-        Ok(None) => (Level::Unknown, "no other member offers its data now".to_owned(), DRY_RUN.to_owned()),
+        Ok(None) => {
+            (Level::Unknown, "no other member is available as a donor".to_owned(), DRY_RUN.to_owned())
+        }
         Err(blocked) => {
             // An operator can free space when it is needed.
             let level = if blocked.cause == BlockCause::Disk { Level::Warn } else { Level::Error };

@@ -57,8 +57,8 @@ pub(super) async fn dump_stacks(
     {
         return Reply::refused(
             format!("{} would stop this node's mysqld while it reads the stacks, and {whose}", tool.word()),
-            "leave --tool out, which stops nothing; or accept it with --stop: eu-stack stops each thread for \
-             milliseconds, other tools stop all for at most 0.8 s",
+            "omit --tool to read /proc only, or allow the pause with --stop: eu-stack pauses each thread for \
+             milliseconds, and other tools pause the server for at most 0.8 s",
         );
     }
     let Ok(_turn) = turns.try_acquire() else { return busy("another request for the stacks is under way") };
@@ -120,7 +120,7 @@ async fn read(mysql_client: &MysqlClient, pid: i32, choice: Choice) -> Result<St
     let named: BTreeMap<u32, ServerThread> = match mysql_client.threads(NAMES_TIMEOUT).await {
         Ok(named) => named.into_iter().map(|thread| (thread.os_id, thread)).collect(),
         Err(error) => {
-            let also = format!("the server does not name its threads: {error}");
+            let also = format!("cannot read the server's thread names: {error}");
             note = if note.is_empty() { also } else { format!("{note}; {also}") };
             BTreeMap::new()
         }

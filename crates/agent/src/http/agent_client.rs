@@ -219,5 +219,5 @@ fn response(reply: Reply) -> Result<Response, Problem> {
 
 /// Reports a response whose type does not match the request.
 pub(crate) fn unexpected_response(node: &NodeId) -> Problem {
-    Problem::internal(format!("{node} sent an answer of another kind"))
+    Problem::internal(format!("{node} sent an unexpected reply"))
 }

@@ -78,7 +78,12 @@ impl Problem {
 
     /// The body did not come in time.
     pub(crate) fn too_slow() -> Problem {
-        Problem::new(408, "Too slow", "the body of the request did not arrive in time", "send it at once")
+        Problem::new(
+            408,
+            "Too slow",
+            "the body of the request did not arrive in time",
+            "send the body immediately after the headers",
+        )
     }
 
     /// The state of the cluster or node does not allow the request.
@@ -90,8 +95,8 @@ impl Problem {
         Problem::new(
             413,
             "Too large",
-            format!("a body has at most {limit_bytes} bytes here"),
-            "send a smaller one",
+            format!("the request body exceeds the limit of {limit_bytes} bytes"),
+            "send a smaller body",
         )
     }
 
@@ -105,7 +110,7 @@ impl Problem {
     }
 
     pub(crate) fn too_many(detail: impl Into<String>, retry_after_s: u64) -> Problem {
-        let problem = Problem::new(429, "Too many requests", detail, "wait, and ask less often");
+        let problem = Problem::new(429, "Too many requests", detail, "wait, and reduce the request rate");
         Problem { retry_after_s: Some(retry_after_s.max(1)), ..problem }
     }
 

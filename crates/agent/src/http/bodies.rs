@@ -36,7 +36,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T>
         match Query::<T>::try_from_uri(&parts.uri) {
             Ok(Query(query)) => Ok(QueryParams(query)),
             Err(error) => Err(Problem::bad_request(
-                format!("the query cannot be understood: {error}"),
+                format!("invalid query string: {error}"),
                 "GET /api/v1/openapi.json describes it",
             )),
         }
@@ -64,7 +64,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParam {
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         match Path::<String>::from_request_parts(parts, state).await {
             Ok(Path(word)) if word.len() <= 300 => Ok(PathParam(word)),
-            _ => Err(Problem::bad_request("the path cannot be understood", "write it in UTF-8")),
+            _ => Err(Problem::bad_request("invalid path", "encode the path as UTF-8")),
         }
     }
 }
@@ -83,7 +83,7 @@ impl<S: Send + Sync> FromRequestParts<S> for AccountName {
                 Ok(AccountName(String::new(), host))
             }
             Ok(Path((user, host))) => account(user, host),
-            Err(_) => Err(Problem::bad_request("the path cannot be understood", "write it in UTF-8")),
+            Err(_) => Err(Problem::bad_request("invalid path", "encode the path as UTF-8")),
         }
     }
 }
@@ -110,14 +110,14 @@ pub(super) fn folder(name: &str, path: &str, like: &str) -> Result<(), Problem> 
     if path.starts_with('/') && path.len() <= PATH_MAX_BYTES && !path.contains(char::is_control) {
         return Ok(());
     }
-    Err(Problem::bad_request(format!("\"{name}\" is no absolute path"), like))
+    Err(Problem::bad_request(format!("\"{name}\" is not an absolute path"), like))
 }
 
 /// Parses a node ID (`host:port`).
 pub(super) fn endpoint(text: &str) -> Result<NodeId, Problem> {
     match text.parse::<Endpoint>() {
         Ok(_) => Ok(NodeId::new(text)),
-        Err(_) => Err(Problem::bad_request("this is not a node", "give a node as host:port")),
+        Err(_) => Err(Problem::bad_request("invalid node endpoint", "give a node as host:port")),
     }
 }
 
@@ -141,7 +141,7 @@ pub(super) async fn bytes(request: Request) -> Result<Bytes, Problem> {
     match timeout(BODY_TIMEOUT, Limited::new(request.into_body(), BODY_MAX_BYTES).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::too_large(BODY_MAX_BYTES)),
-        Ok(Err(_)) => Err(Problem::bad_request("the body of the request is broken", "send it again")),
+        Ok(Err(_)) => Err(Problem::bad_request("the body of the request is broken", "repeat the request")),
         Err(_) => Err(Problem::too_slow()),
     }
 }
@@ -176,7 +176,7 @@ pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     }
     serde_json::from_slice(body).map_err(|error| {
         Problem::bad_request(
-            format!("the body is not understood: {}", without_value(&error.to_string())),
+            format!("invalid request body: {}", without_value(&error.to_string())),
             "GET /api/v1/openapi.json describes it",
         )
     })

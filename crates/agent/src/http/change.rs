@@ -71,7 +71,7 @@ pub(super) async fn switchover(
     if body.wait_ms > longest {
         return Err(Problem::bad_request(
             format!("wait_ms is more than {longest}"),
-            "wait shorter, and ask again",
+            "use a shorter wait_ms, and repeat the request if necessary",
         ));
     }
     let SwitchoverBody { target, dry_run, wait_ms, at } = body;
@@ -81,7 +81,7 @@ pub(super) async fn switchover(
         Some(_) if dry_run => {
             return Err(Problem::bad_request(
                 "\"at\" and \"dry_run\" cannot be combined",
-                "a dry run describes the present: leave \"at\" out",
+                "omit \"at\": a dry run checks the current state",
             ));
         }
         Some(at) => {
@@ -145,7 +145,7 @@ pub(super) fn addition(nodes: &[String], idle: bool, keep: Option<&str>) -> Resu
         None => Ok(Request::ClusterAdd { nodes, idle }),
         Some(_) if idle => Err(Problem::bad_request(
             "\"keep\" and \"idle\" cannot be combined",
-            "form the cluster of the nodes that are to lead first",
+            "form the cluster with the voting nodes first, then add idle nodes",
         )),
         Some(keep) => Ok(Request::FormAround { nodes, keep: endpoint(keep)? }),
     }
@@ -279,7 +279,7 @@ pub(super) async fn monitor(
 pub(super) fn read_time(name: &str, text: &str) -> Result<u64, Problem> {
     read_rfc3339(text).ok_or_else(|| {
         Problem::bad_request(
-            format!("\"{name}\" is no time of RFC 3339"),
+            format!("\"{name}\" is not an RFC 3339 timestamp"),
             "write it with its offset, like 2026-11-29T04:00:00+01:00",
         )
     })

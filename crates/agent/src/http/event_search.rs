@@ -101,7 +101,7 @@ impl EventsQuery {
         if words.len() > WORDS_MAX {
             return Err(Problem::bad_request(
                 format!("grep has more than {WORDS_MAX} bytes"),
-                "give fewer words",
+                "use a shorter search text",
             ));
         }
         Ok(EventQuery {
@@ -141,7 +141,8 @@ fn time(name: &str, text: &str, now_unix_ms: u64) -> Result<u64, Problem> {
     text.parse().ok().or_else(ago).or_else(moment).ok_or_else(|| {
         Problem::bad_request(
             format!("{name} is not a valid time"),
-            "write 2026-11-28T10:00:00Z, or 90s, 30m, 1h or 2d for so long ago, or milliseconds since 1970",
+            "use a timestamp such as 2026-11-28T10:00:00Z, an age such as 90s, 30m, 1h or 2d, or milliseconds since \
+             1970",
         )
     })
 }
@@ -156,7 +157,7 @@ pub(super) async fn events(
     if query.all && (query.after > 0 || query.node.is_some()) {
         return Err(Problem::bad_request(
             "all cannot be combined with after or node: each node numbers its own events",
-            "continue by time, with since",
+            "use since to page through the events of all nodes",
         ));
     }
     let node = query.node.as_deref().map(endpoint).transpose()?.unwrap_or_else(|| asker.me().clone());

@@ -57,7 +57,7 @@ pub(super) async fn stream(
     let after = match headers.get("last-event-id") {
         None => query.after,
         Some(id) => id.to_str().ok().and_then(|id| id.trim().parse().ok()).ok_or_else(|| {
-            Problem::bad_request("Last-Event-ID is no number", "send the id of the last event, or nothing")
+            Problem::bad_request("Last-Event-ID is not a number", "send the id of the last event, or nothing")
         })?,
     };
     let slot = Arc::clone(&app.inner.streams)

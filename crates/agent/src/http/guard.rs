@@ -58,7 +58,7 @@ pub(super) async fn everything(
     let mut response = match counted {
         Err(wait) => Problem::too_many("too many requests from this address", seconds(wait)).into_response(),
         Ok(()) if is_cross_site_change(request.method(), request.headers()) => Problem::forbidden(
-            "a page of another site requests a change",
+            "cross-site requests may not make changes",
             "request changes from a program, or from the dashboard at this address",
         )
         .into_response(),
@@ -85,7 +85,7 @@ pub(super) async fn login(
     if header.is_some()
         && let Err(wait) = app.inner.limits.may_log_in(peer)
     {
-        return Problem::too_many("too many wrong logins from this address", seconds(wait)).into_response();
+        return Problem::too_many("too many failed logins from this address", seconds(wait)).into_response();
     }
     // A loopback address proves nothing behind a proxy, or after DNS rebinding in a local browser.
     let is_direct = !is_forwarded(request.headers()) && names_this_host(request.headers());
@@ -96,8 +96,7 @@ pub(super) async fn login(
         Err(LoginError::Wrong) => {
             app.inner.guesses.count(peer);
             if app.inner.limits.wrong_login(peer) {
-                tracing::warn!(%peer, "too many wrong logins over HTTP: further ones from there are refused for a \
-                                       minute");
+                tracing::warn!(%peer, "too many failed HTTP logins: that address is blocked for a minute");
             }
             return ask_for_login("this login is not known", &request);
         }

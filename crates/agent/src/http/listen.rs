@@ -137,7 +137,7 @@ async fn connection(stream: TcpStream, tls: Option<TlsAcceptor>, peer: IpAddr, r
     // The handshake future is large, so it is boxed.
     match timeout(HEAD_TIMEOUT, Box::pin(tls.accept(stream))).await {
         Ok(Ok(stream)) => serve(stream, peer, router).await,
-        Ok(Err(error)) => tracing::debug!(%peer, %error, "no TLS with whoever asks over HTTP"),
+        Ok(Err(error)) => tracing::debug!(%peer, %error, "the TLS handshake with an HTTP client failed"),
         Err(_) => tracing::debug!(%peer, "a TLS handshake over HTTP took too long"),
     }
 }

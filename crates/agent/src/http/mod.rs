@@ -154,13 +154,12 @@ impl App {
             .await
             .ok()
             .and_then(Result::ok);
-        turn.ok_or_else(|| Problem::unavailable("too many searches among this agent's events are under way"))
+        turn.ok_or_else(|| Problem::unavailable("too many event searches are in progress on this agent"))
     }
 
     /// Acquires a permit for a doctor run.
     fn check_up(&self) -> Result<SemaphorePermit<'_>, Problem> {
-        let busy =
-            |_| Problem::unavailable("other doctor runs are under way at this agent, and take some seconds");
+        let busy = |_| Problem::unavailable("other doctor runs are in progress on this agent");
         self.inner.check_ups.try_acquire().map_err(busy)
     }
 }

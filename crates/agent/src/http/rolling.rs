@@ -179,10 +179,7 @@ pub(super) async fn set(
     let settings = body.settings.iter().map(|setting| parse_setting(setting));
     let settings: Vec<_> = settings.collect::<Result<_, _>>().map_err(|_| {
         // The parse error is dropped because it may quote the value.
-        Problem::bad_request(
-            "a setting is not understood",
-            "write each as NAME=VALUE: \"max_connections=500\"",
-        )
+        Problem::bad_request("invalid setting", "write each as NAME=VALUE: \"max_connections=500\"")
     })?;
     if settings.is_empty() {
         return Err(Problem::bad_request(
@@ -197,10 +194,7 @@ pub(super) async fn set(
 
 fn wait(seconds: Option<u64>, items: usize) -> Result<Duration, Problem> {
     if items > ITEMS_MAX {
-        return Err(Problem::bad_request(
-            format!("more than {ITEMS_MAX} are named"),
-            "do it in several steps",
-        ));
+        return Err(Problem::bad_request(format!("more than {ITEMS_MAX} are named"), "split the request"));
     }
     match seconds.unwrap_or(WAIT_S) {
         seconds @ 1..=WAIT_MAX_S => Ok(Duration::from_secs(seconds)),
@@ -228,7 +222,10 @@ async fn begin(
     }
     plan.check().map_err(problem)?;
     if let Some(consequence) = consequence.filter(|_| !may_restart) {
-        return Err(Problem::refused(Refusal::new(consequence, "if they may: \"restart\": true")));
+        return Err(Problem::refused(Refusal::new(
+            consequence,
+            "to allow the restarts, add \"restart\": true",
+        )));
     }
     let begun = RollingWork {
         what: what.clone(),
@@ -241,7 +238,7 @@ async fn begin(
         let now = app.inner.rolling.work().map(|work| work.what).unwrap_or_default();
         return Err(Problem::refused(Refusal::new(
             format!("{now} is under way"),
-            "wait for its end, or stop it",
+            "wait for it to finish, or cancel it",
         )));
     }
     let node = app.inner.asker.me().clone();
@@ -271,8 +268,8 @@ pub(super) async fn stop(State(app): State<App>) -> Answer {
     let keeper = &app.inner.rolling;
     let Some(work) = keeper.work().filter(|work| work.ended.is_none()) else {
         return Err(Problem::refused(Refusal::new(
-            "no rolling work is under way here",
-            "ask the node that does it",
+            "no rolling operation is under way on this node",
+            "send the request to the node that runs the operation",
         )));
     };
     keeper.stop.notify_waiters();

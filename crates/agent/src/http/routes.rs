@@ -135,10 +135,7 @@ pub(super) fn router(app: App) -> Router {
     router
         .method_not_allowed_fallback(|| async { Problem::method_not_allowed() })
         .fallback(|| async {
-            Problem::not_found(
-                "there is nothing at this path",
-                "GET /api/v1/openapi.json lists what there is",
-            )
+            Problem::not_found("there is nothing at this path", "GET /api/v1/openapi.json lists the routes")
         })
         .layer(from_fn_with_state(app.clone(), guard::everything))
         .with_state(app)

@@ -95,7 +95,7 @@ impl AccountBody {
         let names_place = self.database.is_some() || self.table.is_some();
         if self.is_super && (names_place || !self.privileges.is_empty()) {
             return Err(Problem::bad_request(
-                "is_super holds all privileges everywhere",
+                "is_super already includes all privileges",
                 "leave out is_super, or privileges, database and table",
             ));
         }
@@ -104,7 +104,7 @@ impl AccountBody {
                 (true, _) => Ok(Rights::All),
                 (false, false) => Ok(Rights::None),
                 (false, true) => Err(Problem::bad_request(
-                    "a database or a table is named, and no privilege on it",
+                    "a database or table is given without privileges",
                     r#"add "privileges": ["SELECT"], for instance"#,
                 )),
             };
@@ -177,10 +177,7 @@ pub(super) async fn variables(
     Json(body): Json<VariablesBody>,
 ) -> Answer {
     let assignments = parse_set(&body.statement).map_err(|why| {
-        Problem::bad_request(
-            format!("the statement is not understood: {why}"),
-            "write SET GLOBAL max_connections = 500",
-        )
+        Problem::bad_request(format!("invalid statement: {why}"), "write SET GLOBAL max_connections = 500")
     })?;
     app.at(node, Request::SetGlobals { assignments }, &who).await
 }

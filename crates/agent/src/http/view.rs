@@ -109,7 +109,7 @@ impl View {
         match (most, self.lag(now)) {
             (None, _) => Ok(()),
             (Some(most), Some(lag)) if lag <= most => Ok(()),
-            (Some(_), Some(_)) => Err("it lags more than that"),
+            (Some(_), Some(_)) => Err("its replication lag exceeds the limit"),
             (Some(_), None) => Err("its lag is not known"),
         }
     }
@@ -180,7 +180,7 @@ mod tests {
             View { at: now, ..replica }.is_replica(now, AGE, most)
         };
         assert!(is_replica(2, Some(secs(1))).is_ok());
-        assert_eq!(is_replica(3, Some(secs(1))), Err("it lags more than that"));
+        assert_eq!(is_replica(3, Some(secs(1))), Err("its replication lag exceeds the limit"));
         assert!(is_replica(11, Some(secs(10))).is_ok());
         assert!(is_replica(12, Some(secs(10))).is_err());
         assert!(is_replica(100, None).is_ok(), "without a bound any lag will do");

@@ -105,8 +105,8 @@ async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
     };
     match tokio::task::spawn_blocking(write).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(format!("the agent cannot note where the backup is made: {error}")),
-        Err(_) => Err("its thread is gone".to_owned()),
+        Ok(Err(error)) => Err(format!("the agent cannot record the backup's location: {error}")),
+        Err(_) => Err("its worker thread has exited".to_owned()),
     }
 }
 

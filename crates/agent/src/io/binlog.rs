@@ -117,7 +117,7 @@ impl DeadServer {
         let meta = context.meta_dir().to_owned();
         tokio::task::spawn_blocking(move || {
             if let Err(error) = Rewind::forget(&meta) {
-                tracing::warn!(%error, "the note of a finished rewind could not be removed");
+                tracing::warn!(%error, "cannot remove the journal of a finished rewind");
             }
         });
     }

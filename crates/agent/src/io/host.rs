@@ -123,7 +123,7 @@ async fn ask(
             peer: id.to_string(),
             path: PATH_CALL.to_owned(),
             after: timeout,
-            stage: "waiting for its own loop",
+            stage: "waiting for the agent's main loop",
         }),
     }
 }

@@ -169,7 +169,8 @@ async fn run_step(
         }
         Step::KillSessions => {
             let Ended { killed, refused } = control.kill_sessions(STATEMENT_TIMEOUT).await?;
-            let refused = refused.map(|why| format!("; not all may be ended: {why}")).unwrap_or_default();
+            let refused =
+                refused.map(|why| format!("; some sessions could not be killed: {why}")).unwrap_or_default();
             return Ok(StepOutcome::Done(Some(format!("{killed} session(s){refused}"))));
         }
         Step::EnsureAccount { members } => {

@@ -123,7 +123,7 @@ async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
     }
     context.report(NodeInput::Exiting { pid }).await;
     while let Err(error) = mysqld.gone(GONE_TIMEOUT).await {
-        tracing::warn!(%error, "a dead mysqld is still there; it cannot be started again before it is gone");
+        tracing::warn!(%error, "the dead mysqld process has not exited yet, which delays its restart");
     }
     let words = describe_exit(&mysqld.exit_record().await);
     context.report(NodeInput::Gone { pid, words }).await;

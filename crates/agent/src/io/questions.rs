@@ -26,14 +26,13 @@ pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i
         Question::ServerPaths => match mysql_client.places(ASK_TIMEOUT).await {
             Ok(places) => where_files_are(&context, places, pid).await,
             Err(error) => {
-                return tracing::debug!(%error, "the paths of the server's files are not known yet; asked at the next \
-                                                observation");
+                return tracing::debug!(%error, "the server's file paths are not known yet; retrying");
             }
         },
         Question::Logs => match mysql_client.log_paths(ASK_TIMEOUT).await {
             Ok(places) => Input::Logs(Box::new(places)),
             Err(error) => {
-                return tracing::debug!(%error, "the paths of the server's logs are not known yet; asked later");
+                return tracing::debug!(%error, "the server's log paths are not known yet; retrying");
             }
         },
         Question::Committing => {
@@ -53,12 +52,12 @@ pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i
         Question::Locks => Input::Locks(mysql_client.lock_waits(ASK_TIMEOUT).await),
         Question::HowItEnded { start, binlog, places } => {
             let read = tokio::task::spawn_blocking(move || {
-                let places = places.ok_or("its logs are not known".to_owned())?;
+                let places = places.ok_or("the paths of its logs are unknown".to_owned())?;
                 has_shut_down(&places, &binlog).map_err(|error| error.to_string())
             });
             let result = read.await.unwrap_or_else(|error| Err(error.to_string()));
             if let Err(why) = &result {
-                tracing::warn!(why, "how mysqld ended last is not known: taken for a crash");
+                tracing::warn!(why, "cannot determine how mysqld last exited; assuming a crash");
             }
             Input::HowItEnded { start, has_shut_down: result.unwrap_or(false) }
         }

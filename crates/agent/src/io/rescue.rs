@@ -74,7 +74,7 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
         ));
     }
     if head.files.len() > FILES_MAX || head.files.iter().sum::<u64>() > BYTES_MAX {
-        return Err("it sends more than was requested".to_owned());
+        return Err("it sent more data than requested".to_owned());
     }
     for (number, length) in head.files.iter().enumerate() {
         let path = files.file(number + 1);
@@ -82,7 +82,7 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
     }
     // The download is valid only after the stream's end mark has proved it complete.
     if !rest.is_empty() || inflow.next().await.map_err(text)?.is_some() {
-        return Err("it sends more than it said".to_owned());
+        return Err("it sent more data than announced".to_owned());
     }
     let list = files.list(head.files.len());
     tokio::fs::write(&files.index, list).await.map_err(|error| cannot_write(&files.index, &error))?;
@@ -100,11 +100,11 @@ async fn read_head(inflow: &mut Inflow) -> Result<(BinlogTailHead, Bytes), Strin
         };
         let rest = piece.split_off(end + 1);
         line.extend_from_slice(&piece);
-        let head =
-            serde_json::from_slice(&line).map_err(|error| format!("what it sent is no tail: {error}"))?;
+        let head = serde_json::from_slice(&line)
+            .map_err(|error| format!("it sent invalid binary log events: {error}"))?;
         return Ok((head, rest));
     }
-    Err("what it sent is no tail".to_owned())
+    Err("it sent invalid binary log events".to_owned())
 }
 
 async fn write_file(path: &Path, length: u64, inflow: &mut Inflow, rest: &mut Bytes) -> Result<(), String> {
@@ -114,7 +114,7 @@ async fn write_file(path: &Path, length: u64, inflow: &mut Inflow, rest: &mut By
     let mut left = length;
     while left > 0 {
         if rest.is_empty() {
-            *rest = inflow.next().await.map_err(text)?.ok_or("it sent less than it said")?;
+            *rest = inflow.next().await.map_err(text)?.ok_or("it sent less data than announced")?;
         }
         let count = usize::try_from(left).unwrap_or(usize::MAX).min(rest.len());
         let piece = rest.split_to(count);
@@ -155,7 +155,7 @@ async fn apply(
     context: &Context,
 ) -> Result<(u64, u64), String> {
     let until = Instant::now() + APPLY_TIMEOUT;
-    let late = || format!("not all of it was applied within {} s", APPLY_TIMEOUT.as_secs());
+    let late = || format!("the rescued transactions were not applied within {} s", APPLY_TIMEOUT.as_secs());
     let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await.map_err(text)?;
     let mut control = control(context).await?;
     if state.semi_sync_source.is_some_and(|source| source.enabled) {
@@ -172,7 +172,7 @@ async fn apply(
         == Applied::TimedOut
     {
         if Instant::now() > until {
-            return Err("what had been received before could not be applied".to_owned());
+            return Err("the existing relay logs could not be applied first".to_owned());
         }
     }
     control.begin_rescue(files, STATEMENT_TIMEOUT).await.map_err(text)?;

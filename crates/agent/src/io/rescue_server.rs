@@ -43,16 +43,18 @@ async fn write(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), St
 async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), String> {
     let (places, received, limits) = (&order.places, &order.skipped, POSITION_LIMITS);
     let tail = binlog_tail_outside(places, received, limits).await.map_err(|error| error.to_string())?;
-    let Some(tail) = tail else { return Err("the binary log here holds nothing that it lacks".to_owned()) };
+    let Some(tail) = tail else {
+        return Err("this node's binary log has none of the transactions that the candidate lacks".to_owned());
+    };
     if let Some(inside) = tail.inside_after {
         return Err(format!(
-            "the binary log here does not end in what it lacks: {inside}, which it has, stands behind {}; rebuild one \
-             of the two",
+            "this node's binary log does not end with the missing transactions: the candidate has {inside}, which \
+             follows {}; rebuild one of the two",
             tail.gtids
         ));
     }
     if tail.gtids.count() != tail.count {
-        return Err("some of what it lacks has no GTID; rebuild one of the two".to_owned());
+        return Err("some of the missing transactions have no GTID; rebuild one of the two nodes".to_owned());
     }
     let files = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
     let sent = send_files(order, tail.gtids.clone(), tail.count, &files, writer).await?;
@@ -75,7 +77,7 @@ async fn send_files(
     let bytes: u64 = lengths.iter().sum();
     if bytes > order.bytes_max {
         let hint = match order.source {
-            TailSource::DeadServer => "start mysqld here, or rebuild this node from whoever leads",
+            TailSource::DeadServer => "start mysqld here, or rebuild this node from the leader",
             TailSource::Replica { .. } => "repair the applier here, or remove its delay",
         };
         return Err(format!(

@@ -110,12 +110,12 @@ impl Store {
         let (record, seq) = if length < 2 * SLOT_BYTES as u64 {
             // A complete file is never this short, so the first start was interrupted before any save.
             if length > 0 && has_record(&file, &path)? {
-                return Err(StoreError::Damaged { path, detail: "it was cut short".to_owned() });
+                return Err(StoreError::Damaged { path, detail: "it is truncated".to_owned() });
             }
             prepare(&file, 0).map_err(io_error("write"))?;
             File::open(folder)
                 .and_then(|folder| folder.sync_all())
-                .map_err(io_error("make durable the folder of"))?;
+                .map_err(io_error("sync the folder of"))?;
             (None, 0)
         } else if length < SLOTS * SLOT_BYTES as u64 {
             migrate(&file, &path)?
@@ -194,7 +194,7 @@ fn migrate(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError
     let write_error = |source| StoreError::Io { doing: "write", path: path.to_owned(), source };
     let slots = [read_slot(file, path, 0)?, read_slot(file, path, 1)?];
     if slots.iter().any(|slot| matches!(slot, Slot::Whole { format: FORMAT, .. })) {
-        return Err(StoreError::Damaged { path: path.to_owned(), detail: "it was cut short".to_owned() });
+        return Err(StoreError::Damaged { path: path.to_owned(), detail: "it is truncated".to_owned() });
     }
     let old = newest_legacy_record(slots, path)?;
     prepare(file, 2).map_err(write_error)?;
@@ -362,7 +362,7 @@ fn read_slot(file: &File, path: &Path, slot: u64) -> Result<Slot, StoreError> {
     let seq = u64::from(number(16)) | u64::from(number(20)) << 32;
     match serde_json::from_slice::<Content>(body) {
         Ok(content) => Ok(Slot::Whole { format: number(8), seq, record: Box::new(content.record) }),
-        Err(_) => Ok(Slot::Torn(Torn::Corrupt("content not understood"))),
+        Err(_) => Ok(Slot::Torn(Torn::Corrupt("invalid content"))),
     }
 }
 

@@ -68,7 +68,7 @@ impl Events {
             self.list().recent.reports.iter().map(|report| report.head.clone()).collect();
         if let Some(found) = found {
             for damaged in found.damaged {
-                tracing::warn!("a report is damaged and passed over: {damaged}");
+                tracing::warn!("skipping a damaged report: {damaged}");
             }
             let new: Vec<_> = found
                 .heads

@@ -149,8 +149,9 @@ impl Messenger {
         }
         let dropped = std::mem::take(&mut self.dropped);
         if dropped > 0 {
-            let text =
-                format!("messages dropped: {dropped}, which {url} did not take; see xenoncli cluster events");
+            let text = format!(
+                "messages dropped: {dropped}, which {url} did not accept; see xenoncli cluster events"
+            );
             self.events.push(EventKind::Warning, text);
         }
     }

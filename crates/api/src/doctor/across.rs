@@ -44,7 +44,7 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
         "server-ids",
         "server_id",
         &|facts| facts.server_id.map(|id| id.to_string()),
-        "give each a number of its own in its option file, and restart mysqld",
+        "give each server a unique server_id in its option file, and restart mysqld",
     );
     let flavor = |facts: &NodeFacts| Flavor::of(&facts.mysql_version);
     let has = |wanted| answers.iter().any(|answer| flavor(&answer.check_up.facts) == wanted);
@@ -75,7 +75,7 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
             "the servers",
             &|facts| known(facts).then(|| flavor(facts).to_string()),
             Level::Error,
-            "a cluster has servers of one family: neither follows the other's positions",
+            "use only MySQL or only MariaDB in one cluster: their GTIDs are incompatible",
         );
     }
     equal(
@@ -127,9 +127,8 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
     let mut names = group(answers, &|facts| facts.name.as_ref().map(|name| name.to_ascii_lowercase()));
     names.retain(|_, nodes| nodes.len() > 1);
     for (name, nodes) in names {
-        let text =
-            format!("{} have the same name, {name}, so nobody can say which is meant", nodes.join(" and "));
-        add("node-names", Level::Warn, text, "give each a server.name of its own, and restart its agent");
+        let text = format!("{} have the same name, {name}, which is ambiguous", nodes.join(" and "));
+        add("node-names", Level::Warn, text, "give each node a unique server.name, and restart its agent");
     }
     let series = || answers.iter().filter_map(|answer| Series::of(&answer.check_up.facts.mysql_version));
     let skips = |old: Series| series().find_map(|new| Some((old, old.skipped_before(new)?, new)));

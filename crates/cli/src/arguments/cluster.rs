@@ -9,9 +9,10 @@ use xenon_election::Rejoin;
 pub(crate) enum ClusterCommand {
     /// Add nodes to the cluster; on a fresh node, form a new cluster with them.
     #[command(after_help = "Example, on one of three fresh nodes:\n  \
-        xenoncli cluster add 192.168.0.12:8801,192.168.0.13:8801\n\nRepeating it is harmless.\n\n\
-        Servers that do not share their data yet: when only one of them has databases, the cluster starts with its \
-        data, and the others are rebuilt from it; when several have, --keep names the one whose data is kept.")]
+        xenoncli cluster add 192.168.0.12:8801,192.168.0.13:8801\n\n\
+        The command is safe to repeat.\n\n\
+        If the servers' data differs and only one has databases, the cluster starts with its data, and the others \
+        are rebuilt from it. If several have databases, choose one with --keep.")]
     Add(AddArguments),
     /// Add nodes that only replicate: they never vote, acknowledge or lead.
     #[command(after_help = "Example:\n  xenoncli cluster addidle 192.168.0.14:8801")]
@@ -25,12 +26,13 @@ pub(crate) enum ClusterCommand {
     /// Choose a primary when a majority is gone for good, or when all nodes may lack rows.
     #[command(after_help = "Example:\n  \
         xenoncli cluster force-majority\n\n\
-        It shows what every node has and what may be lost, and asks for the name of the node that goes on; scripts \
-        give that with --confirm. The nodes that do not answer are removed. They must never run again with their old \
-        data where they cannot reach this cluster: clients could write there, too.\n\n\
-        It is refused while the nodes that answer can elect a leader, and at a node that has less than another one.\n\n\
-        JSON of --dry-run: {\"ok\":true,\"keep\":\u{2026},\"lost\":[\u{2026}],\"nodes\":[{node, is_lost, text}],\
-        \"losses\":[\u{2026}]}")]
+        The command shows each node's data and the possible loss, then asks you to type the surviving node's name \
+        (in scripts, use --confirm). Unreachable nodes are removed. They must never run again with their old data \
+        where they cannot reach this cluster: that would cause split brain.\n\n\
+        The command is refused if the reachable nodes can elect a leader, or if another node has more recent data \
+        than the chosen one.\n\n\
+        JSON of --dry-run: {\"ok\":true,\"keep\":\u{2026},\"lost\":[\u{2026}],\"nodes\":[{node, is_lost, \
+        text}],\"losses\":[\u{2026}]}")]
     ForceMajority(ForceArguments),
     /// Make another node the primary, after a check for blockers.
     #[command(after_help = "Examples:\n  \
@@ -40,21 +42,21 @@ pub(crate) enum ClusterCommand {
         xenoncli cluster switchover --at 'tomorrow 04:00' --wait 600\n  \
         xenoncli cluster switchover --cancel\n\n\
         Long transactions and statements, DDL and LOCK TABLES on the primary are blockers: the switchover is \
-        refused, or waits for them with --wait. Nothing is lost: if it fails, the old primary takes writes again by \
-        itself.")]
+        refused, or waits for them with --wait. If the switchover fails, the old primary accepts writes again and \
+        no data is lost.")]
     Switchover(SwitchoverArguments),
     /// Suspend elections and failovers until resumed, for upgrades.
     #[command(after_help = "Examples:\n  \
         xenoncli cluster pause\n  \
         xenoncli cluster pause --for 2h\n\n\
-        While paused, a failed primary is restarted where it is, and no replica takes over. A leader that loses its \
-        lease does not step down. Its end is kept by the leader: if none serves at that time, the pause lasts until \
-        xenoncli cluster resume.")]
+        While paused, a failed primary is restarted in place, and no replica takes over. A leader that loses its \
+        lease does not step down. The leader ends a timed pause. If there is no primary at that time, the pause \
+        lasts until xenoncli cluster resume.")]
     Pause(EndArguments),
     /// Resume elections and failovers after a pause.
     #[command(after_help = "Example:\n  \
         xenoncli cluster resume\n\n\
-        Without a leader it resumes this node alone: run it on the node that is to become the primary.")]
+        Without a leader only this node resumes, so run the command on the node that should become the primary.")]
     Resume,
     /// Let the new leader accept writes although the old primary is not fenced.
     #[command(
@@ -64,10 +66,10 @@ pub(crate) enum ClusterCommand {
     )]
     SkipFencing,
     /// Change what the cluster stores: a node's priority, and what happens to nodes that cannot rejoin.
-    #[command(after_help = "Example, so that a node never leads, and back:\n  \
+    #[command(after_help = "Examples, to make a node the last choice for primary, and to undo that:\n  \
         xenoncli cluster set 192.168.0.13:8801 --priority 0\n  \
         xenoncli cluster set 192.168.0.13:8801 --priority default\n\n\
-        So that a node that cannot rejoin with its data waits for an operator, or is rebuilt by its agent:\n  \
+        To turn automatic rebuilds off and on:\n  \
         xenoncli cluster set --rejoin ask\n  \
         xenoncli cluster set --rejoin auto")]
     Set {
@@ -87,7 +89,7 @@ pub(crate) enum ClusterCommand {
     #[command(after_help = "Examples:\n  \
         xenoncli cluster events --follow\n  \
         xenoncli cluster events --since 1h --kind trouble --kind operator\n\n\
-        --output json: one object a line: {seq, unix_ms, node, kind, text, since_start_ms}")]
+        --output json prints one object per line: {seq, unix_ms, node, kind, text, since_start_ms}")]
     Events(EventsArguments),
     /// All events that the agents keep on disk, by time.
     #[command(after_help = "Examples:\n  \
@@ -98,37 +100,39 @@ pub(crate) enum ClusterCommand {
     /// Status of every node: Raft state, server, replication.
     #[command(after_help = "Example:\n  \
         xenoncli cluster status\n\n\
-        Warnings stand below the table, on standard error. A node that does not answer within a second is UNKNOW.\n\n\
+        Warnings appear below the table, on standard error. A node that does not answer within a second is \
+        UNKNOW.\n\n\
         status json:    {\"status\":[{id, raft, mysqld-info, monitor-info, backup-info, mysql-info, slave-info, \
-        myleader}]}, every value a text\n\
-        --output json:  the same, and for each node detail (all that its agent says, or null) and error (why there \
-        is no detail, or null); where an agent is down and the leader still reaches its server, server says how that \
-        is")]
+        myleader}]}, all values are strings\n\
+        --output json:  the same, and for each node detail (the full status, or null) and error (why there is no \
+        detail, or null); server has the state of a mysqld whose agent is down")]
     Status(FormatArguments),
     /// GTID sets of every node.
     #[command(after_help = "Example:\n  \
         xenoncli cluster gtid\n\n\
         gtid json:      {\"gtid\":[{id, raft, mysql, executed-gtid-set, retrieved-gtid-set}]}\n\
-        --output json:  the same, and for each node detail and error as in cluster status --help")]
+        --output json:  the same, and for each node detail (the full status, or null) and error (why there is no \
+        detail, or null)")]
     Gtid(FormatArguments),
     /// Replication on every node.
     #[command(after_help = "Example:\n  \
         xenoncli cluster mysql\n\n\
         json: {\"mysql\":[{id, raft, mysql, option, master-log-file-pos, io-sql-running, seconds-behind, \
-        last-error}]}, every value a text; --output json: with detail and error as in cluster status --help")]
+        last-error}]}, all values are strings. --output json adds detail (the full status) and error (why a node \
+        did not answer)")]
     Mysql(FormatArguments),
     /// Election counters of every node.
     #[command(after_help = "Example:\n  \
         xenoncli cluster raft\n\n\
         json: {\"raft\":[{id, raft, idle-count, leader-promotes, leader-degrades, leader-get-heartbeats, \
-        leader-get-votes, candidate-promotes, candidate-degrades, raft-mysql, state-uptimes}]}, every value a text; \
-        --output json: with detail and error as in cluster status --help")]
+        leader-get-votes, candidate-promotes, candidate-degrades, raft-mysql, state-uptimes}]}, all values are \
+        strings. --output json adds detail (the full status) and error (why a node did not answer)")]
     Raft(FormatArguments),
     /// The agent of every node: state, settings, uptime.
     #[command(after_help = "Example:\n  \
         xenoncli cluster xenon\n\n\
-        json: {\"xenon\":[{id, status, config, uptimes}]}, every value a text; --output json: with detail and error \
-        as in cluster status --help")]
+        json: {\"xenon\":[{id, status, config, uptimes}]}, all values are strings. --output json adds detail (the \
+        full status) and error (why a node did not answer)")]
     Xenon(FormatArguments),
 }
 
@@ -158,7 +162,7 @@ fn priority(text: &str) -> Result<Priority, String> {
     }
     match text.parse() {
         Ok(number @ 0..=100) => Ok(Priority(Some(number))),
-        _ => Err("a number from 0 (never leads) to 100, or `default`".to_owned()),
+        _ => Err("a number from 0 (last resort) to 100, or `default`".to_owned()),
     }
 }
 

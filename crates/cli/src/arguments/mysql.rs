@@ -62,18 +62,20 @@ pub(crate) enum MysqlCommand {
     Cancelbackup,
     /// Replace this host's data with a backup.
     #[command(
-        after_help = "For a fresh node, which then joins by xenoncli cluster add. The backup's checksums are \
-        verified before this host's own data is touched. A leader is refused, and so is a node with data of its own \
-        unless --force is given: then that data is moved aside and kept. With --force it is still refused while too \
-        few other nodes are healthy, unless this node takes no part in elections: xenoncli raft disable.\n\n\
-        Example:  xenoncli mysql restore --from=/backup/2026-11-28"
+        after_help = "Restore on a fresh node, then add it with xenoncli cluster add. The backup's checksums are verified \
+             before this host's own data is touched. A leader is refused, and so is a node with data of its own \
+             unless --force is given: then that data is moved aside and kept. With --force it is still refused \
+             while too few other nodes are healthy, unless this node is disabled (xenoncli raft disable).\n\n\
+             Example:  xenoncli mysql restore --from=/backup/2026-11-28"
     )]
     Restore(RestoreArguments),
     /// Set global variables of this host's server.
-    #[command(after_help = "Examples:\n  xenoncli mysql sysvar 'SET GLOBAL max_connections = 500'\n  \
+    #[command(after_help = "Examples:\n  \
+        xenoncli mysql sysvar 'SET GLOBAL max_connections = 500'\n  \
         xenoncli mysql sysvar 'SET PERSIST innodb_io_capacity = 2000, GLOBAL sync_binlog = default'\n\n\
-        On this node alone. Variables that the agent manages (read_only, semi-sync, GTIDs) are refused. Values that \
-        every new primary or replica gets: mysql.master-sysvars and mysql.slave-sysvars in xenon.json.")]
+        The change applies to this node only. Variables that the agent manages (read_only, semi-sync, GTIDs) are \
+        refused. To set values on every new primary or replica, use mysql.master-sysvars and mysql.slave-sysvars in \
+        xenon.json.")]
     Sysvar {
         /// SET GLOBAL or SET PERSIST, in quotes.
         #[arg(value_name = "STATEMENT")]
@@ -83,21 +85,20 @@ pub(crate) enum MysqlCommand {
     #[command(after_help = "Example:\n  \
         xenoncli mysql getuser\n\n\
         --output json: {\"users\":[{user, host, super, ssl, locked, plugin}]}\n\
-        Without --output, and when standard output is no terminal, as the Go tool: \
+        Without --output, and when standard output is not a terminal, the Go tool's format is used: \
         [{\"User\":\u{2026},\"Host\":\u{2026},\"SuperPriv\":\"Y\"},\u{2026}]")]
     Getuser,
     /// Create an account without privileges.
     #[command(after_help = "Examples:\n  \
         xenoncli mysql createuser app '10.0.0.%' --ssl YES             asks for the password\n  \
         xenoncli mysql createuser app '10.0.0.%' --passwd-file app.pwd\n  \
-        xenoncli mysql createuser app '%' PASSWORD NO           the old form: others can read it\n\n\
-        Run it on any node: it is done on the primary, and reaches every node by replication.")]
+        xenoncli mysql createuser app '%' PASSWORD NO           visible in the process list\n\n\
+        You can run the command on any node. The account is created on the primary and replicated.")]
     Createuser(NewAccountArguments),
     /// Create an account with all privileges and GRANT OPTION.
-    #[command(
-        after_help = "Example:\n  xenoncli mysql createsuperuser dba localhost --passwd-stdin --ssl NO < dba.pwd\n\n\
-        Run it on any node: it is done on the primary, and reaches every node by replication."
-    )]
+    #[command(after_help = "Example:\n  \
+        xenoncli mysql createsuperuser dba localhost --passwd-stdin --ssl NO < dba.pwd\n\n\
+        You can run the command on any node. The account is created on the primary and replicated.")]
     Createsuperuser(NewAccountArguments),
     /// Create an account with the given privileges.
     #[command(after_help = "Example:\n  \
@@ -107,9 +108,9 @@ pub(crate) enum MysqlCommand {
         created.")]
     Createuserwithgrants(GrantArguments),
     /// Drop an account.
-    #[command(
-        after_help = "Example:\n  xenoncli mysql dropuser app '10.0.0.%'\n\nIts open sessions are not ended."
-    )]
+    #[command(after_help = "Example:\n  \
+        xenoncli mysql dropuser app '10.0.0.%'\n\n\
+        The account's open sessions stay connected.")]
     Dropuser {
         /// Name of the account.
         #[arg(value_name = "USER")]

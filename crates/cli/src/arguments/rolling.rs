@@ -12,21 +12,21 @@ pub(crate) enum RollingCommand {
         xenoncli rolling restart --dry-run\n  \
         xenoncli rolling restart\n  \
         xenoncli rolling restart 192.168.0.13:8801\n\n\
-        The next server begins when the last one replicates again and has caught up. Before the primary's turn a \
-        replica takes over. It stops at the first doubt, and says what is done and how to go on. Ctrl-C leaves every \
-        server running.\n\n\
-        --output json: one object at the end, {\"ok\":\u{2026},\"message\":\u{2026},\"done\":[node],\"left\":[node]}; \
-        progress as lines on standard error. With --dry-run {\"ok\":\u{2026},\"steps\":[text],\"hindrances\":[text],\
-        \"notes\":[text]}")]
+        Each server must replicate and catch up before the next one restarts. The primary hands over before its \
+        restart. The command stops at the first problem, and prints what is done and how to continue. Ctrl-C leaves \
+        every server running.\n\n\
+        --output json: one object at the end, \
+        {\"ok\":\u{2026},\"message\":\u{2026},\"done\":[node],\"left\":[node]}; progress as lines on standard \
+        error. With --dry-run {\"ok\":\u{2026},\"steps\":[text],\"hindrances\":[text],\"notes\":[text]}")]
     Restart(Confirmed<RollingRestartArguments>),
     /// Set global variables on all nodes, so that they outlast restarts.
     #[command(after_help = "Examples:\n  \
         xenoncli rolling set max_connections=500 --dry-run\n  \
         xenoncli rolling set max_connections=500 innodb_io_capacity=2000\n  \
         xenoncli rolling set innodb_buffer_pool_size=2G\n\n\
-        Every server is asked first whether it takes the values. Those that it reads only when it starts are persisted \
-        on all nodes, and the servers restarted as by rolling restart. What the agents manage (read_only, semi-sync, \
-        server_id) is refused.")]
+        The values are validated on every server first. Variables that take effect only at startup are persisted on \
+        all nodes, followed by a rolling restart. Variables that the agents manage (read_only, semi-sync, \
+        server_id) are refused.")]
     Set(Confirmed<RollingSetArguments>),
 }
 

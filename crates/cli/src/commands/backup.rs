@@ -34,9 +34,7 @@ pub(crate) async fn restore_confirmed(
     if options.asks() {
         let names = session.names().await;
         let (node, from) = (names.full(session.local()), &options.command.from);
-        names.confirm(&format!(
-            "The server of {node} goes down, and comes back with the data of {from}. Go on"
-        ))?;
+        names.confirm(&format!("This stops mysqld on {node} and replaces its data with {from}. Go on"))?;
     }
     restore(session, options.command, output).await
 }

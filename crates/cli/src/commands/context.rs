@@ -19,8 +19,9 @@ pub(crate) enum ContextCommand {
     #[command(after_help = "Examples:\n  \
         xenoncli context add shop --from shop.context      a file that xenoncli context export has written\n  \
         xenoncli context add shop 192.168.0.11:8801        asks for the cluster's secret\n\n\
-        One node that answers is enough: it names the others. The context is a file in ~/.config/xenon/contexts \
-        (XDG_CONFIG_HOME) that only you can read: it holds the secret, and whoever reads it commands the cluster.")]
+        One reachable node is enough, because it reports the other members. The context is a file in \
+        ~/.config/xenon/contexts (XDG_CONFIG_HOME) that only you can read: it holds the secret, which gives full \
+        control of the cluster.")]
     Add(AddArguments),
     /// The contexts, and which is in use.
     #[command(after_help = "Example:\n  xenoncli context list --output json")]
@@ -28,8 +29,8 @@ pub(crate) enum ContextCommand {
     /// Use a context wherever nothing else names a cluster.
     #[command(after_help = "Example:\n  \
         xenoncli context use shop\n\n\
-        Which cluster a command is for: -c FILE or --context NAME; else XENON_CONFIG or XENON_CONTEXT; else this host's \
-        own configuration; else the context in use.")]
+        A command selects its cluster in this order: -c FILE or --context NAME, XENON_CONFIG or XENON_CONTEXT, this \
+        host's configuration, the current context.")]
     Use {
         /// The context.
         #[arg(value_name = "CONTEXT", value_hint = ValueHint::Other)]
@@ -48,7 +49,7 @@ pub(crate) enum ContextCommand {
     /// Write a file that makes this host's cluster a context elsewhere.
     #[command(after_help = "Example, on a node:\n  \
         xenoncli context export shop.context\n\n\
-        The file holds the cluster's secret: carry it by scp or a stick, and remove it when it is added.")]
+        The file holds the cluster's secret. Transfer it securely, and delete it after xenoncli context add.")]
     Export {
         /// The file; it must not exist yet.
         #[arg(value_name = "FILE")]
@@ -177,7 +178,7 @@ fn list(output: Output) -> Outcome {
     };
     match output {
         Output::Table if rows.is_empty() => {
-            output::print("no contexts; to keep one: xenoncli context add --help")?
+            output::print("no contexts; to add one: xenoncli context add --help")?
         }
         Output::Table => {
             let row = |(name, context): &(Name, Outcome<Context>)| {
@@ -219,7 +220,7 @@ fn report_precedence(name: &Name) {
             path.display()
         )),
         Err(_) => {
-            output::advise(&format!("commands here are for {name} unless they name another: xenoncli status"))
+            output::advise(&format!("commands now use context {name} by default; try: xenoncli status"))
         }
     }
 }

@@ -94,7 +94,7 @@ pub(crate) async fn log(options: LogArguments, access: &Access, output: Output) 
     let session = Session::open(access).await?;
     if options.start_datetime.zip(options.stop_datetime).is_some_and(|(start, stop)| start >= stop) {
         return Err(Failure::new("--stop-datetime is not after --start-datetime")
-            .hint("swap the two")
+            .hint("swap the two times")
             .usage());
     }
     let (nodes, names) = nodes(&session, options.node.as_deref()).await?;

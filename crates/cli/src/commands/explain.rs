@@ -37,7 +37,7 @@ pub(crate) async fn run(options: ExplainArguments, access: &Access, output: Outp
         return Err(Failure::new("no node answers").hint("see xenoncli status"));
     };
     for (node, what) in silent {
-        output::note(&format!("without the view of {node}: {what}"));
+        output::note(&format!("cannot get the view of {node}: {what}"));
     }
     if let Some(named) = named {
         explanation.nodes.retain(|node| node.node == named);

@@ -98,10 +98,11 @@ async fn all_heads(session: &Session, nodes: &[String]) -> Vec<(String, ReportHe
                     .collect();
                 heads.extend(unseen);
             }
-            Ok(_) => {
-                output::note(&format!("without the reports of {node}: {}", unexpected_response(&node).what()))
-            }
-            Err(failure) => output::note(&format!("without the reports of {node}: {}", failure.what())),
+            Ok(_) => output::note(&format!(
+                "cannot get the reports of {node}: {}",
+                unexpected_response(&node).what()
+            )),
+            Err(failure) => output::note(&format!("cannot get the reports of {node}: {}", failure.what())),
         }
     }
     heads.sort_by(|(_, a), (_, b)| (b.began_unix_ms, &b.id).cmp(&(a.began_unix_ms, &a.id)));
@@ -113,8 +114,9 @@ async fn all_heads(session: &Session, nodes: &[String]) -> Vec<(String, ReportHe
 /// Resolves an ID, an ID prefix or `last` to the node that stores the report and the full ID.
 fn chosen(heads: &[(String, ReportHead)], id: &str) -> Outcome<(String, String)> {
     let Some(newest) = heads.first() else {
-        return Err(Failure::new("no failover is reported yet")
-            .hint("reports come from the node that becomes the primary: see that its agent answers"));
+        return Err(Failure::new("no failover is reported yet").hint(
+            "each report is stored on the promoted node; check with xenoncli status that all agents answer",
+        ));
     };
     if id == "last" {
         // A losing candidate writes a report too, so prefer the winner's.

@@ -28,12 +28,12 @@ const SECRET_BYTES: usize = 32;
 /// What the configuration is to say.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
-    xenoncli init                        on a terminal: asks, shows the file, and writes it\n  \
-    xenoncli init --address 192.168.0.11 --mysqlpwd-file admin.pwd --replpwd-file repl.pwd\n  \
-    xenoncli init --address 192.168.0.12 --vip 192.168.0.100/24 --secret-file cluster.secret\n\n\
-    It is written to the file named by -c, else by XENON_CONFIG, else to /etc/xenon/xenon.json, readable by its \
-    owner only. Passwords that no option gives are asked for on a terminal.\n\
-    With --output json: {\"ok\":true,\"message\":\u{2026},\"path\":\u{2026},\"warnings\":[\u{2026}]}")]
+        xenoncli init                        on a terminal: asks, shows the file, and writes it\n  \
+        xenoncli init --address 192.168.0.11 --mysqlpwd-file admin.pwd --replpwd-file repl.pwd\n  \
+        xenoncli init --address 192.168.0.12 --vip 192.168.0.100/24 --secret-file cluster.secret\n\n\
+        The configuration is written to the file named by -c, else by XENON_CONFIG, else to /etc/xenon/xenon.json, \
+        readable by its owner only. On a terminal, the command prompts for missing passwords.\n\
+        With --output json: {\"ok\":true,\"message\":\u{2026},\"path\":\u{2026},\"warnings\":[\u{2026}]}")]
 pub(crate) struct InitArguments {
     /// This host's address or name, as the other nodes reach it; without it you are asked on the terminal.
     #[arg(long)]
@@ -153,7 +153,7 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
             // Omit line numbers, because the file has not been written.
             .map(|finding| format!("\n  {finding}"))
             .collect();
-        Failure::new(format!("these values are no valid configuration:{}", list.concat()))
+        Failure::new(format!("these values do not make a valid configuration:{}", list.concat()))
             .hint("correct them: xenoncli init --help")
             .usage()
     })?;
@@ -304,7 +304,7 @@ fn fitting(password: Secret) -> Outcome<Secret> {
     }
     let most = REPLICATION_PASSWORD_MAX;
     Err(Failure::new(format!("the password of the replication account has more than {most} characters"))
-        .hint("MySQL's replicas take no longer one; openssl rand -hex 16 makes one that fits")
+        .hint("MySQL replication accepts no longer password; generate one with: openssl rand -hex 16")
         .usage())
 }
 

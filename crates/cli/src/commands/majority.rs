@@ -85,7 +85,7 @@ async fn plan(session: &Session) -> Outcome<MajorityPlan> {
             Err(error) => return Err(Failure::call(&error)),
         }
     }
-    Err(Failure::new("each node names another one to ask").hint("see xenoncli status"))
+    Err(Failure::new("the nodes keep redirecting the request to each other").hint("see xenoncli status"))
 }
 
 /// Shows the consequences and asks the operator to type the surviving node's name.
@@ -103,7 +103,7 @@ fn prompt_for_survivor(plan: &MajorityPlan, known: &Names) -> Outcome<NodeId> {
         .find(|node| !node.is_lost && is_named(node.node.as_str()))
         .map(|node| node.node.clone())
         .ok_or_else(|| {
-            Failure::new("nothing was changed: no node that is left was named")
+            Failure::new("nothing was changed: the answer is not the name of a surviving node")
                 .hint(format!("in scripts: --confirm {}", plan.keep))
         })
 }
@@ -134,8 +134,8 @@ fn format_plan(plan: &MajorityPlan) -> String {
     }
     let warning = format!(
         "Removed from the cluster: {}. Go on only if they are gone for good, and switch off what still runs there. \
-         Where one runs with its old data and cannot reach {}, clients may write, too, and this cluster never gets \
-         what they write.",
+         If one of them runs with its old data and cannot reach {}, it can accept writes that this cluster never \
+         receives (split brain).",
         names(&plan.lost()),
         plan.keep
     );

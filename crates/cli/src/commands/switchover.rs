@@ -46,7 +46,7 @@ async fn now(
     let names = session.names_of([&*own]);
     let Some(leader) = own.leader.as_ref().map(ToString::to_string) else {
         return Err(Failure::new("no leader is known that could hand over")
-            .hint("the nodes elect one by themselves; if they do not: xenoncli explain"));
+            .hint("wait for the election; if no leader is elected, run xenoncli explain"));
     };
     if let Some(target) = target.as_ref().filter(|target| target.as_str() == leader && !dry_run) {
         let status = session.status(target.as_str()).await?;

@@ -24,8 +24,8 @@ use xenon_playground::{Family, Node, State};
         xenoncli playground --server mariadb        three nodes of MariaDB\n  \
         xenoncli playground status --output json    endpoints, folders, accounts and processes\n  \
         xenoncli playground stop\n\n\
-        It needs a MySQL server 5.7 or later: --basedir, MYSQL_BASEDIR, or mysqld on PATH.\n\
-        Of MariaDB 10.6 or later: --basedir, MARIADB_BASEDIR, or mariadbd on PATH."
+        The playground needs MySQL 5.7 or later: --basedir, MYSQL_BASEDIR, or mysqld on PATH.\n\
+        For MariaDB 10.6 or later: --basedir, MARIADB_BASEDIR, or mariadbd on PATH."
 )]
 pub(crate) struct PlaygroundArguments {
     #[command(subcommand)]

@@ -20,7 +20,8 @@ impl Session {
                 let mut session = Self::of_context(name.as_str(), &context)?;
                 let answer = session.first_to_answer(&context.nodes).await.map_err(|failure| {
                     Failure::new(format!("no agent of context {name} answers: {}", failure.what())).hint(format!(
-                        "see that this host reaches them; if its nodes or its secret are others by now: xenoncli context add {name}"
+                        "check the network; if the cluster's nodes or secret have changed, run: xenoncli context \
+                         add {name}"
                     ))
                 })?;
                 session.local = answer.id.to_string();
@@ -47,9 +48,9 @@ impl Session {
             Source::Context { name, .. } if !self.is_named => {
                 let members = self.names().await.members();
                 Err(Failure::new(format!(
-                    "this command is about one node, and context {name} leads to a cluster"
+                    "this command is about one node, and context {name} selects a whole cluster"
                 ))
-                .hint(format!("say which with --on NODE: {members}"))
+                .hint(format!("select the node with --on NODE: {members}"))
                 .usage())
             }
             _ => Ok(()),
@@ -104,7 +105,7 @@ impl Session {
             let (session, id) = (self.clone(), id.clone());
             asked.spawn(async move { session.status(&id).await });
         }
-        let (mut outsider, mut failure) = (None, Failure::new("there is none to ask"));
+        let (mut outsider, mut failure) = (None, Failure::new("there is no node to ask"));
         while let Some(answer) = asked.join_next().await {
             match answer {
                 Ok(Ok(status)) if status.members.iter().any(|member| member.id == status.id) => {

@@ -74,7 +74,7 @@ fn handles_unusable_pointers() {
         Err(error) => error.tried[2].1.clone(),
     };
     fs::create_dir(&pointer).unwrap();
-    assert_eq!(describe(), "no regular file");
+    assert_eq!(describe(), "not a regular file");
     fs::remove_dir(&pointer).unwrap();
     fs::write(&pointer, b"\xff\n").unwrap();
     assert_eq!(describe(), "not UTF-8");

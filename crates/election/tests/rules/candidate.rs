@@ -104,7 +104,7 @@ fn v8_who_may_not_stand() {
     let mut sick = view("n1", "");
     sick.unfit = Some("its disk is full".to_owned());
     let table = [
-        (config(1, 1, "n1! n2 n3"), view("n1", ""), "its priority is 0: it never leads"),
+        (config(1, 1, "n1! n2 n3"), view("n1", ""), "its priority is 0: it leads only as a last resort"),
         (config(1, 1, "n1+ n2 n3"), view("n1", ""), "it is no voter"),
         (three(), down, "its mysqld does not answer"),
         (three(), sick, "its disk is full"),

@@ -68,7 +68,7 @@ fn a_follower_tells_of_itself() {
     let node = Node::follower("n1:1");
     let explained = node.core.explain();
     assert!(why(&explained, "n1").may_lead, "{explained:?}");
-    says(&explained, "n1", "finds nothing that keeps it from campaigning");
+    says(&explained, "n1", "reports no reason why it could not be elected");
     assert!(
         explained.nodes.iter().filter(|one| one.node.as_str() != "n1").all(|one| !one.may_lead || one.leads)
     );

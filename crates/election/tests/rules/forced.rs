@@ -164,14 +164,16 @@ fn c6_what_kept_the_last_one_from_leading_counts_no_more() {
 fn c6_refusals() {
     let mut node = Node::follower("n2:1");
     force(&mut node, "n3");
-    node.did("refused: n2 leads, so a majority is there; remove members through it: xenoncli cluster remove");
+    node.did(
+        "refused: n2 leads, so the cluster has a quorum; remove members through it: xenoncli cluster remove",
+    );
     node.fire(Timer::LeaderFresh);
     force(&mut node, "n1 n2");
     node.did_not("save");
     node.step(Event::Observed(Box::default()));
     force(&mut node, "n2 n3");
     node.did(
-        "refused: this node cannot be the primary: its mysqld does not answer; repair that, and try again",
+        "refused: this node cannot be the primary: its mysqld does not answer; resolve this fault (xenoncli status shows how), and try again",
     );
     let mut node = Node::start("n1", Record::default(), "");
     force(&mut node, "n2 n3");

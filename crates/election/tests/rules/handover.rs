@@ -188,7 +188,7 @@ fn t1_writes_are_not_closed_for_a_target_that_applies_something_long() {
     let mut node = leader_that_hears("n1");
     // One ALTER, perhaps.
     hear_of_behind(&mut node, "n1", 1, 61_200);
-    let no = "n2 is 61.2 s behind: writes would be closed until it has applied all";
+    let no = "n2 is 61.2 s behind: writes would be closed until it has applied its backlog";
     hand_over(&mut node, Some("n2"));
     let refused = format!("refused: {no}; wait until it has (--wait SECONDS), or name another node");
     node.did(&refused);
@@ -562,8 +562,8 @@ fn t1_refusals() {
         node.seen().join(" / ")
     };
     let mut leader = Node::leader(2, config(1, 1, "n1 n2 n3 n4*"), "n1:1");
-    assert!(ask(&mut leader, Some("n4")).starts_with("refused: n4 is no voter"));
-    assert!(ask(&mut leader, Some("n9")).starts_with("refused: n9 is no voter"));
+    assert!(ask(&mut leader, Some("n4")).starts_with("refused: n4 is not a voter"));
+    assert!(ask(&mut leader, Some("n9")).starts_with("refused: n9 is not a voter"));
     assert_eq!(ask(&mut leader, Some("n1")), "answer: n1 leads already");
 
     let mut unopened = Node::elected(2, three(), "");

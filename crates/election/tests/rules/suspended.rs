@@ -167,7 +167,7 @@ fn v8_an_operators_priority_overrides_the_nodes_own_wish_until_taken_back() {
 fn v8_not_everybody_can_be_kept_from_leading() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2! n3!"), "");
     node.step(Event::Request(Request::Prefer { node: id("n1"), priority: Some(0) }));
-    node.did("refused: no member could lead any more; give another node a priority above 0 first");
+    node.did("refused: every member would have priority 0; give another node a priority above 0 first");
 }
 
 #[test]

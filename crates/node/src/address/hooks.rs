@@ -119,7 +119,7 @@ impl ServiceAddress {
                     self.retry = Some(cx.now + Duration::from_millis(pause_ms));
                     self.hooked = false;
                     let seconds = pause_ms / 1000;
-                    let text = format!("leader-start-command failed: {failure}; tried again in {seconds} s");
+                    let text = format!("leader-start-command failed: {failure}; retrying in {seconds} s");
                     return out.log(EventKind::Warning, text);
                 }
                 match self.start_command.warning() {
@@ -157,7 +157,7 @@ impl ServiceAddress {
                 let seconds = HOOK_RETRY_INTERVAL.as_secs();
                 (
                     EventKind::Warning,
-                    format!("leader-stop-command failed: {failure}; tried again in {seconds} s"),
+                    format!("leader-stop-command failed: {failure}; retrying in {seconds} s"),
                 )
             }
         };

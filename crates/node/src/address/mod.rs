@@ -334,7 +334,7 @@ impl ServiceAddress {
             out.log(
                 EventKind::Warning,
                 format!(
-                    "the service address cannot be moved: {why}; tried again every {} ms",
+                    "the service address cannot be moved: {why}; retrying every {} ms",
                     MOVE_RETRY_INTERVAL.as_millis()
                 ),
             );

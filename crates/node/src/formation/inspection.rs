@@ -88,12 +88,12 @@ impl<H: Host> Inspection<'_, H> {
         }
         Err(refusal(
             format!(
-                "this cluster has data, which every node that joins it gets: that of {keep} cannot be kept. Nothing \
+                "joining nodes receive the cluster's existing data, so the data of {keep} cannot be kept. Nothing \
                  was changed"
             ),
             format!(
-                "repeat it without --keep: what {keep} has of its own is put aside on its host, not removed. What the \
-                 cluster is to have of it, load into the primary (mysqldump) beforehand"
+                "repeat the command without --keep; the data of {keep} is then moved aside on its host. If you need \
+                 any of it, load it into the primary (mysqldump) beforehand"
             ),
         ))
     }
@@ -144,7 +144,7 @@ impl<H: Host> Inspection<'_, H> {
         let request = Request::FormAround { nodes: others, keep: keep.clone() };
         Err(self.host.call(&keep, request, DONE).await.unwrap_or_else(|error| {
             Reply::Refused(refusal(
-                format!("{keep} is to form the cluster, since it has the data, and did not answer: {error}"),
+                format!("{keep} has the data and must form the cluster, but it did not answer: {error}"),
                 "see xenoncli status there, and repeat the command",
             ))
         }))
@@ -259,7 +259,7 @@ impl<H: Host> Inspection<'_, H> {
             if node.is_member() && node.status.cluster != self.known.joins {
                 return Err(refusal(
                     format!("{id} belongs to another cluster"),
-                    format!("let it go there first: xenoncli cluster remove {id}"),
+                    format!("remove it from that cluster first: xenoncli cluster remove {id}"),
                 ));
             }
             node.is_able(idle)?;
@@ -307,5 +307,5 @@ fn wait_for_leader(asked: &Asked) -> Reply {
         let message = "already members; a majority of them elects a leader".to_owned();
         return Reply::Ok(Response::Done { message });
     }
-    Reply::retry_later("no leader is elected yet that could add them")
+    Reply::retry_later("the nodes cannot be added until a leader is elected")
 }

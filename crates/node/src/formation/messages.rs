@@ -53,7 +53,8 @@ pub(super) fn choose(undecided: &Undecided, me: &NodeId, seen: &[Seen]) -> Refus
     let first = match stopped.is_empty() {
         true => String::new(),
         false => format!(
-            "if {} replicated from one of them, let that go on first (START REPLICA), and nothing is copied; else ",
+            "if {} replicated from one of them, resume that replication first (START REPLICA) to avoid a copy; \
+             otherwise ",
             stopped.join(" and ")
         ),
     };

@@ -67,9 +67,10 @@ impl Node {
                 .answer(caller, Reply::refused("its mysqld does not answer", "name another donor"));
         };
         if let Some(why) = xenon_plan::xa::undecided_reason(&server.undecided_xa) {
-            return self
-                .out
-                .answer(caller, Reply::refused(why, "decide these branches there, or name another donor"));
+            return self.out.answer(
+                caller,
+                Reply::refused(why, "commit or roll back these XA branches there, or name another donor"),
+            );
         }
         if self.core.may_repair_data() && !server.unapplied().is_empty() {
             return self.out.answer(

@@ -50,8 +50,8 @@ impl Node {
                 Some(Reply::Refused(refusal)) if refusal.ask.is_none() => Reply::refused(
                     refusal.what,
                     format!(
-                        "{}. If none can be, since too many nodes are gone for good or never were: xenoncli \
-                         cluster force-majority",
+                        "{}. If the quorum is permanently lost, or the other nodes never started: xenoncli cluster \
+                         force-majority",
                         refusal.hint
                     ),
                 ),
@@ -119,7 +119,7 @@ impl Node {
             Request::SetPriority { node, priority } => match cx.must_lead() {
                 Some(refused) => refused,
                 None if priority.is_some_and(|priority| priority > 100) => {
-                    Reply::refused("a priority is at most 100", "give a number from 0 (never leads) to 100")
+                    Reply::refused("a priority is at most 100", "give a number from 0 (last resort) to 100")
                 }
                 None => return self.ask_core(Ask::Prefer { node, priority }, Asker::Caller(reply)),
             },
@@ -180,7 +180,7 @@ impl Node {
 /// to no cluster, or to one that has never had a leader.
 fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
     if let Some(bad) = nodes.iter().find(|id| id.as_str().parse::<xenon_config::Endpoint>().is_err()) {
-        return Some(Reply::refused(format!("{bad:?} is no endpoint"), "give each node as host:port"));
+        return Some(Reply::refused(format!("{bad:?} is not an endpoint"), "give each node as host:port"));
     }
     let config = cx.core.record().config.as_ref()?;
     if cx.core.has_never_had_a_leader() {

@@ -28,7 +28,7 @@ impl Node {
             return Reply::refused("this node is not in maintenance", "nothing to end");
         };
         self.on_maintenance(change);
-        done("maintenance is over: this node is as any other again")
+        done("maintenance is over: this node is back in normal service")
     }
 
     fn on_maintenance(&mut self, change: Change) {

@@ -191,7 +191,7 @@ impl Node {
             Some(Err(no)) => Reply::Refused(no.into()),
             None => Reply::refused(
                 "the agent's record could not be saved",
-                "make room on the disk of raft.meta-datadir",
+                "free space on the disk of raft.meta-datadir",
             ),
         };
         let (cx, out) = (&context!(self), &mut self.out);

@@ -17,7 +17,7 @@ impl Node {
         let StreamRequest { from, cluster, what, .. } = request;
         let config = self.core.record().config.as_ref();
         if !config.is_some_and(|config| config.cluster == cluster && config.members.contains_key(&from)) {
-            return Err(format!("{from} is no member of this node's cluster"));
+            return Err(format!("{from} is not a member of this node's cluster"));
         }
         match what {
             Wanted::BinlogTail { received, bytes_max } => {

@@ -151,7 +151,7 @@ impl Node {
             return Err("leadership is being handed over");
         }
         match self.server.observed() {
-            Some(server) if server.offline_mode => Err("its server turns clients away (offline_mode)"),
+            Some(server) if server.offline_mode => Err("its server refuses clients (offline_mode)"),
             Some(server) if !server.is_writable() => Err("its server is read-only"),
             Some(_) => Ok(()),
             None => Err("mysqld does not answer"),
@@ -177,13 +177,13 @@ impl Node {
         }
         let Some(server) = self.server.observed() else { return Err("mysqld does not answer") };
         if server.offline_mode {
-            return Err("its server turns clients away (offline_mode)");
+            return Err("its server refuses clients (offline_mode)");
         }
         if server.is_writable() {
             return Err("its server is not read-only");
         }
         match &server.replication {
-            None => Err("its server replicates from nobody"),
+            None => Err("its server has no replication source"),
             Some(replication) if !replication.applier_running => Err("its applier does not run"),
             Some(replication) if !replication.receiver_error.is_empty() => {
                 Err("its receiver has stopped with an error")

@@ -49,7 +49,7 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Checke
             bytes(facts.data_bytes),
         ),
         format!("S3  by {}", way_in_words(way, &facts)),
-        format!("S3  room: {} free, {} needed", bytes(space.free_bytes), bytes(needed)),
+        format!("S3  disk space: {} free, {} needed", bytes(space.free_bytes), bytes(needed)),
     ];
     let DonorFacts { data_bytes, host, port, .. } = facts;
     Ok(Checked { way, donor: Donor { id: best.id, host, port, data_bytes, executed: best.executed }, lines })
@@ -133,11 +133,11 @@ pub async fn check_cluster(host: &impl Host, request: &mut CheckRequest) -> Resu
 pub async fn check_mount(host: &impl Host) -> Result<(), BlockedRepair> {
     let Some(mount) = host.missing_mount().await else { return Ok(()) };
     let detail = format!(
-        "the data was on a disk that was mounted at {}, and none is mounted there now: a copy would fill the disk \
-         below, and be hidden when the right one is back",
+        "the data was on a disk that was mounted at {}, and none is mounted there now: a copy would fill the parent \
+         file system, and be hidden by the next mount",
         mount.display()
     );
-    let hint = "mount it: mysqld is then started by itself; or, if it is gone for good: --force";
+    let hint = "mount the disk, and the agent starts mysqld; if the disk is permanently lost, use --force";
     Err(BlockedRepair::new(BlockCause::Disk, detail, hint))
 }
 
@@ -163,7 +163,11 @@ async fn find_donor(
         let statuses = poll_members(host, request).await;
         if let Some(other) = being_rebuilt(&statuses) {
             let detail = format!("{other} is being rebuilt, one node at a time");
-            return Err(BlockedRepair::new(BlockCause::Queued, detail, "wait until it is done"));
+            return Err(BlockedRepair::new(
+                BlockCause::Queued,
+                detail,
+                "wait for that rebuild to finish: xenoncli status",
+            ));
         }
         let is_last = retries == RETRIES;
         let best = best_donor(request, &statuses, is_last);
@@ -181,7 +185,7 @@ fn best_donor(request: &CheckRequest, statuses: &[Polled], waited: bool) -> Resu
     if !request.force {
         permit(&cluster_seen(request, statuses, waited)).map_err(denied)?;
     }
-    let hint = "name another donor with --from, or fix what is said of them";
+    let hint = "fix the problems above, or choose another donor with --from";
     choose(&candidates(request, statuses), &request.recipient, request.from.as_deref())
         .cloned()
         .map_err(|none| BlockedRepair::new(BlockCause::NoDonor, none.to_string(), hint))
@@ -212,7 +216,7 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
             space.kept,
             space.data.display()
         );
-        let hint = "check it, remove it, and run: xenoncli mysql rebuildme";
+        let hint = "review and delete the old data, and run: xenoncli mysql rebuildme";
         return Err(BlockedRepair::new(BlockCause::Disk, detail, hint));
     }
     Ok(space)
@@ -222,7 +226,10 @@ async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, Blo
     let (detail, hint) = match host.call(donor, Request::DonorFacts { streams: true }, FACTS_TIMEOUT).await {
         Ok(Reply::Ok(Response::Donor(facts))) => return Ok(*facts),
         Ok(Reply::Refused(refusal)) => (format!("{donor}: {}", refusal.what), refusal.hint),
-        Ok(_) => (format!("{donor} sends an answer of another kind"), "use agents of one version".to_owned()),
+        Ok(_) => (
+            format!("{donor} sent an unexpected reply"),
+            "install the same version of xenon on both hosts".to_owned(),
+        ),
         Err(why) => (format!("{donor} does not answer: {why}"), SEE_STATUS.to_owned()),
     };
     Err(BlockedRepair::new(BlockCause::NoDonor, detail, hint))
@@ -239,7 +246,8 @@ async fn choose_method(
         BlockCause::NoDonor,
         "install the missing plugin or tool on the named hosts, or rebuild with another --method or --from",
     );
-    let ipv6 = facts.host.contains(':').then(|| format!("CLONE takes no IPv6 address ({})", facts.host));
+    let ipv6 =
+        facts.host.contains(':').then(|| format!("CLONE does not support an IPv6 address ({})", facts.host));
     let mut no_clone = facts.no_clone.clone().or(ipv6);
     if no_clone.is_none() {
         no_clone = clone_login_error(host, recipient, facts).await;

@@ -148,9 +148,9 @@ fn waits_for_a_person(policy: Rejoin, cancelled: bool, given_up: bool) -> Option
     match policy {
         Rejoin::Ask => Some("run: xenoncli mysql rebuildme (the policy is `ask`)"),
         Rejoin::Auto if cancelled => Some("an operator cancelled it; run: xenoncli mysql rebuildme"),
-        Rejoin::Auto if given_up => {
-            Some("the last rebuild was given up; see why, and run: xenoncli mysql rebuildme")
-        }
+        Rejoin::Auto if given_up => Some(
+            "the last rebuild was aborted; find the cause in xenoncli events, then run: xenoncli mysql rebuildme",
+        ),
         Rejoin::Auto => None,
     }
 }

@@ -77,7 +77,7 @@ impl Rebuild {
         }
         if cx.leads() {
             return Some(Reply::refused(
-                "this node leads, and a leader is never rebuilt: its data is what all others follow",
+                "this node leads, and a leader is never rebuilt: all other nodes replicate from it",
                 "hand over first, on another node: xenoncli raft trytoleader",
             ));
         }
@@ -96,7 +96,7 @@ impl Rebuild {
         if let Some(maintenance) = maintenance {
             return Some(Reply::refused(
                 format!("this node is {maintenance}"),
-                format!("end that first: xenoncli maintenance {} --end", cx.core.id()),
+                format!("end the maintenance first: xenoncli maintenance {} --end", cx.core.id()),
             ));
         }
         if let Some(refused) = self.other_job().filter(|_| !replaces) {
@@ -122,13 +122,13 @@ impl Rebuild {
                 let what = format!("the {word} has failed, and the old data is being put back in its place");
                 return Reply::refused(
                     what,
-                    "wait until it is; what blocks it, if anything: xenoncli status",
+                    "wait for the rollback to finish; xenoncli status shows any obstacle",
                 );
             }
             let what = format!(
                 "the {word} is at \"{phase}\": this node's data is being replaced by the verified copy"
             );
-            return Reply::refused(what, "wait until it is done; the old data is kept until then");
+            return Reply::refused(what, "wait for it to finish; the old data is kept until then");
         }
         if job.work.take().is_some() {
             out.act(Action::AbandonRebuild);
@@ -168,7 +168,7 @@ impl Rebuild {
             return self.on_check_refused(
                 cx,
                 out,
-                BlockedRepair::new(BlockCause::Other, what, "hand over first"),
+                BlockedRepair::new(BlockCause::Other, what, "switch over first: xenoncli switchover"),
             );
         }
         if self.spare_only_copy(cx, out) {

@@ -57,7 +57,7 @@ impl Rebuild {
     pub(crate) fn on_copied_from(&mut self, cx: &Context, copy: GivenCopy, over: bool) -> Reply {
         let config = cx.core.record().config.as_ref();
         if !config.is_some_and(|config| config.members.contains_key(&copy.to)) {
-            let what = format!("{} is no member of this node's cluster", copy.to);
+            let what = format!("{} is not a member of this node's cluster", copy.to);
             return Reply::refused(what, "add it first: xenoncli cluster add");
         }
         self.given = (!over).then(|| (copy, cx.now + REPORT_TIMEOUT));

@@ -156,8 +156,8 @@ impl Gaps {
             self.audit_at = Some(now + AUDIT_INTERVAL);
             if let Some(why) = open.filter(|_| is_first) {
                 let text = format!(
-                    "whether this server lacks tables that were imported into the primary without GTIDs is not known: \
-                     {why}"
+                    "cannot check whether this server lacks tables that were imported into the primary without \
+                     GTIDs: {why}"
                 );
                 out.log(EventKind::Warning, text);
             }

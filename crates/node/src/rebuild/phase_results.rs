@@ -89,8 +89,7 @@ impl Rebuild {
             }
             PhaseOutcome::MayStop(Ok(permit)) => self.on_swap_permitted(cx, out, permit),
             PhaseOutcome::MayStop(Err(blocked)) => {
-                let prefix =
-                    "the copy is complete, and this node's own data is kept until the others are well";
+                let prefix = "the copy is complete, and this node's own data is kept until the other nodes are healthy";
                 job.again = Some(cx.now + Duration::from_secs(2));
                 if let Some(line) = job.obstacle.set(cx.now, out, prefix, blocked) {
                     job.journal.last_error.clone_from(&line);
@@ -118,7 +117,7 @@ impl Rebuild {
                 return Some(ForRebuild::DataIsBack);
             }
             PhaseOutcome::PutBack(Err(why)) => {
-                let why = format!("the old data could not be put back, and that is tried again: {why}");
+                let why = format!("cannot restore the old data, retrying: {why}");
                 if let Some(job) = &mut self.job {
                     job.again = Some(cx.now + Duration::from_secs(5));
                     // Log only once, so that retries do not push other events out of the history.
@@ -220,7 +219,10 @@ impl Rebuild {
         let Some(job) = &mut self.job else { return };
         if checked.is_ok() && has_left {
             // The caller has timed out and does not expect a rebuild to start later.
-            out.log(EventKind::Job, "no rebuild: the caller left before the check had ended");
+            out.log(
+                EventKind::Job,
+                "the rebuild was not started: the caller disconnected during the precheck",
+            );
             self.job = None;
             return report_lock(cx, out, true);
         }
@@ -239,7 +241,7 @@ impl Rebuild {
                     out.log(EventKind::Job, line.clone());
                     job.line(line);
                 }
-                job.promise = Some(format!("{line}; see how far it is: xenoncli status"));
+                job.promise = Some(format!("{line}; for progress: xenoncli status"));
                 self.enter(cx, out, Phase::Copy, line);
             }
             Err(refused) => self.on_check_refused(cx, out, refused),

@@ -35,7 +35,7 @@ impl Rebuild {
         }
         if cx.leads() {
             return Some(Reply::refused(
-                "this node leads, and a backup is never put in the place of a leader's data: all others follow it",
+                "this node leads, and a backup cannot replace a leader's data",
                 "restore on a fresh node; or hand over first, on another node: xenoncli raft trytoleader",
             ));
         }

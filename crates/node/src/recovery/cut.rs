@@ -160,8 +160,8 @@ impl Recovery {
                     );
                 }
                 (false, _) => self.tell_failed(out, format!(
-                    "rewind failed: {kept} cut off the binlog and committed all the same, so this node stays INVALID \
-                     (quarantined in {quarantine}). {HINT}"
+                    "rewind failed: mysqld committed {kept} despite the binlog truncation, so this node stays \
+                     INVALID (quarantined in {quarantine}). {HINT}"
                 )),
                 (true, false) => self.tell_failed(out, format!(
                     "rewind failed: {lost} are missing: rebuild this node (xenoncli mysql rebuildme)"
@@ -169,7 +169,7 @@ impl Recovery {
             }
         } else {
             let found = state.server_uuid;
-            self.tell_failed(out, format!("rewind given up: the server that runs has server_uuid {found}"));
+            self.tell_failed(out, format!("rewind aborted: the running server has server_uuid {found}"));
         }
         self.crash.rewind = None;
         out.act(Action::ForgetRewind);

@@ -209,7 +209,7 @@ impl Recovery {
         self.crash.job = Some(Job::Comparing { leader_uuid, term, finally });
         out.act(Action::FindTail { places: Box::new(places), set });
         Some(ForRecovery::ShowWork(
-            "compare the dead mysqld's binlog with what the new leader has".to_owned(),
+            "compare the dead mysqld's binlog with the new leader's GTID set".to_owned(),
         ))
     }
 
@@ -250,7 +250,7 @@ impl Recovery {
     ) -> Option<ForRecovery> {
         let Some((_, comparison)) = &self.crash.compared else { return None };
         let (Some(server_uuid), Some(config)) = (places.server_uuid, cx.core.record().config.as_ref()) else {
-            self.refuse(out, "it is not known whose data folder it is", HINT);
+            self.refuse(out, "the server_uuid of the data folder is unknown", HINT);
             return None;
         };
         let mut history = cx.server.history().known().cloned();

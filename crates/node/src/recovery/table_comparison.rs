@@ -80,7 +80,7 @@ impl Comparisons {
             && !it.other.is_empty()
         {
             *result = Err(format!(
-                "the leader was committing at every attempt, and {} may differ only for that",
+                "the leader was committing during every attempt, which may explain the difference in {}",
                 it.other.join(", ")
             ));
         }
@@ -190,8 +190,8 @@ impl Comparisons {
 
 fn differ(node: &NodeId, tables: &[impl Borrow<str>]) -> String {
     format!(
-        "{node} holds other rows than the leader in {}, though both have the same transactions: rebuild it (xenoncli \
-         mysql rebuildme)",
+        "{node} has different rows than the leader in {}, though both have the same transactions: rebuild it \
+         (xenoncli mysql rebuildme)",
         tables.join(", ")
     )
 }

@@ -50,7 +50,7 @@ impl Reports {
     /// Reports expired traces and a returned primary, and sends queued follow-ups. Runs in every turn.
     pub(crate) fn go_on_recording(&mut self, cx: &Context, out: &mut Out) {
         if let Some(trace) = out.trace_faded() {
-            self.report_given_up(cx, out, Some(trace), "nothing more happened".to_owned());
+            self.report_given_up(cx, out, Some(trace), "no further events".to_owned());
         }
         if let Some(away) = &self.trace_context.away
             && cx.core.is_followed_by(away)
@@ -75,7 +75,7 @@ impl Reports {
     ) -> Reply {
         let member = |config: &xenon_election::GroupConfig| config.members.contains_key(&node);
         if !cx.core.record().config.as_ref().is_some_and(member) {
-            return Reply::refused("the sender is no member of this node's cluster", "nothing to do");
+            return Reply::refused("the sender is not a member of this node's cluster", "nothing to do");
         }
         follow_up.what = follow_up.what.chars().filter(|c| !c.is_control()).take(1000).collect();
         // During a promotion the report does not exist yet, and older reports describe other failovers.

@@ -256,9 +256,7 @@ impl Reports {
                 return;
             }
             if is_paused {
-                trace.evidence(
-                    "the cluster was paused, so nobody was elected before somebody ended the pause",
-                );
+                trace.evidence("the cluster was paused, so nobody was elected until it was resumed");
             }
             if let Some((ago, primary)) = heard {
                 trace.evidence(format!(
@@ -401,7 +399,12 @@ impl Reports {
     pub(crate) fn report_decision(&mut self, cx: &Context, out: &mut Out, decision: &Decision) {
         let Decision { plan, lost, by } = decision;
         let before = out.trace_ends();
-        self.report_given_up(cx, out, before, "an operator went on without the lost nodes".to_owned());
+        self.report_given_up(
+            cx,
+            out,
+            before,
+            "an operator forced a quorum without the lost nodes".to_owned(),
+        );
         out.trace_begins(
             CauseCode::Other,
             None,
@@ -422,8 +425,8 @@ impl Reports {
 if lost.is_empty() { return; }
             trace.todo = vec![
                 format!(
-                    "keep {lost} switched off, or remove their data: where they run and do not reach this cluster, \
-                     clients may write there"
+                    "keep {lost} switched off, or remove their data: if they run in isolation, they can accept \
+                     writes (split brain)"
                 ),
                 "add new nodes: xenoncli cluster add NODE,NODE".to_owned(),
             ];

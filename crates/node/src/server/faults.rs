@@ -86,8 +86,9 @@ impl FaultWatch {
         let ago =
             self.found_open.map(|at| now.duration_since(at)).filter(|ago| *ago < FOUND_WRITABLE_WINDOW)?;
         Some(format!(
-            "somebody opened this server for writes {} s ago; it was closed again. What was written meanwhile is \
-             errant. Accounts with SYSTEM_VARIABLES_ADMIN or SUPER can do that (MariaDB: READ_ONLY ADMIN)",
+            "somebody opened this server for writes {} s ago; it was closed again. Any writes in that time are \
+             errant transactions. Accounts with SYSTEM_VARIABLES_ADMIN or SUPER can do that (MariaDB: READ_ONLY \
+             ADMIN)",
             ago.as_secs()
         ))
     }
@@ -337,7 +338,7 @@ impl Server {
         let reason = self.watch.faults.cannot_serve().or(hopeless)?;
         if !cx.core.has_successor() && !awaits_operator {
             self.watch.stays =
-                Some(format!("{reason}; this node still leads, for no other member is fit to take over"));
+                Some(format!("{reason}; this node still leads, because no other member can take over"));
             return None;
         }
         let term = cx.core.record().term;

@@ -87,7 +87,7 @@ impl NonMemberWatch {
         if !ended.is_empty() {
             out.log(
                 EventKind::Warning,
-                "commits wait for a replica that is no voter and does not acknowledge: its connection is ended",
+                "commits wait for a replica that is not a voter and does not acknowledge: its connection is ended",
             );
             out.act(Action::EndSessions { sessions: ended, for_promotion: false });
         }

@@ -81,7 +81,7 @@ pub fn configured_unfit(config: &Config) -> Option<String> {
         return Some("its config says that it is a witness (raft.witness)".to_owned());
     }
     if config.raft.super_idle {
-        return Some("its config says that it follows for ever (raft.super-idle)".to_owned());
+        return Some("it is configured as an idle node (raft.super-idle)".to_owned());
     }
     None
 }

@@ -102,7 +102,7 @@ impl Server {
         ask_paths(out);
         out.log(
             EventKind::Warning,
-            "a server answers at mysql.host:mysql.port, but its process is not to be found: it is on another machine, \
+            "a server answers at mysql.host:mysql.port, but its process cannot be found: it is on another machine, \
              or hidden from the agent's user",
         );
     }
@@ -188,7 +188,8 @@ impl Server {
             Some(at) if self.local.mysqld().is_none() => {
                 let seconds = at.saturating_duration_since(now).as_secs();
                 format!(
-                    "it is started again in {seconds} s, or at once if you run there: xenoncli mysql start. Last words: {}",
+                    "it is started again in {seconds} s, or at once if you run there: xenoncli mysql start. Last \
+                     error: {}",
                     self.local.mysqld_error
                 )
             }

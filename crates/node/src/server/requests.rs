@@ -69,14 +69,17 @@ impl Server {
         if cx.config.mysql.monitor_disabled {
             return Reply::refused(
                 "this agent does not start its mysqld (mysql.monitor-disabled)",
-                "restart mysqld with what starts it",
+                "restart mysqld through its service manager",
             );
         }
         let Some(pid) = self.local.pid() else {
             return self.mysql_start(cx, out);
         };
         if cx.rebuild_holds_role {
-            return Reply::refused("this node's data is being replaced", "wait until that is done");
+            return Reply::refused(
+                "this node's data is being replaced",
+                "wait for the rebuild or restore to finish: xenoncli status",
+            );
         }
         self.local.monitor = true;
         self.local.restarts.reset();
@@ -140,7 +143,7 @@ impl Server {
         }
         if cx.core.state() == State::Leader {
             self.local.shutdown_after_handover = false;
-            let why = "mysqld not shut down: the handover before it was given up";
+            let why = "mysqld was not shut down: the preceding handover was aborted";
             return out.log(EventKind::Warning, why);
         }
         // Its sessions are ended as part of the fence: only then is it a replica like any other.

@@ -71,7 +71,7 @@ impl SpaceWaiters {
         self.on_answer(woken);
         if let Some(woken @ 1..) = woken {
             let text = format!(
-                "{woken} replication thread(s) waiting for disk space killed, to be started again: there is room now"
+                "restarting {woken} replication thread(s) that waited for disk space, which is available again"
             );
             out.log(EventKind::Mysqld, text);
         }

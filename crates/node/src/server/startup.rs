@@ -93,8 +93,8 @@ impl Startup {
         let is_concerned = config.mysql.monitor_disabled && !self.error.is_empty();
         is_concerned.then(|| {
             format!(
-                "mysqld may start open for writes, for the agent cannot persist that it starts read-only: {}. On the \
-                 primary: GRANT SYSTEM_VARIABLES_ADMIN, PERSIST_RO_VARIABLES_ADMIN ON *.* TO the account of \
+                "mysqld may start open for writes, because the agent cannot persist the read-only settings: {}. On \
+                 the primary: GRANT SYSTEM_VARIABLES_ADMIN, PERSIST_RO_VARIABLES_ADMIN ON *.* TO the account of \
                  mysql.admin",
                 self.error
             )

@@ -100,7 +100,7 @@ impl Server {
                 return None;
             }
             StepOutcome::NotYet => {
-                out.log(EventKind::Step, format!("{step}: not yet after {ms:.0} ms"));
+                out.log(EventKind::Step, format!("{step}: still in progress after {ms:.0} ms"));
                 return None;
             }
             StepOutcome::DrainTimedOut => {

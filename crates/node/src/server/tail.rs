@@ -35,7 +35,7 @@ impl Server {
         if self.local.is_in_transit() && !self.local.is_running() {
             return Err("its mysqld is being started, or has not ended yet; try again in a moment".to_owned());
         }
-        let places = self.logs.places().cloned().ok_or("it is not known where its mysqld keeps its logs")?;
+        let places = self.logs.places().cloned().ok_or("the paths of its mysqld's logs are unknown")?;
         if !self.local.is_running() {
             self.hold_start(cx, SERVE_TIMEOUT);
             return Ok(TailOrder { places, skipped: received, bytes_max, source: TailSource::DeadServer });

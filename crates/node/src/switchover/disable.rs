@@ -48,7 +48,7 @@ impl Switchover {
         if let Some(before) = before {
             out.answer(
                 before.caller,
-                Reply::refused("it was asked for again meanwhile", "wait for the newer request"),
+                Reply::refused("a newer request has replaced this one", "wait for the newer request"),
             );
         }
     }
@@ -72,7 +72,7 @@ impl Switchover {
         if is_late {
             let refused = Reply::refused(
                 "this node still leads: leadership could not be handed over in time",
-                "see what keeps it: xenoncli cluster switchover --dry-run",
+                "list the blockers: xenoncli cluster switchover --dry-run",
             );
             self.end_disabling(out, refused);
             return None;

@@ -125,7 +125,7 @@ impl Switchover {
             out.answer(
                 wanted.reply,
                 Reply::Refused(Refusal::transient(
-                    "another switchover waits for its blockers to go",
+                    "another switchover is waiting for its blockers to clear",
                     "wait until it has begun or given up",
                 )),
             );
@@ -169,8 +169,8 @@ impl Switchover {
             out.answer(
                 wanted.reply,
                 Reply::refused(
-                    "there was an election while the switchover waited for its blockers to go",
-                    "see who leads now (xenoncli status), and ask again if it is still wanted",
+                    "there was an election while the switchover waited for its blockers to clear",
+                    "check the current leader with xenoncli status, and repeat the switchover if still needed",
                 ),
             );
             return None;
@@ -226,8 +226,8 @@ impl Switchover {
                 notes.extend(is_upgraded_last(cx, &plan));
                 notes.extend(plan.left_behind.iter().map(|id| {
                     format!(
-                        "{id} may need a rebuild afterwards: the binary logs of {} do not have all that it may lack. Let \
-                         it catch up first, or name another node",
+                        "{id} may need a rebuild afterwards: the binary logs of {} lack transactions that it may \
+                         need. Let it catch up first, or name another node",
                         plan.target
                     )
                 }));
@@ -299,9 +299,8 @@ fn could_not_follow(cx: &Context, target: &NodeId, error: &SqlError) -> Refusal 
         other => other.to_string(),
     };
     let me = cx.core.id();
-    let what = format!(
-        "{me} could not replicate from {target}: the replication account does not get in there: {why}"
-    );
+    let what =
+        format!("{me} could not replicate from {target}: the replication account cannot log in there: {why}");
     Refusal::new(what, hint)
 }
 
@@ -312,7 +311,7 @@ fn blockers_of(work: Result<Vec<Work>, SqlError>) -> Vec<Refusal> {
             found.map(|found| Refusal::new(found.what, found.hint)).collect()
         }
         Err(error) => vec![Refusal::new(
-            format!("what clients do on the primary cannot be seen: {error}"),
+            format!("cannot inspect the client sessions on the primary: {error}"),
             "to switch over without this check: xenoncli raft trytoleader on the target",
         )],
     }
@@ -337,7 +336,7 @@ fn steps_of(cx: &Context, plan: &HandoverPlan) -> Vec<String> {
         plan.lacks, plan.unapplied
     )];
     for id in &plan.below {
-        steps.push(format!("{id} replicates from {target} beforehand, while {me} goes on taking writes"));
+        steps.push(format!("{id} replicates from {target} beforehand, while {me} still accepts writes"));
     }
     for id in &plan.stay {
         steps.push(match cx.core.is_followed_by(id) {

@@ -81,7 +81,7 @@ impl Switchover {
         }
         let before = self.pausing.replace(Pausing { answer, reply, until: cx.now + SETTLE_TIMEOUT });
         if let Some(before) = before {
-            let again = "a pause was asked for again meanwhile";
+            let again = "a newer pause request has replaced this one";
             out.answer(before.reply, Reply::retry_later(again));
         }
     }
@@ -126,7 +126,7 @@ impl Switchover {
     /// Handles the core's answer to the automatic resume. A refusal is retried.
     pub(crate) fn on_pause_ended(&mut self, out: &mut Out, answer: &Reply) {
         if let Reply::Ok(_) = answer {
-            out.log(EventKind::Operator, "the pause is over: its time has come");
+            out.log(EventKind::Operator, "the pause is over: the scheduled end was reached");
             self.set_pause_end(out, None);
         }
     }
@@ -155,6 +155,9 @@ pub(crate) fn cannot_end_then(cx: &Context, until_unix_ms: u64) -> Option<Reply>
     }
     let is_far = until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS;
     is_far.then(|| {
-        Reply::refused(format!("{at} is more than {} days away", Maintenance::DAYS_MAX), "pause for less")
+        Reply::refused(
+            format!("{at} is more than {} days away", Maintenance::DAYS_MAX),
+            "choose a shorter pause",
+        )
     })
 }

@@ -100,7 +100,9 @@ impl ScheduledSwitchover {
             Err(why) => (None, Some(why)),
         };
         let damaged = damaged.map(|why| {
-            format!("a scheduled switchover may be lost: its note cannot be read ({why}); schedule it again")
+            format!(
+                "a scheduled switchover may be lost: its state file cannot be read ({why}); schedule it again"
+            )
         });
         ScheduledSwitchover { note: note.unwrap_or_default(), under_way: None, failed: None, damaged }
     }
@@ -172,7 +174,7 @@ impl Switchover {
     fn may_plan(&self, cx: &Context, wanted: &PlannedSwitchover) -> Result<Option<String>, Reply> {
         if let Some(planned) = self.scheduled.planned() {
             return Err(Reply::refused(
-                format!("there is one already: {planned}"),
+                format!("a switchover is already scheduled: {planned}"),
                 "cancel that one first: xenoncli cluster switchover --cancel",
             ));
         }
@@ -193,7 +195,7 @@ impl Switchover {
                 (cx.agent.calendar)(wanted.at_unix_ms),
                 PlannedSwitchover::DAYS_MAX
             );
-            return Err(Reply::refused(what, "schedule it when it is closer"));
+            return Err(Reply::refused(what, "choose an earlier time"));
         }
         match cx.core.plan_handover(wanted.target.as_ref()) {
             // An outdated server may be upgraded in time. If not, the switchover is refused then.
@@ -207,7 +209,7 @@ impl Switchover {
         let Some(planned) = self.scheduled.planned().cloned() else {
             let answer = match failed {
                 Some((why, _)) => Reply::Ok(Response::Done { message: format!("dismissed: {why}") }),
-                None => Reply::refused("no switchover is scheduled", "see what goes on: xenoncli status"),
+                None => Reply::refused("no switchover is scheduled", "check the cluster: xenoncli status"),
             };
             out.answer(reply, answer);
             return;
@@ -244,11 +246,11 @@ impl Switchover {
             Due::Begin => self.begin_appointed(cx, out, duties, planned),
             Due::Over => self.drop_appointed(out, &planned),
             Due::Missed => self.fail_appointed(cx, out, format!(
-                "{planned} was missed: this agent did not run then, or its node did not serve; if it is still wanted: \
-                 xenoncli cluster switchover"
+                "{planned} was missed: this agent was down at that time, or its node was not the primary; if it is \
+                 still wanted: xenoncli cluster switchover"
             )),
             Due::CutShort => self.fail_appointed(cx, out, format!(
-                "{planned} was cut short by the end of this agent, and this node still leads; if it is still \
+                "{planned} was interrupted when this agent stopped, and this node still leads; if it is still \
                  wanted: xenoncli cluster switchover"
             )),
         }

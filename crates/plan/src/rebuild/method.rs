@@ -110,12 +110,12 @@ fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
         return side.no_logical.as_ref().map(|why| format!("{id}: {why}"));
     }
     let Some(tool) = side.tools.iter().find(|tool| tool.way == way) else {
-        return Some(format!("{id}: its agent does not know of {}", way.word()));
+        return Some(format!("{id}: its agent does not support {}", way.word()));
     };
     match &tool.found {
         Err(why) => Some(format!("{id}: {why}")),
         Ok(version) if !tool_suits(way, version, server) => Some(format!(
-            "{id}: its {} is {version}, which does not copy {}: install that of series {}",
+            "{id}: its {} is {version}, which does not copy {}: install release series {}",
             way.word(),
             server_name(server),
             if series(server) == Some((5, 7)) { "2.4".to_owned() } else { Series::of(server)?.numbers() }
@@ -135,7 +135,7 @@ fn objections(way: CopyMethod, donor: &Side, recipient: &Side) -> Vec<String> {
     }
     let apart = (way == CopyMethod::Clone && !can_clone(&donor.version, &recipient.version)).then(|| {
         format!(
-            "MySQL {} does not copy MySQL {}: before 8.0.37 CLONE wants the same point release",
+            "MySQL {} does not copy MySQL {}: before 8.0.37 CLONE requires the same point release",
             recipient.version, donor.version
         )
     });
@@ -155,7 +155,7 @@ pub fn choose_way(wanted: Option<CopyMethod>, donor: &Side, recipient: &Side) ->
         }
         let hint = match way {
             CopyMethod::Clone if !is_mariadb(&donor.version) => {
-                "; a stream may do where both hosts have Percona XtraBackup: --method xtrabackup"
+                "; if both hosts have Percona XtraBackup, try --method xtrabackup"
             }
             _ => "",
         };
@@ -211,7 +211,10 @@ mod tests {
         assert!(why.contains("r: it has no plugin") && why.contains("--method xtrabackup"), "{why}");
         donor.tools.clear();
         let why = choose_way(None, &donor, &here).expect_err("no way");
-        assert!(why.contains("r: it has no plugin") && why.contains("d: its agent does not know"), "{why}");
+        assert!(
+            why.contains("r: it has no plugin") && why.contains("d: its agent does not support"),
+            "{why}"
+        );
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl fmt::Display for Need {
                 write!(f, "it lacks what was imported into the primary without GTIDs, in {names}")
             }
             Need::CannotFollow { error } => {
-                write!(f, "the leader's binary log does not go on from what it has: {error}")
+                write!(f, "the leader's binary log does not continue from its position: {error}")
             }
         }
     }

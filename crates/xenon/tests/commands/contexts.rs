@@ -180,7 +180,7 @@ fn what_cannot_lead_to_a_cluster() {
         (add.as_str(), "\n", "is empty"),
         ("context add eu 10.0.0.1:8801", "", "secret is not given"),
         ("context add eu 10.0.0.1 --secret-stdin", SECRET, "has no port"),
-        ("context add a/b 10.0.0.1:8801 --secret-stdin", SECRET, "has characters that no name has"),
+        ("context add a/b 10.0.0.1:8801 --secret-stdin", SECRET, "contains invalid characters"),
         ("context add eu", "", "required"),
     ] {
         let outcome = laptop.with(&[], line, stdin);
@@ -195,10 +195,10 @@ fn what_cannot_lead_to_a_cluster() {
     // A damaged file is told of, and takes nothing else along.
     std::fs::write(laptop.file("eu"), "{").unwrap();
     let outcome = laptop.run("status");
-    assert!(outcome.code == 1 && outcome.err.contains("eu.json is no whole context"), "{outcome:?}");
+    assert!(outcome.code == 1 && outcome.err.contains("eu.json is not a valid context"), "{outcome:?}");
     let list = laptop.run("context list");
     assert!(
-        list.code == 0 && list.out.contains("eu") && list.err.contains("is no whole context"),
+        list.code == 0 && list.out.contains("eu") && list.err.contains("is not a valid context"),
         "{list:?}"
     );
 }

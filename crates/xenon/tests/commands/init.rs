@@ -112,7 +112,7 @@ fn wrong_values_are_refused_before_anything_is_written() {
             "a-password-of-33-characters-in-all\n",
             "more than 32 characters",
         ),
-        ("--address 10.0.0.1 --vip 1.2.3 --replpwd-stdin", "pwd\n", "is no IP address"),
+        ("--address 10.0.0.1 --vip 1.2.3 --replpwd-stdin", "pwd\n", "is not an IP address"),
         ("--address 10.0.0.1 --port 0 --replpwd-stdin", "pwd\n", "0"),
         ("--address 10.0.0.1 --replpwd a --replpwd-stdin", "pwd\n", "cannot be used with"),
     ] {

@@ -60,7 +60,7 @@ fn a_word_that_means_no_node_is_answered_with_the_members() {
     ] {
         let outcome = stage.run(0, line);
         assert_eq!(outcome.code, 2, "{line}: {outcome:?}");
-        let what = format!("xenoncli: db7 is no member of this cluster; the members are {members}\n");
+        let what = format!("xenoncli: db7 is not a member of this cluster; the members are {members}\n");
         assert!(outcome.err.starts_with(&what), "{line}: {}", outcome.err);
     }
     let outcome = stage.run(0, "switchover 127.0.0.1");

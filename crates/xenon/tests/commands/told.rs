@@ -251,7 +251,11 @@ fn reports_of_all_nodes_newest_first() {
     stage.stop(0);
     let outcome = told(&stage, 1, "failover list");
     assert!(outcome.out.ends_with("(1 rows)\n"), "{}", outcome.out);
-    assert!(outcome.err.contains(&format!("without the reports of {}", stage.ids()[0])), "{}", outcome.err);
+    assert!(
+        outcome.err.contains(&format!("cannot get the reports of {}", stage.ids()[0])),
+        "{}",
+        outcome.err
+    );
     stage.stop(1);
     let outcome = told(&stage, 2, "failover show");
     assert_eq!(outcome.code, 1);
@@ -328,7 +332,7 @@ fn events_of_all_nodes_by_time() {
     stage.stop(1);
     let outcome = told(&stage, 0, "cluster events");
     assert_eq!(outcome.out, lines[..2].concat());
-    assert!(outcome.err.contains(&format!("without the events of {}", ids[1])), "{}", outcome.err);
+    assert!(outcome.err.contains(&format!("cannot get the events of {}", ids[1])), "{}", outcome.err);
 }
 
 #[test]
@@ -420,7 +424,7 @@ fn why_each_node_leads_or_may() {
     // Without the leader's word each node's own is what there is.
     stage.stop(0);
     let outcome = told(&stage, 1, "explain");
-    assert!(outcome.err.contains(&format!("without the view of {}", ids[0])), "{}", outcome.err);
+    assert!(outcome.err.contains(&format!("cannot get the view of {}", ids[0])), "{}", outcome.err);
     assert!(
         outcome.out.contains("only the leader observes it") && outcome.out.contains("if all voters vote"),
         "{}",

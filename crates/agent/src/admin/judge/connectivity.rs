@@ -15,7 +15,7 @@ pub(in crate::admin) fn no_agent(me: &NodeId, peer: &NodeId, error: &ChannelErro
             format!("if other nodes reach it, {}; if none does, start xenon there", firewall_hint(me, peer)),
         ),
         ChannelError::Timeout { after, stage, .. } => (
-            format!("it was reached, and gave no answer within {} ms, while {stage}", after.as_millis()),
+            format!("the connection timed out after {} ms while {stage}", after.as_millis()),
             "check that host: its agent hangs or is overloaded".to_owned(),
         ),
         other => (
@@ -23,7 +23,7 @@ pub(in crate::admin) fn no_agent(me: &NodeId, peer: &NodeId, error: &ChannelErro
             "compare server.secret, the certificates and the version of xenon on both hosts".to_owned(),
         ),
     };
-    found.add("reach-agent", Level::Error, format!("{me} does not reach the agent of {peer}: {why}"), hint);
+    found.add("reach-agent", Level::Error, format!("{me} cannot reach the agent of {peer}: {why}"), hint);
     found.add(
         "reach-mysql",
         Level::Unknown,
@@ -67,7 +67,7 @@ pub(in crate::admin) fn no_server(
 }
 
 fn firewall_hint(me: &NodeId, to: impl std::fmt::Display) -> String {
-    format!("let the host of {me} through the firewalls to {to}")
+    format!("allow connections from the host of {me} to {to} in the firewalls")
 }
 
 #[cfg(test)]
@@ -95,8 +95,8 @@ mod tests {
                 reason: "connection refused".to_owned(),
                 host_silent: false
             }),
-            "10.0.0.1:8801 does not reach the agent of 10.0.0.2:8802: connection refused | if other nodes reach it, \
-             let the host of 10.0.0.1:8801 through the firewalls to 10.0.0.2:8802; if none does, start xenon there"
+            "10.0.0.1:8801 cannot reach the agent of 10.0.0.2:8802: connection refused | if other nodes reach it, \
+             allow connections from the host of 10.0.0.1:8801 to 10.0.0.2:8802; if none does, start xenon there"
         );
         let hangs = ChannelError::Timeout {
             peer: name.clone(),
@@ -123,7 +123,7 @@ mod tests {
             "{text}"
         );
         assert!(
-            hint.starts_with("let the host of 10.0.0.1:8801 through the firewalls to 10.0.0.2:3306;"),
+            hint.starts_with("allow connections from the host of 10.0.0.1:8801 to 10.0.0.2:3306;"),
             "{hint}"
         );
         let (_, _, text, hint) = &found.0[1];

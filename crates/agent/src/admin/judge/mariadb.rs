@@ -61,8 +61,8 @@ fn unbound(accounts: &[String], found: &mut Findings) {
         check,
         Level::Warn,
         format!(
-            "{named}{more} can write on a replica, for read_only does not bind READ_ONLY ADMIN: one such write ends its \
-             replication"
+            "{named}{more} can write on a replica, because READ_ONLY ADMIN bypasses read_only: one such write stops \
+             its replication"
         ),
         format!("on the primary: REVOKE READ_ONLY ADMIN ON *.* FROM {named}"),
     );
@@ -92,11 +92,11 @@ pub(in crate::admin) fn start(lacks: &[&str], found: &mut Findings) {
         check,
         Level::Error,
         format!(
-            "something else than the agent starts the server, and the option file lacks {}: after a restart it could take \
-             writes beside the primary, or lose what it has acknowledged",
+            "the agent does not start this server, and the option file lacks {}: after a restart it could accept \
+             writes as a second primary, or lose acknowledged transactions",
             lacks.join(", ")
         ),
-        "add that to its section [mysqld]: this server keeps no variables by itself",
+        "add these options to [mysqld]; MariaDB cannot persist variables",
     );
 }
 

@@ -20,7 +20,7 @@ pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
         found.add(
             "mysql-release",
             Level::Warn,
-            format!("MySQL {version} lacks corrections that later releases of 5.7 have"),
+            format!("MySQL {version} lacks bug fixes that later releases of 5.7 have"),
             format!("install {FINAL_RELEASE}, the last one, on the replicas first; then plan to leave 5.7"),
         );
     } else {

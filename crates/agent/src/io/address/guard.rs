@@ -228,7 +228,7 @@ pub(crate) fn run(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> Op
         return None;
     }
     let Some(folder) = arguments.next() else {
-        eprintln!("xenon {GUARD}: started by the agent, and by nobody else");
+        eprintln!("xenon {GUARD} is internal: only the agent starts it");
         return Some(ExitCode::from(2));
     };
     match guard(Path::new(&folder)) {

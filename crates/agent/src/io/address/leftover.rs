@@ -70,5 +70,5 @@ pub(super) fn take_last_message(folder: &Path) -> Option<String> {
     let text = std::fs::read_to_string(&path).ok()?;
     let _ = std::fs::remove_file(&path);
     let text: String = text.trim().chars().filter(|letter| !letter.is_control()).take(500).collect();
-    (!text.is_empty()).then(|| format!("while this agent was away: {text}"))
+    (!text.is_empty()).then(|| format!("while this agent was down: {text}"))
 }

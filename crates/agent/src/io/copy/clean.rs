@@ -41,7 +41,7 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
     let aside = aside.join(" and ");
     let Some(dropped) = &order.dropped else {
         return Ok(Some(format!(
-            "the old data may be the only copy of something and is kept in {aside}: check it, then remove it"
+            "the old data may hold the only copy of some rows and is kept in {aside}: check it, then remove it"
         )));
     };
     // Search even if no errant transactions are known: the server may have died before they were observed.

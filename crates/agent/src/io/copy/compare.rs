@@ -59,10 +59,10 @@ pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<
     };
     let mut tables = summary.tables;
     if summary.more_tables {
-        comparison.left_out.push("any that only the text of a statement names".to_owned());
+        comparison.left_out.push("tables that appear only in statement text".to_owned());
     }
     if let Some(more) = tables.len().checked_sub(TABLES_MAX).filter(|more| *more > 0) {
-        comparison.left_out.push(format!("{more} (no more than {TABLES_MAX} are)"));
+        comparison.left_out.push(format!("{more} (the limit is {TABLES_MAX} tables)"));
     }
     tables.truncate(TABLES_MAX);
     if tables.is_empty() {
@@ -113,7 +113,7 @@ async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> R
         control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(text)?;
     }
     control.resume_applier(STATEMENT_TIMEOUT).await.map_err(text)?;
-    begun.unwrap_or_else(|_| Err("no position that both servers have was found in time".to_owned()))
+    begun.unwrap_or_else(|_| Err("the two servers did not reach a common position in time".to_owned()))
 }
 
 async fn take_snapshots(
@@ -156,7 +156,7 @@ impl Answers {
             if let Some(end) = self.read.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.read.drain(..=end).collect();
                 return serde_json::from_slice(&line)
-                    .map_err(|error| format!("the leader's answer is not understood: {error}"));
+                    .map_err(|error| format!("invalid reply from the leader: {error}"));
             }
             // The stream's size limit also bounds an unterminated line.
             let piece =
@@ -217,7 +217,7 @@ async fn sum(
     let bytes = snapshot.table_bytes(table, STATEMENT_TIMEOUT).await?.unwrap_or(0);
     if bytes > TABLE_BYTES_MAX {
         return left_out(format!(
-            "{} MiB, and at most {} MiB are read for this",
+            "{} MiB, above the comparison limit of {} MiB",
             bytes >> 20,
             TABLE_BYTES_MAX >> 20
         ));

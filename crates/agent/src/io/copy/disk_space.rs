@@ -47,7 +47,7 @@ pub(crate) async fn outside_bytes(options: MysqldOptions) -> u64 {
 pub(crate) async fn note_disk(options: MysqldOptions) {
     let noted = tokio::task::spawn_blocking(move || xenon_mysqld::note_disk(&options)).await;
     if let Ok(Err(error)) = noted {
-        tracing::warn!(%error, "the disk of the data folder could not be noted");
+        tracing::warn!(%error, "cannot record which disk holds the data folder");
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) async fn send(order: &ServeRequest, writer: &mut Outflow) -> Result<u
     loop {
         let piece = tokio::select! {
             piece = export.next() => piece.map_err(text)?,
-            () = writer.hung_up() => return Err("the recipient has hung up".to_owned()),
+            () = writer.hung_up() => return Err("the recipient has disconnected".to_owned()),
         };
         let Some(piece) = piece else { return Ok(sent) };
         sent += piece.len() as u64;

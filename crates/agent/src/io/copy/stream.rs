@@ -128,7 +128,7 @@ pub(super) async fn copy(
     });
     let copied = match tokio::time::timeout(limits.total, copying).await {
         Ok(result) => result,
-        Err(_) => Err(format!("the copy was not there within {} s", limits.total.as_secs())),
+        Err(_) => Err(format!("the copy did not finish within {} s", limits.total.as_secs())),
     };
     if copied.is_err() {
         // A failure here must not hide the first one: the next try removes leftovers first.
@@ -194,8 +194,11 @@ async fn prepare(
     limits: StreamLimits,
     tell: &ProgressSender,
 ) -> Result<(), String> {
-    let line =
-        format!("S10  the stream is whole and unpacked; {} {} prepares it", kit.tool.word(), kit.version);
+    let line = format!(
+        "S10  the stream is complete and unpacked; preparing it with {} {}",
+        kit.tool.word(),
+        kit.version
+    );
     let _ = tell.send(Told::Line(line)).await;
     let memory = xenon_backup::memory_bytes(&stream.memory).map_err(text)?;
     let copy = work.path().join(COPY_DIR);
@@ -257,7 +260,7 @@ async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Resul
             Ok(Reply::Ok(Response::Status(status))) => later = status.mysql.executed,
             // The donor may be gone. Its set from before the copy is enough, unless the primary has changed twice
             // since.
-            answer => tracing::warn!(?answer, donor = %stream.from, "the donor does not say what it has"),
+            answer => tracing::warn!(?answer, donor = %stream.from, "the donor did not report its GTID set"),
         }
         tokio::time::sleep(STATUS_INTERVAL).await;
     }
@@ -266,7 +269,10 @@ async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Resul
     let lacks = mariadb::without_terms(&had).subtract(&written);
     match lacks.is_empty() {
         true => Ok(written),
-        false => Err(format!("the copy lacks what the donor had before it: {}", xenon_plan::brief(&lacks))),
+        false => Err(format!(
+            "the copy lacks transactions that the donor had when it began: {}",
+            xenon_plan::brief(&lacks)
+        )),
     }
 }
 
@@ -313,7 +319,7 @@ async fn pump(
         let piece = tokio::select! {
             piece = give.next() => piece.map_err(text)?,
             // Without this branch, a silent tool would keep running after the recipient has left.
-            () = writer.hung_up() => return Err("the recipient has hung up".to_owned()),
+            () = writer.hung_up() => return Err("the recipient has disconnected".to_owned()),
         };
         match piece {
             Some(piece) => writer.send(Bytes::from(piece)).await.map_err(text)?,

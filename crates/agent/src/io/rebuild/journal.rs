@@ -52,7 +52,7 @@ pub(super) async fn save(file: &Path, kept: JournalFile) -> Result<(), String> {
     };
     match tokio::time::timeout(SAVE_TIMEOUT, tokio::task::spawn_blocking(write)).await {
         Ok(Ok(result)) => result.map_err(|error| format!("{}: {error}", file.display())),
-        Ok(Err(_)) => Err("its thread is gone".to_owned()),
+        Ok(Err(_)) => Err("its worker thread has exited".to_owned()),
         Err(_) => {
             Err(format!("{}: the disk does not answer within {} s", file.display(), SAVE_TIMEOUT.as_secs()))
         }

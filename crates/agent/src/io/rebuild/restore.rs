@@ -24,7 +24,7 @@ pub(super) async fn check(
             return Err(BlockedRepair::new(
                 BlockCause::Other,
                 why,
-                "name a complete backup that suits this server",
+                "name a complete backup from a compatible server version",
             ));
         }
     };
@@ -32,7 +32,7 @@ pub(super) async fn check(
         return Err(BlockedRepair::new(
             BlockCause::Disk,
             format!("this node has data of its own: {data}"),
-            "restore on a fresh node; or, if it is to be replaced: --force (it is moved aside and kept)",
+            "restore on a fresh node, or add --force to replace the data (the old data is moved aside and kept)",
         ));
     }
     if let Some(cluster) = &mut cluster {
@@ -40,8 +40,8 @@ pub(super) async fn check(
             BlockedRepair::new(
                 blocked.cause,
                 blocked.detail,
-                "repair the other nodes first; or, to restore all the same, take this node out of the elections \
-                 before: xenoncli raft disable (and back when it is restored: xenoncli raft enable)",
+                "repair the other nodes first. To restore anyway, run xenoncli raft disable before the restore and \
+                 xenoncli raft enable after it",
             )
         })?;
     }

@@ -77,7 +77,7 @@ pub(crate) async fn run(options: DoctorArguments, access: &Access, output: Outpu
     }
     let what =
         if errors == 1 { "1 error was found".to_owned() } else { format!("{errors} errors were found") };
-    Err(Failure::new(what).hint("fix what is listed above, and run it again").shown())
+    Err(Failure::new(what).hint("follow the hint below each error, then run xenoncli doctor again").shown())
 }
 
 async fn ask_all(session: &Session, nodes: &[NodeId]) -> Vec<(NodeId, Outcome<Answered>)> {

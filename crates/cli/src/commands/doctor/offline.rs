@@ -45,7 +45,13 @@ pub(super) fn local(node: &NodeId, path: &Path) -> Vec<Finding> {
     if let Ok(loaded) = xenon_config::load(path) {
         for warning in loaded.warnings.iter() {
             let text = loaded.warnings.line_of(warning);
-            found.push(finding(node, "config", Level::Warn, text, "change it in the file"));
+            found.push(finding(
+                node,
+                "config",
+                Level::Warn,
+                text,
+                "correct that key in the configuration file",
+            ));
         }
     }
     found

@@ -15,7 +15,8 @@ pub(super) fn fill(
     prompt: &mut Prompter<'_>,
     new_password: impl FnOnce() -> Outcome<Secret>,
 ) -> Outcome<InitArguments> {
-    prompt.say("A configuration for this host's agent. Enter takes the value in [ ].\n")?;
+    prompt
+        .say("Creating the configuration of this host's agent. Press Enter to accept the value in [ ].\n")?;
     let port = arguments.port;
     let address = prompt.ask(
         "Address or name of this host, as the other nodes reach it",

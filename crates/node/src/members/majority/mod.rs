@@ -176,8 +176,8 @@ pub(crate) fn force_majority(
 ) {
     let config = cx.core.record().config.as_ref();
     let Some(config) = config.filter(|config| config.members.contains_key(cx.core.id())) else {
-        let what = "this node is a member of no cluster";
-        return out.answer(caller, Reply::refused(what, "run the command on a member that is left"));
+        let what = "this node belongs to no cluster";
+        return out.answer(caller, Reply::refused(what, "run the command on a surviving member"));
     };
     let others = config.members.keys().filter(|id| *id != cx.core.id()).cloned().collect();
     let question = SurvivorQuestion { lost, dry_run, by, caller };
@@ -212,8 +212,15 @@ pub(crate) fn on_survivors(
     }
     lost.sort();
     if lost != plan.lost() {
-        let what = format!("not the same members as before answer: {} do not", names(&plan.lost()));
-        out.answer(caller, Reply::Refused(Refusal::new(what, "look again, and decide again")));
+        let what =
+            format!("the set of reachable members has changed; now unreachable: {}", names(&plan.lost()));
+        out.answer(
+            caller,
+            Reply::Refused(Refusal::new(
+                what,
+                "review the new plan: xenoncli cluster force-majority --dry-run",
+            )),
+        );
         return None;
     }
     Some((
@@ -224,8 +231,8 @@ pub(crate) fn on_survivors(
 
 fn returned(id: &NodeId) -> String {
     format!(
-        "{id} was given up as lost, and runs again: it is told that it is no member any more. To take it in again: \
-         xenoncli cluster add {id} (what only it has is kept aside)"
+        "{id} was given up as lost, but is running again and is being notified of its removal. To add it again: \
+         xenoncli cluster add {id} (its errant transactions are saved)"
     )
 }
 

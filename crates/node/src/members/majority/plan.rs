@@ -130,7 +130,7 @@ impl<'a> Left<'a> {
         }
         if let Some((id, _)) = self.facts.iter().find(|(_, facts)| facts.is_disabled) {
             let what = format!("{id} answers, and takes no part in elections");
-            return Err(Refusal::new(what, "end that there: xenoncli raft enable"));
+            return Err(Refusal::new(what, "run on that node: xenoncli raft enable"));
         }
         let (voters, majority) = (self.config.voters().count(), self.config.majority());
         let all = self.config.voters().filter(|id| self.facts.contains_key(id)).count();
@@ -138,8 +138,8 @@ impl<'a> Left<'a> {
             let what = format!(
                 "{all} of {voters} voters answer, and {majority} are enough: they elect a leader by themselves"
             );
-            let hint = "see why they have not: xenoncli explain. Where a node's data is gone for good, stop its \
-                        agent: then it counts as lost";
+            let hint = "run xenoncli explain to see why the election fails. If a node's data is permanently lost, stop its \
+                 agent so that it counts as lost";
             return Err(Refusal::new(what, hint));
         }
         Ok(())
@@ -152,7 +152,7 @@ impl<'a> Left<'a> {
         let found = with_data.map(|(id, facts)| {
             let position = facts.position.as_ref().ok_or_else(|| {
                 let why = facts.unfit.as_deref().unwrap_or("it is down");
-                let what = format!("nobody knows what the server of {id} has: {why}");
+                let what = format!("the GTID set of {id} is unknown: {why}");
                 let hint = "wait until it answers, or start it there: xenoncli mysql start. If its data is gone for \
                             good, stop its agent: then it counts as lost";
                 Refusal::new(what, hint)
@@ -172,34 +172,35 @@ impl<'a> Left<'a> {
             let ids: Vec<NodeId> = with_data.iter().map(|(id, ..)| (*id).clone()).collect();
             return Err(match ids.is_empty() {
                 true => {
-                    Refusal::new("no node that is left has data", "restore a backup: xenoncli mysql restore")
+                    Refusal::new("no surviving node has data", "restore a backup: xenoncli mysql restore")
                 }
                 false => Refusal::new(
                     format!("each of {} has transactions that another one lacks", names(&ids)),
-                    "decide whose data stays, and stop the agents of the others: then they count as lost. Taken in \
-                     again, they are rebuilt, and what only they have is kept aside",
+                    "choose the node whose data you keep, and stop the other agents so that they count as lost. \
+                     When you add them again, they are rebuilt and their errant transactions are saved",
                 ),
             });
         };
         let id = wanted.unwrap_or(best);
         let chosen = with_data.iter().find(|(one, ..)| *one == id);
         let Some((id, facts, position)) = chosen else {
-            return Err(Refusal::new(format!("{id} has no data"), format!("go on with {best}")));
+            return Err(Refusal::new(format!("{id} has no data"), format!("choose {best} instead")));
         };
         if !survivors.is_most_recent(facts, position) {
             let more = self.facts.get(best).and_then(|facts| facts.position.as_ref());
             let lacks = more.map_or(0, |more| position.lacks(more).count());
-            let what = format!("{best} has more than {id}, which lacks {lacks} of its transaction(s)");
-            return Err(Refusal::new(what, format!("go on with {best}")));
+            let what =
+                format!("{best} has more recent data than {id}, which lacks {lacks} of its transaction(s)");
+            return Err(Refusal::new(what, format!("choose {best} instead")));
         }
         if let Some(why) = facts.unfit.as_ref().filter(|_| facts.repair.is_none()) {
-            let what = format!("{id} has the most, and cannot be the primary: {why}");
-            return Err(Refusal::new(what, "repair that, and try again"));
+            let what = format!("{id} has the most recent data, but cannot be the primary: {why}");
+            return Err(Refusal::new(what, "resolve this fault (xenoncli status shows how), and try again"));
         }
         let best_is_complete = self.facts.get(best).is_some_and(|facts| facts.incomplete.is_none());
         if let Some(why) = facts.incomplete.as_ref().filter(|_| best_is_complete) {
             let what = format!("the data of {id} may be incomplete, unlike that of {best}: {why}");
-            return Err(Refusal::new(what, format!("go on with {best}")));
+            return Err(Refusal::new(what, format!("choose {best} instead")));
         }
         Ok(id)
     }
@@ -207,8 +208,8 @@ impl<'a> Left<'a> {
     fn last_heard(&self, id: &NodeId) -> String {
         let ago = self.facts.values().filter_map(|facts| facts.heard_ms_ago.get(id)).min();
         match ago {
-            Some(ms) => format!("heard last {} ago", span(Duration::from_millis(*ms))),
-            None => "when it was there last is not known here".to_owned(),
+            Some(ms) => format!("last seen {} ago", span(Duration::from_millis(*ms))),
+            None => "time of last contact unknown".to_owned(),
         }
     }
 
@@ -220,14 +221,14 @@ impl<'a> Left<'a> {
         let errant = position.errant.count();
         match first.at_least_as_recent_as(position).then(|| position.lacks(first).count()) {
             _ if id == keep && errant > 0 => {
-                format!("goes on; its {errant} errant transaction(s) become the cluster's")
+                format!("becomes the primary; its {errant} errant transaction(s) become the cluster's")
             }
-            _ if id == keep => "goes on: no node that is left has more".to_owned(),
+            _ if id == keep => "becomes the primary: no survivor has more recent data".to_owned(),
             Some(_) if self.repair_of(keep).is_some() => format!("is rebuilt from {keep}"),
             Some(_) if facts.incomplete.is_some() => {
                 format!("may be incomplete, and gets its data from {keep}")
             }
-            Some(0) => format!("has the same as {keep}"),
+            Some(0) => format!("has the same data as {keep}"),
             Some(lacks) => format!("lacks {lacks} transaction(s), and gets them from {keep}"),
             None if facts.unfit.is_some() && !self.config.is_voter(id) => {
                 format!("has transactions that {keep} lacks")
@@ -253,8 +254,8 @@ impl<'a> Left<'a> {
         }
         if let Some(why) = incomplete {
             losses.push(format!(
-                "rows of {keep}, whose data may be incomplete ({why}). It may give GTIDs out again that lost nodes \
-                 have: never take one of these in with its old data"
+                "rows of {keep}, whose data may be incomplete ({why}). It may reuse GTIDs of the lost nodes: never \
+                 add one of them with its old data"
             ));
         }
         let mut known: Vec<&SurvivorFacts> = self.facts.values().collect();
@@ -264,8 +265,7 @@ impl<'a> Left<'a> {
         });
         let Some(primary) = known.iter().find_map(|facts| facts.primary.as_ref()) else {
             losses.push(
-                "what the lost nodes had committed, and nobody has who is left: how much is not known, nor who the \
-                 primary was"
+                "an unknown number of transactions that only the lost nodes had; the last primary is unknown"
                     .to_owned(),
             );
             return losses;
@@ -281,8 +281,8 @@ impl<'a> Left<'a> {
         let heard = self.last_heard(node);
         let Some(received) = &primary.received else {
             losses.push(format!(
-                "what {node}, the primary, had committed, and nobody has who is left: how much is not known, since \
-                 the agents here were restarted"
+                "an unknown number of transactions that only {node}, the primary, had: the surviving agents have \
+                 restarted since"
             ));
             return losses;
         };
@@ -292,12 +292,12 @@ impl<'a> Left<'a> {
         }
         if !missing.is_empty() {
             losses.push(format!(
-                "{} transaction(s) that {node}, the primary, had committed, and nobody has who is left: {}",
+                "{} transaction(s) that {node}, the primary, had committed, and no survivor has: {}",
                 missing.count(),
                 brief(&missing)
             ));
         }
-        losses.push(format!("what {node}, the primary, committed later ({heard})"));
+        losses.push(format!("any transactions that {node}, the primary, committed later ({heard})"));
         losses
     }
 }
@@ -393,18 +393,18 @@ mod tests {
             told(&asked(5, 4, &left, false)),
             format!(
                 "keep n5\n\
-                 n1: does not answer; heard last 12 min ago\n\
-                 n2: does not answer; when it was there last is not known here\n\
-                 n3: does not answer; when it was there last is not known here\n\
+                 n1: does not answer; last seen 12 min ago\n\
+                 n2: does not answer; time of last contact unknown\n\
+                 n3: does not answer; time of last contact unknown\n\
                  n4: lacks 2 transaction(s), and gets them from n5\n\
-                 n5: goes on: no node that is left has more\n\
-                 lost: 2 transaction(s) that n1, the primary, had committed, and nobody has who is left: {PRIMARY}:8-9\n\
-                 lost: what n1, the primary, committed later (heard last 12 min ago)"
+                 n5: becomes the primary: no survivor has more recent data\n\
+                 lost: 2 transaction(s) that n1, the primary, had committed, and no survivor has: {PRIMARY}:8-9\n\
+                 lost: any transactions that n1, the primary, committed later (last seen 12 min ago)"
             )
         );
         assert_eq!(
             told(&asked(5, 4, &left, true)),
-            "n5 has more than n4, which lacks 2 of its transaction(s); try: go on with n5"
+            "n5 has more recent data than n4, which lacks 2 of its transaction(s); try: choose n5 instead"
         );
         assert_eq!(asked(5, 5, &left, true).unwrap().lost(), [node(1), node(2), node(3)]);
     }
@@ -462,14 +462,14 @@ mod tests {
         let unfit = SurvivorFacts { unfit: Some("its applier has stopped".to_owned()), ..replica(7) };
         for (other, words) in [
             (parted, "each of n4, n5 has transactions that another one lacks"),
-            (silent, "nobody knows what the server of n5 has: its mysqld is still starting"),
-            (unfit, "n5 has the most, and cannot be the primary: its applier has stopped"),
+            (silent, "the GTID set of n5 is unknown: its mysqld is still starting"),
+            (unfit, "n5 has the most recent data, but cannot be the primary: its applier has stopped"),
         ] {
             let refused = told(&asked(5, 4, &[(4, replica(5)), (5, other)], false));
             assert!(refused.starts_with(words), "{refused}");
         }
         let alone = asked(5, 5, &[(5, torn)], true).unwrap();
-        assert!(alone.losses.concat().contains("never take one of these in with its old data"));
+        assert!(alone.losses.concat().contains("never add one of them with its old data"));
     }
 
     #[test]
@@ -482,7 +482,7 @@ mod tests {
         let plan = asked(3, 1, &[(1, torn(5)), (2, torn(7)), (3, torn(6))], false).unwrap();
         assert_eq!((plan.lost(), plan.keep), (Vec::new(), node(2)));
         let refused = told(&asked(3, 2, &[(2, torn(7)), (3, replica(7))], true));
-        assert!(refused.ends_with("go on with n3"), "{refused}");
+        assert!(refused.ends_with("choose n3 instead"), "{refused}");
     }
 
     #[test]
