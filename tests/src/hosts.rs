@@ -23,7 +23,7 @@ pub fn on_hosts_with(
     story: impl AsyncFnOnce(Story, usize) -> Result<()> + Send,
 ) -> Result<()> {
     if let Some(obstacle) = Network::obstacle() {
-        eprintln!("SKIPPED, nothing was tested: {obstacle}");
+        xenon_skip::unsupported(obstacle);
         return Ok(());
     }
     let network = Arc::new(Network::create().context("hosts of their own")?);

@@ -353,7 +353,9 @@ fn none_closed_again(cluster: &LocalCluster) -> Result<()> {
 pub fn never_rewinds() -> Result<bool> {
     let is_57 = options(1)?.base.is_57();
     if is_57 {
-        eprintln!("SKIPPED: MySQL 5.7 does not show what its recovery has undone, so nothing is rewound");
+        xenon_skip::unsupported(
+            "MySQL 5.7 does not show what its recovery has undone, so nothing is rewound",
+        );
     }
     Ok(is_57)
 }
@@ -405,7 +407,7 @@ pub fn options_of_release(version: &str, nodes: usize) -> Result<Option<Options>
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/mysql");
     let output = std::process::Command::new(script).args(["older", version]).output()?;
     if !output.status.success() {
-        eprintln!("SKIPPED: no MySQL {version}: {}", String::from_utf8_lossy(&output.stderr).trim());
+        xenon_skip::missing(format!("MySQL {version}: {}", String::from_utf8_lossy(&output.stderr).trim()));
         return Ok(None);
     }
     let base = Base::at(Path::new(String::from_utf8(output.stdout)?.trim()))?;

@@ -12,7 +12,7 @@ use xenon_testkit::Family;
 /// Says so where agents do not stand still for a test.
 pub fn never_pauses() -> bool {
     if !cfg!(debug_assertions) {
-        eprintln!("SKIPPED: an agent built without debug assertions does not stand still for a test");
+        xenon_skip::unsupported("pausing an agent needs a build with debug assertions");
     }
     !cfg!(debug_assertions)
 }

@@ -21,7 +21,7 @@ const CLUSTER: Uuid = Uuid::from_bytes([7; 16]);
 fn base() -> Option<PathBuf> {
     let base = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()).map(PathBuf::from);
     if base.is_none() {
-        eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+        xenon_skip::missing_mariadb();
     }
     base
 }

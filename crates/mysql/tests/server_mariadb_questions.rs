@@ -243,7 +243,7 @@ async fn server_mariadb_says_who_holds_locks() {
     let plugins =
         "SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'METADATA_LOCK_INFO'";
     if column(&two, plugins).await.is_empty() {
-        return eprintln!("SKIPPED in part: this MariaDB has no metadata_lock_info.so");
+        return xenon_skip::unsupported("this MariaDB has no metadata_lock_info.so");
     }
     drop(writer);
     let mut backup = two.client().await;

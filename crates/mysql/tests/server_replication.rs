@@ -539,7 +539,9 @@ fn relay_bytes(server: &Server) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_are_compared_at_one_position_while_they_change() {
     if is_57() {
-        return eprintln!("SKIPPED: MySQL 5.7 does not show what its applier is in the middle of");
+        return xenon_skip::unsupported(
+            "MySQL 5.7 does not report the transaction that its applier is executing",
+        );
     }
     let pair = Pair::start(67, false).await;
     pair.source.sql("CREATE TABLE d.`a``b.c` (id INT PRIMARY KEY, v TEXT)").await;

@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn injects_and_repairs_disk_faults() {
         if !rustix::process::geteuid().is_root() {
-            eprintln!("SKIPPED: disks of their own need root");
+            xenon_skip::unsupported("separate disks need root and loop devices");
             return;
         }
         let folder = tempfile::tempdir().expect("folder");

@@ -281,7 +281,7 @@ mod tests {
     #[test]
     fn a_host_is_reached_cut_off_and_reached_again() {
         if let Some(obstacle) = Network::obstacle() {
-            eprintln!("SKIPPED: {obstacle}");
+            xenon_skip::unsupported(obstacle);
             return;
         }
         let network = Network::create().expect("a network");

@@ -21,7 +21,7 @@ async fn play(case: &Case) -> Result<()> {
     if let [Step::Only(family), rest @ ..] = steps {
         if *family != made.base.family {
             let Some(base) = Base::from_environment(*family)? else {
-                eprintln!("SKIPPED: no {family}; {} names its folder", family.variable());
+                xenon_skip::missing(family);
                 return Ok(());
             };
             made = Options::new(3, base, made.bins);

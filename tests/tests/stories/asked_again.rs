@@ -53,8 +53,7 @@ async fn before_it_begins() -> Result<()> {
 /// Copying may take hours, and another node may lead by the end of it.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_when_the_copy_is_there() -> Result<()> {
-    if !cfg!(debug_assertions) {
-        eprintln!("SKIPPED: an agent built without debug assertions does not stand still for a test");
+    if xenon_tests::never_pauses() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
@@ -90,8 +89,7 @@ async fn nightly_when_the_copy_is_there() -> Result<()> {
 /// Somebody writes on a node that is well, between the proof of the copy and the end of its mysqld (W3).
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_what_is_written_at_the_last_moment_is_kept() -> Result<()> {
-    if !cfg!(debug_assertions) {
-        eprintln!("SKIPPED: an agent built without debug assertions does not stand still for a test");
+    if xenon_tests::never_pauses() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;

@@ -322,7 +322,7 @@ impl Drop for SmallDisk {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_backup_whose_disk_fills_or_whose_server_dies() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("SKIPPED: only root can mount a disk of its own");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;

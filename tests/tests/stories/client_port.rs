@@ -191,7 +191,7 @@ async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
 fn mariadb() -> Result<Option<Base>> {
     let base = Base::from_environment(Family::MariaDb)?;
     if base.is_none() {
-        eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+        xenon_skip::missing_mariadb();
     }
     Ok(base)
 }

@@ -26,9 +26,7 @@ fn browser() -> Option<PathBuf> {
     };
     let found = named.or_else(cache).filter(|dir| dir.join("chromium").exists() && dir.join("node").exists());
     if found.is_none() {
-        println!(
-            "SKIPPED: there is no browser here. Make one with scripts/browser dir, which says what is missing"
-        );
+        xenon_skip::missing("a browser (scripts/browser, XENON_BROWSER)");
     }
     found
 }

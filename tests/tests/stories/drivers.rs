@@ -27,7 +27,7 @@ async fn behave_as_with_a_direct_connection_on_mysql() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn behave_as_with_a_direct_connection_on_mariadb() -> Result<()> {
     if Base::from_environment(Family::MariaDb)?.is_none() {
-        println!("SKIPPED: no MariaDB server (scripts/mariadb, MARIADB_BASEDIR)");
+        xenon_skip::missing_mariadb();
         return Ok(());
     }
     run_drivers(Family::MariaDb).await
@@ -35,7 +35,7 @@ async fn behave_as_with_a_direct_connection_on_mariadb() -> Result<()> {
 
 async fn run_drivers(family: Family) -> Result<()> {
     let Some(installed) = std::env::var_os("XENON_DRIVERS").filter(|dir| !dir.is_empty()) else {
-        println!("SKIPPED: no drivers (scripts/drivers, XENON_DRIVERS)");
+        xenon_skip::missing("database drivers (scripts/drivers, XENON_DRIVERS)");
         return Ok(());
     };
     let dir = tempfile::tempdir()?;

@@ -99,7 +99,7 @@ async fn mysqldump_files_reach_every_node() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_dump_file_reaches_every_node() -> Result<()> {
     if Base::from_environment(Family::MariaDb)?.is_none() {
-        println!("SKIPPED: no MariaDB server (scripts/mariadb, MARIADB_BASEDIR)");
+        xenon_skip::missing_mariadb();
         return Ok(());
     }
     let import = Import::begin(Family::MariaDb).await?;

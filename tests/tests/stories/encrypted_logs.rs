@@ -51,7 +51,7 @@ fn with_keyring(base: &Base, folder: &Path) -> Result<Base> {
 pub(crate) fn encrypted_mysql(mut options: Options) -> Result<Option<(LocalCluster, TempDir)>> {
     let component = options.base.dir.join("lib/plugin/component_keyring_file.so");
     if !component.is_file() {
-        println!("SKIPPED: this server has no keyring: {}", component.display());
+        xenon_skip::unsupported(format!("this server has no keyring: {}", component.display()));
         return Ok(None);
     }
     let folder = tempfile::tempdir()?;

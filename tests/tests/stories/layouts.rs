@@ -208,7 +208,7 @@ async fn nightly_mysql_with_a_keyring_plugin_is_rebuilt_and_restored() -> Result
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
     if Base::from_environment(Family::MariaDb)?.is_none() {
-        println!("SKIPPED: no MariaDB server (scripts/mariadb, MARIADB_BASEDIR)");
+        xenon_skip::missing_mariadb();
         return Ok(());
     }
     let key_file = |byte: &str| format!("1;{}\n7;{}\n", "5a".repeat(32), byte.repeat(32));

@@ -116,7 +116,7 @@ async fn copies_mysql_5_7_without_xtrabackup() -> Result<()> {
 async fn copies_mariadb_without_its_backup_tool() -> Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     if std::env::split_paths(&path).any(|directory| directory.join("mariadb-backup").exists()) {
-        eprintln!("SKIPPED: mariadb-backup is on PATH");
+        xenon_skip::unsupported("mariadb-backup is on PATH");
         return Ok(());
     }
     let mut options = options_of(Family::MariaDb, 2)?;

@@ -16,7 +16,7 @@ const STATEMENT: Duration = Duration::from_secs(10);
 fn base() -> Result<Option<Base>> {
     let base = Base::from_environment(Family::MariaDb)?;
     if base.is_none() {
-        eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+        xenon_skip::missing_mariadb();
     }
     Ok(base)
 }

@@ -11,7 +11,7 @@ const STATEMENT: Duration = Duration::from_secs(10);
 
 async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
     let Some(base) = Base::from_environment(Family::MariaDb)? else {
-        eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+        xenon_skip::missing_mariadb();
         return Ok(None);
     };
     Story::begin_with(Options::new(nodes, base, Bins::find()?), COMES_UP).await.map(Some)

@@ -18,17 +18,17 @@ fn bases(variables: &[&str]) -> Result<Option<Vec<Base>>> {
     let mut bases: Vec<Base> = Vec::new();
     for variable in variables {
         let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) else {
-            eprintln!("SKIPPED: {variable} names no server; make nightly fetches one");
+            xenon_skip::missing(format!("a server in {variable} (make nightly-tests)"));
             return Ok(None);
         };
         let base = Base::at(Path::new(&dir)).with_context(|| format!("{variable} is of no use"))?;
         if let Some(before) = bases.last()
             && !series(before)?.is_too_old_for(series(&base)?)
         {
-            eprintln!(
-                "SKIPPED: {variable} has {}, which is no newer series than {}",
+            xenon_skip::unsupported(format!(
+                "{variable} has {}, which is no newer series than {}",
                 base.version, before.version
-            );
+            ));
             return Ok(None);
         }
         bases.push(base);

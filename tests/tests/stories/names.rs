@@ -64,7 +64,7 @@ fn replicas_that_log_in_for_long_are_waited_for() -> Result<()> {
 #[test]
 fn replicas_find_a_source_whose_name_has_no_address() -> Result<()> {
     if let Some(obstacle) = Network::obstacle() {
-        eprintln!("SKIPPED, nothing was tested: {obstacle}");
+        xenon_skip::unsupported(obstacle);
         return Ok(());
     }
     let network = Arc::new(Network::create().context("hosts of their own")?);
@@ -100,7 +100,7 @@ fn replicas_find_a_source_whose_name_has_no_address() -> Result<()> {
 #[test]
 fn an_agent_starts_before_its_own_name_has_an_address() -> Result<()> {
     if let Some(obstacle) = Network::obstacle() {
-        eprintln!("SKIPPED, nothing was tested: {obstacle}");
+        xenon_skip::unsupported(obstacle);
         return Ok(());
     }
     let network = Arc::new(Network::create().context("hosts of their own")?);

@@ -12,7 +12,7 @@ const STATEMENT: Duration = Duration::from_secs(10);
 fn skipped() -> bool {
     let skipped = std::fs::File::options().write(true).open("/dev/loop-control").is_err();
     if skipped {
-        eprintln!("SKIPPED: disks of their own need root and loop devices");
+        xenon_skip::unsupported("separate disks need root and loop devices");
     }
     skipped
 }

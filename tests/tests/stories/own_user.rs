@@ -70,7 +70,7 @@ fn all_his(data: &Path) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_owns_nothing_above_the_data_folder() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
-        eprintln!("SKIPPED: other users and disks of their own need root and loop devices");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
     }
     let programs = tempfile::tempdir()?;
@@ -120,7 +120,7 @@ async fn nightly_owns_nothing_above_the_data_folder() -> Result<()> {
 async fn rebuilds_a_writable_data_directory_of_another_owner() -> Result<()> {
     let programs = tempfile::tempdir()?;
     if programs.path().metadata()?.uid() != 0 {
-        eprintln!("SKIPPED: other users need root");
+        xenon_skip::unsupported("other users need root");
         return Ok(());
     }
     let mut options = xenon_tests::options_of(xenon_testkit::Family::MySql, 2)?;

@@ -215,8 +215,8 @@ async fn stacks(cluster: &LocalCluster, leader: usize, replica: usize) -> Result
     refused(cluster, leader, &["perf", "quickstack", "--tool", "gdb"], "would stop this node's mysqld")?;
     let installed = std::env::var_os("PATH")
         .is_some_and(|path| std::env::split_paths(&path).any(|folder| folder.join("eu-stack").is_file()));
-    if !installed && !rustix::process::geteuid().is_root() {
-        println!("no stack was looked at: scripts/setup installs eu-stack as root only");
+    if !installed {
+        xenon_skip::missing_package("elfutils");
         return Ok(());
     }
     frames(cluster, replica, &[]).await?;

@@ -14,15 +14,13 @@ const TORN: usize = 1000;
 
 fn skipped() -> bool {
     let why = match () {
-        () if !cfg!(debug_assertions) => {
-            "an agent built without debug assertions does not stand still for a test"
-        }
+        () if !cfg!(debug_assertions) => "pausing an agent needs a build with debug assertions",
         () if std::fs::File::options().write(true).open("/dev/loop-control").is_err() => {
-            "disks of their own need root and loop devices"
+            "separate disks need root and loop devices"
         }
         () => return false,
     };
-    eprintln!("SKIPPED: {why}");
+    xenon_skip::unsupported(why);
     true
 }
 

@@ -169,7 +169,7 @@ async fn nightly_a_node_without_a_data_folder_joins() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_too_little_room_is_told_before_it_begins() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
-        eprintln!("SKIPPED: disks of their own need root and loop devices");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
     }
     let mut options = options(3)?;

@@ -135,7 +135,7 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
 fn lacks_mariadb() -> Result<bool> {
     let is_missing = Base::from_environment(Family::MariaDb)?.is_none();
     if is_missing {
-        eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+        xenon_skip::missing_mariadb();
     }
     Ok(is_missing)
 }

@@ -101,7 +101,7 @@ async fn nightly_there_is_no_room_for_the_quarantine() -> Result<()> {
         return Ok(());
     }
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
-        eprintln!("SKIPPED: disks of their own need root and loop devices");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
     }
     let mut options = options(3)?;

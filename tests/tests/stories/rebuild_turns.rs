@@ -75,8 +75,7 @@ async fn nightly_two_operators_at_the_same_moment() -> Result<()> {
 /// Its next try may be a quarter of an hour away, in which it copies nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_node_between_two_tries_keeps_nobody_waiting() -> Result<()> {
-    if !cfg!(debug_assertions) {
-        eprintln!("SKIPPED: an agent built without debug assertions does not stand still for a test");
+    if xenon_tests::never_pauses() {
         return Ok(());
     }
     let (story, leader) = Story::begin(4).await?;

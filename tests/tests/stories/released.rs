@@ -9,7 +9,7 @@ use xenon_tests::{COMES_UP, HEALS, Story, options, strike};
 /// Returns the programs in the directory that `variable` names.
 fn released(variable: &str) -> Option<Bins> {
     let Some(folder) = std::env::var_os(variable).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
-        println!("SKIPPED: no programs of an earlier release (scripts/released, {variable})");
+        xenon_skip::missing(format!("an earlier release (scripts/released, {variable})"));
         return None;
     };
     Some(Bins { xenon: folder.join("xenon"), xenoncli: folder.join("xenoncli") })

@@ -14,7 +14,7 @@ const TRIED_AGAIN: Duration = Duration::from_secs(90);
 
 async fn begin(volumes: &[Volume]) -> Result<Option<(Story, usize)>> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
-        eprintln!("SKIPPED: disks of their own need root and loop devices");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(None);
     }
     let mut options = options(3)?;

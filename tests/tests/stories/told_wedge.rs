@@ -45,7 +45,7 @@ async fn nightly_hands_over_and_the_wedged_one_harms_nobody() -> Result<()> {
     let held = match HeldThread::hold(story.cluster.mysqld(leader)?, "ib_log_flush") {
         Ok(held) => held,
         Err(error) if error.to_string().contains("cannot be held") => {
-            eprintln!("SKIPPED: {error:#}");
+            xenon_skip::unsupported(format!("{error:#}"));
             return Ok(());
         }
         Err(error) => bail!(error),

@@ -75,7 +75,7 @@ async fn verifies_the_source(family: Family) -> Result<()> {
 fn has_mariadb() -> Result<bool> {
     let has = Base::from_environment(Family::MariaDb)?.is_some();
     if !has {
-        println!("SKIPPED: no MariaDB server (scripts/mariadb, MARIADB_BASEDIR)");
+        xenon_skip::missing_mariadb();
     }
     Ok(has)
 }

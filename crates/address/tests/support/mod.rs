@@ -76,7 +76,7 @@ pub(crate) fn neighbours() -> Option<(Host, Host)> {
     let root = rustix::process::geteuid().is_root();
     let Some((a, b)) = Some(()).filter(|()| root).and_then(|()| Some((Host::create()?, Host::create()?)))
     else {
-        eprintln!("SKIPPED, nothing was tested: network namespaces need root");
+        xenon_skip::unsupported("network namespaces need root");
         return None;
     };
     let path = format!("/proc/{}/fd/{}", std::process::id(), b.0.as_raw_fd());

@@ -145,9 +145,9 @@ fn is_new_enough(base: &Path) -> bool {
     let found: (u32, u32) = (parts.next().unwrap_or(0), parts.next().unwrap_or(0));
     if found < LEAST_VERSION {
         let (major, minor) = LEAST_VERSION;
-        eprintln!(
-            "SKIPPED: this server reads odd GTID texts otherwise than MySQL {major}.{minor}, which the crate follows"
-        );
+        xenon_skip::unsupported(format!(
+            "the GTID parser follows MySQL {major}.{minor}, and this server is older"
+        ));
     }
     found >= LEAST_VERSION
 }

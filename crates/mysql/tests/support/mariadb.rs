@@ -22,7 +22,7 @@ impl Server {
     /// Starts one of MariaDB; `None`, and a word about it, where there is none to test with.
     pub async fn start_mariadb(number: u8, settings: &str) -> Option<Self> {
         let Some(base) = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()) else {
-            eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+            xenon_skip::missing_mariadb();
             return None;
         };
         let base = PathBuf::from(base);

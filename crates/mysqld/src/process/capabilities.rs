@@ -46,7 +46,7 @@ mod tests {
         let raised = set_capabilities(None, sets)
             .and_then(|()| configure_capability_in_ambient_set(CapabilitySet::NET_RAW, true));
         if let Err(error) = raised {
-            println!("SKIPPED: only root has a capability to hand on ({error})");
+            xenon_skip::unsupported(format!("raising a capability needs root ({error})"));
             return;
         }
         let before = ambient_of_child(grep().spawn()).await;

@@ -33,7 +33,7 @@ pub(crate) type Case = (&'static str, fn(&mut Fixture<'_>));
 /// Runs each case with a new router and empty tables.
 pub(crate) fn run(family: Family, cases: &[Case]) {
     let Some(base) = Base::from_environment(family).unwrap() else {
-        return eprintln!("SKIPPED: no {family}; set {}", family.variable());
+        return xenon_skip::missing(family);
     };
     let server = PlainServer::start(&base).unwrap();
     Fixture::new(&server, &base).admin.run(SCHEMA);

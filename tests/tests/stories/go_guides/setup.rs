@@ -19,7 +19,7 @@ pub(super) fn on_release(
     drill: impl AsyncFnOnce(Options) -> Result<()> + Send,
 ) -> Result<()> {
     if let Some(obstacle) = Network::obstacle() {
-        eprintln!("SKIPPED, nothing was tested: {obstacle}");
+        xenon_skip::unsupported(obstacle);
         return Ok(());
     }
     let Some(mut options) = options_of_release(release, nodes)? else { return Ok(()) };

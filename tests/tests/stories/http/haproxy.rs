@@ -28,7 +28,7 @@ impl Haproxy {
     pub(crate) async fn start(cluster: &LocalCluster) -> Result<Option<Haproxy>> {
         let places = ["/usr/sbin/haproxy", "/usr/local/sbin/haproxy", "/usr/bin/haproxy"];
         let Some(program) = places.iter().map(Path::new).find(|path| path.is_file()) else {
-            println!("SKIPPED: HAProxy is not installed here (as root: scripts/setup)");
+            xenon_skip::missing_package("haproxy");
             return Ok(None);
         };
         let (writes, reads) = (free_port()?, free_port()?);

@@ -24,7 +24,7 @@ impl Keepalived {
     /// `None` when it is not installed.
     pub(crate) fn start(story: &Story, network: &Network) -> Result<Option<Self>> {
         if ![PROGRAM, "/usr/bin/curl"].iter().all(|program| Path::new(program).is_file()) {
-            println!("SKIPPED: keepalived or curl is not installed here (as root: scripts/setup)");
+            xenon_skip::missing_package("keepalived and curl");
             return Ok(None);
         }
         let mut started = Self { hosts: Vec::new() };

@@ -63,7 +63,7 @@ fn durable_place(disk: &Disk, inside: bool) -> Place {
 /// Every step of the way there and back, and both ways from there.
 fn each_step(inside: bool) {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("SKIPPED: disks of their own need root");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return;
     }
     let disk = Disk::made();
