@@ -1,5 +1,6 @@
 //! Agent startup: loads the stored state, opens the ports, starts the background tasks and runs the event loop.
 
+use crate::admin::Admin;
 use crate::alarm::Alarm;
 use crate::callers::Callers;
 use crate::driver::{Driver, SAVE_TIMEOUT};
@@ -200,6 +201,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         notes: Notes::start(folder)?,
         events: events.clone(),
         callers: Callers::new(),
+        admin: Admin::default(),
         io: Io::new(context, process, service_address, observe, dead, rebuild),
         supervisor: Supervisor::of_environment(),
         http,

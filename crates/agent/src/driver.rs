@@ -1,6 +1,7 @@
 //! The event loop: passes each input to the node and executes the actions that it returns. The node makes all
 //! decisions.
 
+use crate::admin::Admin;
 use crate::alarm::Alarm;
 use crate::callers::Callers;
 use crate::clients::ClientPorts;
@@ -9,13 +10,13 @@ use crate::input::Input;
 use crate::io::{Io, drain, sessions};
 use crate::metrics::Measured;
 use crate::storage::events::{Events, unix_ms};
-use crate::storage::notes::Notes;
+use crate::storage::notes::{Notes, failure_message};
 use crate::storage::record::Store;
 use crate::supervisor::Supervisor;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
-use xenon_api::{Call, Reply, Request, Response};
+use xenon_api::{Call, EventKind, Reply, Request, Response};
 use xenon_node::{Action, Node, Outside};
 use xenon_plan::health::Probe;
 
@@ -34,6 +35,7 @@ pub(crate) struct Driver {
     pub(crate) events: Events,
     pub(crate) callers: Callers,
     pub(crate) io: Io,
+    pub(crate) admin: Admin,
     pub(crate) supervisor: Supervisor,
     /// Where the HTTP API reads this node's state; `None` when it is off.
     pub(crate) http: Option<ApiHandle>,
@@ -153,6 +155,7 @@ impl Driver {
     /// Passes one input to the node, executes the resulting actions, and publishes the new state.
     async fn step(&mut self, input: xenon_node::Input) {
         self.node.note_outside(Outside {
+            state_not_saved: self.notes.warning(),
             not_kept: self.events.event_store().not_kept(),
             http: self.http.as_ref().and_then(ApiHandle::warning),
             not_reached: self.not_reached.borrow().clone(),
@@ -218,6 +221,9 @@ impl Driver {
                 Action::ListPinned { caller } => {
                     tokio::spawn(drain::list_pinned(self.io.context.clone(), self.router(), caller));
                 }
+                Action::People { request, caller, snapshot } => {
+                    self.admin.answer(self.io.context.clone(), request, caller, *snapshot);
+                }
                 action => self.io.carry_out(action),
             }
         }
@@ -241,9 +247,10 @@ impl Driver {
                 // Sending fails only while the agent exits.
                 let _ = inputs.send(xenon_node::Input::Answered(caller, reply).into()).await;
             });
-        } else {
-            // A disk that hangs must not keep a server from being fenced.
-            let _ = tokio::time::timeout(NOTE_TIMEOUT, written).await;
+        } else if tokio::time::timeout(NOTE_TIMEOUT, written).await.is_err() {
+            // Continue regardless: a hung disk must not prevent fencing. A write that fails appears in the status instead.
+            let text = format!("the disk of raft.meta-datadir is stalled, so {}", failure_message(note.file));
+            self.events.push(EventKind::Warning, text);
         }
     }
 

@@ -1,6 +1,6 @@
 //! A long job of an agent: a rebuild, a backup, a restore. One at a time.
 
-use crate::CopyMethod;
+use crate::{CopyMethod, JobPhase};
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 
@@ -12,8 +12,8 @@ pub struct JobStatus {
     pub kind: JobKind,
     /// Its state.
     pub state: JobState,
-    /// The phase that it is in, or ended in: a short name.
-    pub phase: String,
+    /// The current or last phase.
+    pub phase: JobPhase,
     /// Who asked for it: an operator's `user@host`, or `policy`.
     #[serde(default)]
     pub by: String,

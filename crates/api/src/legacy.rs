@@ -30,6 +30,7 @@ const WARNING_PREFIXES: &[(&str, Code)] = &[
 ];
 
 const UNFIT_PREFIXES: &[(&str, Code)] = &[
+    ("it is in maintenance", Code::Maintenance),
     ("it is disabled", Code::Disabled),
     ("the cluster is paused", Code::Paused),
     ("it belongs to no cluster", Code::NeverLeads),

@@ -30,7 +30,7 @@ impl Outage {
         let statuses: Vec<&NodeStatus> = statuses.into_iter().collect();
         let answers = |id: &NodeId| statuses.iter().any(|status| status.id == *id);
         let has_primary = |status: &&NodeStatus| {
-            let serves = status.state == "LEADER" && status.mysql.alive && status.mysql.writable;
+            let serves = status.leads() && status.mysql.alive && status.mysql.writable;
             // A leader that answers speaks for itself; its followers notice later.
             let hears_another = status.leader.as_ref().is_some_and(|leader| !answers(leader));
             serves || status.outage.is_none() && hears_another
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(told(&[status(1, Some((500, 0))), status(2, Some((7_000, 3)))]), Some(7_000));
         assert_eq!(told(&[status(1, Some((500, 0))), status(2, Some((800, 0)))]), Some(800));
 
-        let leads = |number, outage| NodeStatus { state: "LEADER".to_owned(), ..status(number, outage) };
+        let leads = |number, outage| NodeStatus { state: crate::NodeState::Leader, ..status(number, outage) };
         assert_eq!(told(&[leads(1, None), status(2, Some((700, 3)))]), None, "a primary serves");
         // A follower hears a leader that does not answer here: it may serve. One that answers speaks for itself.
         let follows =

@@ -1,10 +1,10 @@
 //! The status of a node, for every table of `xenoncli`.
 
-use crate::CauseCode;
 use crate::job::{BlockedRepair, GivenCopy, JobStatus};
 use crate::maintenance::Maintenance;
 use crate::outage::Outage;
 use crate::planned::PlannedSwitchover;
+use crate::{CauseCode, NodeState};
 use serde::{Deserialize, Serialize};
 use xenon_election::{NodeId, Rejoin, Standing};
 use xenon_gtid::{GtidSet, Uuid};
@@ -23,8 +23,8 @@ pub struct NodeStatus {
     /// The short name of the cluster, as this node's configuration has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
-    /// LEADER, CANDIDATE, FOLLOWER, LEARNER, IDLE, INVALID or STOPPED.
-    pub state: String,
+    /// The node's role in elections.
+    pub state: NodeState,
     /// Raft term.
     pub view_id: u64,
     /// Version of the member list; 0 = member of no cluster.
@@ -141,7 +141,7 @@ impl NodeStatus {
 
     /// Returns whether this node is the elected leader.
     pub fn leads(&self) -> bool {
-        self.state == xenon_election::State::Leader.word()
+        self.state == NodeState::Leader
     }
 
     /// Returns whether clients can write to this node's server.
@@ -178,7 +178,7 @@ impl AgentDown {
     /// The entry for a member in the leader's status.
     pub fn find<'a>(node: &NodeId, told: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a AgentDown> {
         told.into_iter()
-            .filter(|status| status.state == "LEADER")
+            .filter(|status| status.leads())
             .flat_map(|status| &status.agents_down)
             .find(|down| down.node == *node)
     }

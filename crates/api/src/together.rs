@@ -8,7 +8,7 @@ use xenon_gtid::GtidSet;
 /// primary's.
 pub fn as_of_one_moment<'a>(statuses: impl IntoIterator<Item = &'a mut NodeStatus>) {
     let mut statuses: Vec<_> = statuses.into_iter().collect();
-    let Some(primary) = statuses.iter().position(|it| it.state == "LEADER" && it.mysql.writable) else {
+    let Some(primary) = statuses.iter().position(|it| it.leads() && it.mysql.writable) else {
         return;
     };
     let primary = statuses.swap_remove(primary);

@@ -355,7 +355,9 @@ async fn server_mariadb_is_backed_up_and_restored() {
     let (stop, cancelled) = watch::channel(false);
     let mut seen = progress.subscribe();
     let (ended, ()) = tokio::join!(take_backup(&order, &progress, cancelled), async {
-        seen.wait_for(|now| now.phase.word() == "copy" && now.done_bytes > 0).await.expect("it copies");
+        seen.wait_for(|now| now.phase == xenon_backup::BackupPhase::Copy && now.done_bytes > 0)
+            .await
+            .expect("it copies");
         stop.send_replace(true);
     });
     assert!(ended.expect_err("cancelled").to_string().contains("cancelled"));

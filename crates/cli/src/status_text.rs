@@ -78,7 +78,7 @@ pub(crate) fn mysql(status: &NodeStatus) -> String {
 
 /// The Go tool's word for a new leader that still applies what it had received; otherwise empty.
 pub(crate) fn promoting(status: &NodeStatus) -> &'static str {
-    let promotes = status.state == "LEADER" && status.mysql.alive && !status.mysql.writable;
+    let promotes = status.leads() && status.mysql.alive && !status.mysql.writable;
     if promotes { "WaitUntilAfterGTID" } else { "" }
 }
 

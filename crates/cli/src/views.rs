@@ -63,7 +63,7 @@ pub(crate) const GTID: View = View {
     cells: |status| {
         let replication = status.mysql.replication.as_ref();
         vec![
-            status.state.clone(),
+            status.state.to_string(),
             status_text::alive(&status.mysql).to_owned(),
             // One source a line, as servers print it.
             format!("{:#}", status.mysql.executed),
@@ -99,7 +99,7 @@ pub(crate) const MYSQL: View = View {
     cells: |status| {
         let mysql = &status.mysql;
         vec![
-            status.state.clone(),
+            status.state.to_string(),
             status_text::alive(mysql).to_owned(),
             status_text::option(mysql).to_owned(),
             status_text::position(mysql),
@@ -155,7 +155,10 @@ pub(crate) const RAFT: View = View {
             status.state_uptime_s.to_string(),
         ]
     },
-    in_table: &[(1, |status| status.state.clone()), (9, |status| status_text::promoting(status).to_owned())],
+    in_table: &[
+        (1, |status| status.state.to_string()),
+        (9, |status| status_text::promoting(status).to_owned()),
+    ],
 };
 
 /// `cluster xenon`
@@ -165,7 +168,7 @@ pub(crate) const XENON: View = View {
     keys: &["id", "status", "config", "uptimes"],
     cells: |status| vec!["ONLINE".to_owned(), status.config_path.clone(), status.uptime_s.to_string()],
     in_table: &[
-        (1, |status| status.state.clone()),
+        (1, |status| status.state.to_string()),
         (2, |status| format!("{}ConfigFile:[{}]", status.settings, status.config_path)),
     ],
 };

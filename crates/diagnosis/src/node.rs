@@ -2,7 +2,7 @@
 
 use crate::cluster::received;
 use crate::{Cluster, Finding, Silence, State, Symptom, symptoms, text};
-use xenon_api::{AddressState, Code, Command, NodeStatus, Severity, Warning};
+use xenon_api::{AddressState, Code, Command, NodeState, NodeStatus, Severity, Warning};
 use xenon_election::{NodeId, Rejoin, Standing};
 
 /// A replica that has not received more transactions than this is behind, however much clients write.
@@ -163,7 +163,7 @@ impl Cluster<'_> {
         match () {
             () if self.is_witness(status) => State::Attention,
             () if !status.mysql.alive => State::ServerDown,
-            () if status.state == xenon_election::State::Invalid.word() => State::Invalid,
+            () if status.state == NodeState::Invalid => State::Invalid,
             () if !status.leads() && !replicates => State::Weakened,
             () => State::Attention,
         }

@@ -1,7 +1,7 @@
 //! Symptoms in the status of one node, before they are weighed against the rest of the cluster.
 
 use crate::text;
-use xenon_api::{Code, NodeStatus, Warning};
+use xenon_api::{Code, NodeState, NodeStatus, Warning};
 use xenon_gtid::GtidSet;
 
 /// Something that is wrong with a node, or goes on there.
@@ -50,7 +50,7 @@ pub fn symptoms(status: &NodeStatus) -> Vec<Symptom<'_>> {
         found.extend((!status.warns_of(&[Code::EndpointChanged])).then_some(Symptom::Removed));
     } else if !status.errant.is_empty() && status.unfit_cause() != Some(Code::Disabled) {
         found.push(Symptom::Errant(&status.errant));
-    } else if let Some(why) = status.unfit.as_deref().filter(|_| status.state != "IDLE") {
+    } else if let Some(why) = status.unfit.as_deref().filter(|_| status.state != NodeState::Idle) {
         // A pause is also among the warnings.
         if status.unfit_cause() != Some(Code::Paused) {
             found.push(Symptom::Unfit(why));

@@ -1,6 +1,7 @@
 //! Maps mysql_async errors to `SqlError`.
 
 use mysql_async::{DriverError, Error, IoError};
+use std::io::ErrorKind;
 use xenon_plan::SqlError;
 
 /// Wrong account, password, or right.
@@ -39,6 +40,7 @@ impl FromDriver for SqlError {
                 what: what.to_owned(),
                 address: address.to_owned(),
                 cause: io.to_string(),
+                nobody_listens: matches!(io.kind(), ErrorKind::ConnectionRefused | ErrorKind::NotFound),
             },
             other => Self::from_statement(what, other),
         }

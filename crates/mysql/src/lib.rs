@@ -65,5 +65,5 @@ pub use mariadb::definers::PrivilegedObject;
 pub use mysql57::note_executed;
 pub use options::{MysqlClientOptions, Secret};
 pub use peer_tls::PeerTls;
-pub use set_globals::{GlobalFound, GlobalTo, GlobalValue, NOT_KEPT};
+pub use set_globals::{GlobalFound, GlobalTo, GlobalValue};
 pub use snapshot::Snapshot;

@@ -82,7 +82,7 @@ const FIXED: [(&str, &str); 6] = [
 ];
 
 /// Why a value cannot outlast the server's process.
-pub const NOT_KEPT: &str = "this server keeps no variable over a restart: write it into the option file of every node, and set \
+const NOT_KEPT: &str = "this server keeps no variable over a restart: write it into the option file of every node, and set \
                         it on each without PERSIST";
 
 /// A value that no server takes. A statement that ends with it checks all that stands before it, and sets nothing: `SET`

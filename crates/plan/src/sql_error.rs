@@ -14,6 +14,8 @@ pub enum SqlError {
         address: String,
         /// The operating system's message.
         cause: String,
+        /// The connection was refused, or the socket file is missing. Other causes say nothing about the server.
+        nobody_listens: bool,
     },
     /// The deadline passed. The statement may still be running on the server.
     #[error("{what}: no answer within {after_ms} ms; mysqld may hang, be overloaded, or wait for a lock")]

@@ -82,7 +82,7 @@ fn another_copy_is_made_only_where_it_may_do_better() {
 fn replica(id: &str) -> Candidate {
     Candidate {
         id: id.to_owned(),
-        state: "FOLLOWER".to_owned(),
+        unfit_state: None,
         alive: true,
         executed: set(&format!("{UUID}:1-10")),
         follows: true,
@@ -93,7 +93,7 @@ fn replica(id: &str) -> Candidate {
 }
 
 fn primary(id: &str) -> Candidate {
-    Candidate { state: "LEADER".to_owned(), leads: true, follows: false, lag_s: None, ..replica(id) }
+    Candidate { leads: true, follows: false, lag_s: None, ..replica(id) }
 }
 
 fn me() -> Recipient {
@@ -116,7 +116,7 @@ fn a_failed_donor_is_chosen_only_if_there_is_no_other() {
 #[test]
 fn a_recent_replica_gives_and_the_primary_only_when_nobody_else_can() {
     let lagging = Candidate { lag_s: Some(7), ..replica("a") };
-    let idle = Candidate { idle: true, state: "IDLE".to_owned(), ..replica("i") };
+    let idle = Candidate { idle: true, ..replica("i") };
     let all = [primary("p"), lagging.clone(), replica("b"), idle];
     let chosen = |all: &[Candidate]| choose(all, &me(), None).map(|best| best.id.clone());
     assert_eq!(chosen(&all), Ok("i".to_owned()), "an idle node serves nobody");
@@ -134,8 +134,8 @@ fn who_cannot_give_is_named_with_the_reason() {
         (|c| c.id = "me".to_owned(), "this node itself"),
         (|c| c.silent = Some("refused".to_owned()), "does not answer: refused"),
         (|c| c.alive = false, "no server that answers"),
-        (|c| c.state = "INVALID".to_owned(), "is INVALID"),
-        (|c| c.state = "LEARNER".to_owned(), "is LEARNER"),
+        (|c| c.unfit_state = Some("INVALID"), "is INVALID"),
+        (|c| c.unfit_state = Some("LEARNER"), "is LEARNER"),
         (|c| c.possible_loss = Some("rebuilt".to_owned()), "may itself lack"),
         (|c| c.busy = Some("it gives its data to x".to_owned()), "is busy"),
         (|c| c.follows = false, "does not replicate"),

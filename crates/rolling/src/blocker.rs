@@ -2,7 +2,7 @@
 
 use super::{Answer, leader};
 use std::collections::BTreeMap;
-use xenon_api::{Code, MemberStatus, NodeStatus};
+use xenon_api::{Code, MemberStatus, NodeState, NodeStatus};
 use xenon_diagnosis::text;
 use xenon_election::Standing;
 
@@ -57,7 +57,7 @@ pub(super) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit:
     let Some(primary) = statuses().find(|status| status.id.as_str() == wanted) else {
         return fatal(format!("{wanted} is no member any more"));
     };
-    if primary.state != "LEADER" {
+    if !primary.leads() {
         let now = leader(answers).map_or("nobody", |status| status.id.as_str());
         return fatal(format!("{now} leads now, and not {wanted}: there was an election"));
     }
@@ -106,10 +106,10 @@ fn of_node(
     if status.gives.is_some() {
         return fatal("serves a copy of its data");
     }
-    if !status.errant.is_empty() || status.state == "INVALID" {
+    if !status.errant.is_empty() || status.state == NodeState::Invalid {
         return fatal("is INVALID: it has transactions that the primary lacks");
     }
-    if status.state == "STOPPED" {
+    if status.state == NodeState::Stopped {
         return fatal("takes no part in the cluster; run there: xenoncli raft enable");
     }
     let mysql = &status.mysql;
@@ -119,7 +119,7 @@ fn of_node(
     if !mysql.alive {
         return passing(&because("has a mysqld that does not answer", &mysql.last_error));
     }
-    if status.state == "LEADER" {
+    if status.leads() {
         return None;
     }
     let Some(replication) = &mysql.replication else { return passing("replicates from nobody") };

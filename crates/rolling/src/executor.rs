@@ -5,7 +5,7 @@ use super::order::Step;
 use super::{Agents, Answer, Failed, Outcome, SwitchedOver, request_change, status, switch_over};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{Instant, sleep};
-use xenon_api::{Assignment, NodeStatus, Request};
+use xenon_api::{Assignment, Code, NodeStatus, Request};
 use xenon_gtid::GtidSet;
 
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(300);
@@ -149,8 +149,8 @@ impl<'a, A: Agents> Executor<'a, A> {
         }
         let maintained = answers.iter_mut().filter(|answer| self.maintained.as_ref() == Some(&answer.id));
         for status in maintained.filter_map(|answer| answer.status.as_deref_mut().ok()) {
-            if let Some(maintenance) = status.own_maintenance().map(ToString::to_string) {
-                status.unfit.take_if(|why| why.contains(&maintenance));
+            if status.unfit_cause() == Some(Code::Maintenance) {
+                status.unfit = None;
             }
             status.maintenance.clear();
         }

@@ -14,7 +14,7 @@ const EVENTS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub fn serves(status: &NodeStatus) -> bool {
     // The last observation of the server may be older than the term.
     let promoted = status.last_promotion.as_ref().is_some_and(|timing| timing.term == status.view_id);
-    status.state == "LEADER" && status.mysql.alive && (promoted || status.mysql.writable)
+    status.leads() && status.mysql.alive && (promoted || status.mysql.writable)
 }
 
 /// Waits until a node accepts writes. `old_leader` gives the node to watch for an abort, and its last seen event.

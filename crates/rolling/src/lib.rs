@@ -145,6 +145,6 @@ async fn request_change(agents: &impl Agents, node: &str, request: Request) -> O
 
 /// The status of the leader, of the newest one while two nodes claim to be it.
 fn leader(answers: &[Answer]) -> Option<&NodeStatus> {
-    let leaders = answers.iter().filter_map(Answer::status).filter(|status| status.state == "LEADER");
+    let leaders = answers.iter().filter_map(Answer::status).filter(|status| status.leads());
     leaders.max_by_key(|status| status.view_id)
 }

@@ -3,7 +3,7 @@
 use super::{Agents, CHANGE_TIMEOUT, Failed, Outcome, ask, handover, status};
 use std::time::Duration;
 use tokio::time::Instant;
-use xenon_api::{Reply, Request, Response, SWITCHOVER_CATCH_UP, SwitchoverPlan};
+use xenon_api::{NodeState, Reply, Request, Response, SWITCHOVER_CATCH_UP, SwitchoverPlan};
 use xenon_election::NodeId;
 
 /// The wait before blockers are first reported.
@@ -78,7 +78,7 @@ pub async fn switch_over(
                     return Err(Failed::refused(leader, &refusal));
                 }
                 let now = status(agents, leader).await?;
-                if (now.state.as_str(), now.view_id) != ("LEADER", term) {
+                if (now.state, now.view_id) != (NodeState::Leader, term) {
                     return Err(Failed::new("an election took place while this waited for blockers").hint(
                         "see who leads now (xenoncli status), and repeat the switchover if still needed",
                     ));

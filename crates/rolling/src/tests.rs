@@ -3,7 +3,7 @@
 use super::Answer;
 use super::blocker::{self, Blocker, Settling, Unfit};
 use super::order::{self, Step};
-use xenon_api::{JobKind, JobStatus, Maintenance, NodeStatus, ReplicationStatus};
+use xenon_api::{JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
 
 const FIRST: &str = "10.0.0.1:8801";
@@ -33,7 +33,7 @@ fn there(status: NodeStatus) -> Answer {
 fn replica(id: &str) -> NodeStatus {
     let mut status = primary();
     status.id = NodeId::from(id);
-    status.state = "FOLLOWER".to_owned();
+    status.state = NodeState::Follower;
     status.mysql.writable = false;
     status.mysql.semi_sync_replica = Some(true);
     status.mysql.replication = Some(ReplicationStatus {
@@ -108,15 +108,15 @@ fn detects_blockers() {
     }
     // Each case gives a change at one node, the blocker's text, and whether it is transient while that node settles.
     let table: Vec<(usize, Change, &str, bool)> = vec![
-        (0, Box::new(|status| status.state = "FOLLOWER".to_owned()), "there was an election", false),
+        (0, Box::new(|status| status.state = NodeState::Follower), "there was an election", false),
         (0, Box::new(|status| status.mysql.writable = false), "does not take writes", true),
         (1, warning("the cluster is paused: nobody is elected"), "paused", false),
         (0, warning("DEGRADED: x; commits wait for no replica"), "DEGRADED", true),
         (1, Box::new(maintenance), "is in maintenance until 15:00", false),
         (1, Box::new(job), "is busy with a backup", false),
         (1, Box::new(|status| status.repair = Some("37 %".to_owned())), "repairs its data", false),
-        (2, Box::new(|status| status.state = "INVALID".to_owned()), "INVALID", false),
-        (2, Box::new(|status| status.state = "STOPPED".to_owned()), "takes no part", false),
+        (2, Box::new(|status| status.state = NodeState::Invalid), "INVALID", false),
+        (2, Box::new(|status| status.state = NodeState::Stopped), "takes no part", false),
         (2, Box::new(|status| status.mysqld.running = false), "has no running mysqld", true),
         (2, Box::new(|status| status.mysql.alive = false), "does not answer", true),
         (2, Box::new(|status| replication(status).sql_running = false), "does not replicate", true),

@@ -173,5 +173,10 @@ pub(super) fn why_not(server: &Mysqld) -> SqlError {
         let message = "Access denied for user 'root'@'localhost' (using password: YES)".to_owned();
         return SqlError::AccessDenied { what, code: 1045, message };
     }
-    SqlError::Unreachable { what, address: "mysqld".to_owned(), cause: "refused".to_owned() }
+    SqlError::Unreachable {
+        what,
+        address: "mysqld".to_owned(),
+        cause: "refused".to_owned(),
+        nobody_listens: true,
+    }
 }

@@ -55,7 +55,7 @@ pub(crate) fn status(cluster: &Scenario, node: usize) -> NodeStatus {
 /// The state of a node, and its term.
 pub(crate) fn state(cluster: &Scenario, node: usize) -> (String, u64) {
     let status = status(cluster, node);
-    (status.state, status.view_id)
+    (status.state.to_string(), status.view_id)
 }
 
 /// Sends a request that must not be refused.

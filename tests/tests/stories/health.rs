@@ -54,6 +54,19 @@ async fn all_interfaces_report_that_a_failover_would_not_work() -> Result<()> {
     story.rejoin(Rejoin::Ask).await?;
     all_show(cluster, leader, "HEALTHY", &[]).await?;
 
+    // A new binary log changes the history that a rewind needs. A directory in the file's place fails that write.
+    let history = cluster.node(leader)?.meta().join("mysqld.life");
+    let block = async || {
+        let _ = std::fs::remove_file(&history);
+        std::fs::create_dir(&history).ok()
+    };
+    cluster.wait_until(COMES_UP, "the history file is replaced", block).await?;
+    cluster.admin(leader).await?.run("FLUSH LOCAL BINARY LOGS", COMES_UP).await?;
+    let warns = async || cluster.status(leader).await.ok()?.warning(xenon_api::Code::StateNotSaved);
+    cluster.wait_until(COMES_UP, "the status reports the failed write", warns).await?;
+    std::fs::remove_dir(&history)?;
+    all_show(cluster, leader, "HEALTHY", &[]).await?;
+
     // A disabled replica keeps replicating, but its vote is missing.
     xenoncli(cluster, replicas[0], &["raft", "disable"])?;
     let health = all_show(cluster, leader, "NO FAILOVER", &["disabled", "no-failover"]).await?;

@@ -218,9 +218,9 @@ impl DoctorRun {
     }
 
     /// Logs in to the local server as a replica would, over TCP, and returns the replication account's grants.
-    async fn own_rights(&self) -> Result<Vec<String>, String> {
+    async fn own_rights(&self) -> Result<Vec<String>, SqlError> {
         let host = self.context.config.replication_host();
-        self.rights(host, self.context.config.mysql.port).await.map_err(|error| error.to_string())
+        self.rights(host, self.context.config.mysql.port).await
     }
 
     async fn rights(&self, host: &str, port: u16) -> Result<Vec<String>, SqlError> {
@@ -231,6 +231,7 @@ impl DoctorRun {
             let looked_up =
                 blocking_with_timeout(&self.host, SERVER_TIMEOUT, move || drop(name.to_socket_addrs())).await;
             looked_up.ok_or_else(|| SqlError::Unreachable {
+                nobody_listens: false,
                 what: "connecting".to_owned(),
                 address: format!("{host}:{port}"),
                 cause: format!("the name service did not answer within {} s", SERVER_TIMEOUT.as_secs()),
@@ -253,13 +254,13 @@ impl DoctorRun {
         // The server resolves a relative path against its data directory.
         let binlogs = binlogs.map(|path| data.clone().unwrap_or_default().join(path));
         let mut all = Vec::new();
-        all.extend(data.clone().map(|path| ("data", path)));
+        all.extend(data.clone().map(|path| (host_facts::Content::Data, path)));
         all.extend(
             binlogs
                 .filter(|path| data.as_deref().is_none_or(|data| !same(path, data)))
-                .map(|path| ("binary logs", path)),
+                .map(|path| (host_facts::Content::BinaryLogs, path)),
         );
-        all.push(("agent's record", self.context.config.raft.meta_datadir.clone()));
+        all.push((host_facts::Content::AgentState, self.context.config.raft.meta_datadir.clone()));
         let hosts: BTreeSet<String> = self
             .peers
             .iter()

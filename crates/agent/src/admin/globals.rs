@@ -4,7 +4,7 @@ use super::QUERY_TIMEOUT;
 use crate::io::Context;
 use xenon_api::{Assignment, CheckedGlobal, Reply, Response, Value};
 use xenon_config::{Config, SysVars};
-use xenon_mysql::{GlobalTo, GlobalValue, NOT_KEPT};
+use xenon_mysql::{GlobalTo, GlobalValue};
 use xenon_plan::SqlError;
 
 /// Errors whose message does not quote the value: unknown variable, wrong kind of variable, missing privilege, or
@@ -112,13 +112,8 @@ fn of_assignments(assignments: Vec<Assignment>) -> (Vec<String>, Vec<GlobalValue
 
 fn refusal_for(error: &SqlError, names: &[String]) -> Reply {
     if let SqlError::Unsupported { what, why } = error {
-        let hint = match why == NOT_KEPT {
-            true => "xenoncli mysql sysvar 'SET GLOBAL …' sets it until mysqld is restarted",
-            false => {
-                "leave it to the agent; what a primary or a replica is to have: mysql.master-sysvars, \
-                 mysql.slave-sysvars"
-            }
-        };
+        let hint = "put variables that depend on the role in mysql.master-sysvars and mysql.slave-sysvars, and \
+                    permanent ones in the option file; the agent manages its own";
         return Reply::refused(format!("{what}: {why}"), hint);
     }
     let hint = match error.code() {

@@ -6,11 +6,29 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use xenon_mysqld::{MysqldOptions, left_to_mysqld_safe, open_start};
 
+/// The content of a directory whose disk is checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    Data,
+    BinaryLogs,
+    AgentState,
+}
+
+impl Content {
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::Data => "data",
+            Self::BinaryLogs => "binary logs",
+            Self::AgentState => "agent's record",
+        }
+    }
+}
+
 /// Disk usage of one directory.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
     /// The directory's purpose: `data`, `binary logs` or `agent's record`.
-    pub(super) what: &'static str,
+    pub(super) what: Content,
     pub(super) path: PathBuf,
     /// Bytes available to unprivileged users, and total bytes.
     pub(super) room: Result<(u64, u64), String>,
@@ -48,7 +66,7 @@ pub(super) struct Host {
 
 /// The paths, hosts and options to inspect.
 pub(super) struct HostQuery {
-    pub(super) places: Vec<(&'static str, PathBuf)>,
+    pub(super) places: Vec<(Content, PathBuf)>,
     pub(super) config: PathBuf,
     /// Options of a server that the agent starts.
     pub(super) mysqld: Option<MysqldOptions>,
@@ -165,7 +183,10 @@ mod tests {
     #[test]
     fn this_host() {
         let at = HostQuery {
-            places: vec![("data", PathBuf::from("/")), ("binary logs", PathBuf::from("/nowhere"))],
+            places: vec![
+                (Content::Data, PathBuf::from("/")),
+                (Content::BinaryLogs, PathBuf::from("/nowhere")),
+            ],
             config: PathBuf::from("/nowhere"),
             mysqld: None,
             started_by_others: None,

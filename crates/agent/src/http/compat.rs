@@ -95,7 +95,7 @@ pub(super) async fn raft_status(State(app): State<App>) -> Response {
         Err(problem) => return old(Err(problem)),
     };
     json(&RaftStatus {
-        state: status.state,
+        state: status.state.to_string(),
         leader: status.leader.map(|leader| leader.to_string()).unwrap_or_default(),
         nodes: status.members.into_iter().map(|member| member.id).collect(),
     })

@@ -86,7 +86,7 @@ pub(super) async fn begin_maintenance(
     else {
         return Err(unexpected_response(&node));
     };
-    let leads = status.state == "LEADER";
+    let leads = status.leads();
     let way = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
     if dry_run {
         if leads {

@@ -111,13 +111,13 @@ pub(super) async fn ask_survivors(context: Arc<Context>, others: Vec<NodeId>, qu
         let answer = match asked.ask(&id, Request::SurvivorFacts, STATUS_TIMEOUT).await {
             Ok(Reply::Ok(Response::Survivor(facts))) => SurvivorAnswer::Facts(facts),
             Ok(_) | Err(ChannelError::Refused { status: 400, .. }) => SurvivorAnswer::Older,
-            Err(error) => {
-                // Drop the hint, which follows the first semicolon.
-                let text = error.to_string();
-                let text = text.replace(&format!(" by {id}"), "");
-                let what = text.split("; ").next().unwrap_or_default();
-                SurvivorAnswer::Silent(what.strip_prefix(id.as_str()).unwrap_or(what).trim_start().to_owned())
+            Err(ChannelError::Unreachable { reason, .. }) => {
+                SurvivorAnswer::Silent(format!("cannot be reached: {reason}"))
             }
+            Err(ChannelError::Timeout { after, .. }) => {
+                SurvivorAnswer::Silent(format!("did not answer within {} ms", after.as_millis()))
+            }
+            Err(error) => SurvivorAnswer::Silent(error.to_string()),
         };
         (id, answer)
     });

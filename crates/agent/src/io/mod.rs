@@ -25,7 +25,6 @@ mod throttle;
 
 pub(crate) use context::Context;
 
-use crate::admin::Admin;
 use address::ServiceAddress;
 use backup::Backup;
 use binlog::DeadServer;
@@ -67,7 +66,6 @@ pub(crate) struct Io {
     fencer: Fencer,
     pub(crate) reporter: Reporter,
     backup: Backup,
-    admin: Admin,
 }
 
 impl Io {
@@ -92,7 +90,6 @@ impl Io {
             fencer: Fencer::default(),
             reporter: Reporter::default(),
             backup: Backup::default(),
-            admin: Admin::default(),
             context,
         }
     }
@@ -192,9 +189,6 @@ impl Io {
             Action::CompareData { leader } => {
                 tokio::spawn(host::compare_data(context, leader));
             }
-            Action::People { request, caller, snapshot } => {
-                self.admin.answer(context, request, caller, *snapshot);
-            }
             Action::Address(order) => self.address.on_request(order),
             Action::RunHook { command, environment, up, bound } => {
                 let hook = hooks::Hook { command, environment, up, bound };
@@ -217,6 +211,7 @@ impl Io {
             | Action::Answer { .. }
             | Action::Log { .. }
             | Action::Warn(_)
+            | Action::People { .. }
             | Action::TraceBegins { .. }
             | Action::KeepReport(_)
             | Action::Amend { .. }

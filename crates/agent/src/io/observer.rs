@@ -89,16 +89,12 @@ fn classify_probe(result: &Result<(), SqlError>, deadline: Duration) -> Option<P
         Err(SqlError::Timeout { after_ms, .. }) if late(*after_ms) => return None,
         Err(SqlError::Timeout { .. }) => Probe::TimedOut,
         // Only a refused connection indicates a shutdown. A dropped connection counts as a missed probe.
-        Err(SqlError::Unreachable { cause, .. }) if nobody_listens(cause) => Probe::Refused,
+        Err(SqlError::Unreachable { nobody_listens: true, .. }) => Probe::Refused,
         Err(SqlError::Lost { .. }) => Probe::TimedOut,
         // Local failures (no descriptor, no address, unresolved name) say nothing about the server.
         Err(SqlError::Unreachable { .. }) => return None,
         Err(_) => Probe::TurnedAway,
     })
-}
-
-fn nobody_listens(cause: &str) -> bool {
-    cause.contains("refused") || cause.contains("No such file")
 }
 
 /// Holds an idle session to detect a shutdown early: mysqld closes sessions about a second before it exits.

@@ -11,9 +11,11 @@ use page::{Format, Page};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use xenon_api::{EventKind, JobKind, JobState, JobStatus, NodeStatus, ReplicationStatus, TimingStatus};
+use xenon_api::{
+    EventKind, JobKind, JobState, JobStatus, NodeState, NodeStatus, ReplicationStatus, TimingStatus,
+};
 use xenon_diagnosis::{Failover, Health};
-use xenon_election::{Refusal, Standing, State};
+use xenon_election::{Refusal, Standing};
 use xenon_gtid::GtidSet;
 use xenon_node::{By, Measures, MetricCounters};
 use xenon_router::Counts;
@@ -137,21 +139,12 @@ fn put_health(page: &mut Page, health: &Health) {
 }
 
 fn put_state(page: &mut Page, measured: &Measured) {
-    const STATES: [State; 7] = [
-        State::Leader,
-        State::Candidate,
-        State::Follower,
-        State::Learner,
-        State::Idle,
-        State::Invalid,
-        State::Stopped,
-    ];
     let status = &measured.node.status;
-    for state in STATES.map(State::word) {
-        page.put(&names::STATE, &[&state.to_ascii_lowercase()], flag(status.state == state));
+    for &state in NodeState::ALL {
+        page.put(&names::STATE, &[&state.as_str().to_ascii_lowercase()], flag(status.state == state));
     }
     page.put(&names::STATE_AGE, &[], status.state_uptime_s);
-    page.put(&names::IS_LEADER, &[], flag(status.state == State::Leader.word()));
+    page.put(&names::IS_LEADER, &[], flag(status.leads()));
     page.put(&names::HAS_LEADER, &[], flag(status.leader.is_some()));
     if let Some(leader) = &status.leader {
         page.put(&names::LEADER, &[leader.as_str()], 1);

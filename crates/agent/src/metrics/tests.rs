@@ -6,7 +6,9 @@ use super::*;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::PathBuf;
-use xenon_api::{AgentDown, CopyMethod, GivenCopy, MemberStatus, MysqlStatus, MysqldStatus, PurgeStatus};
+use xenon_api::{
+    AgentDown, CopyMethod, GivenCopy, MemberStatus, MysqlStatus, MysqldStatus, NodeState, PurgeStatus,
+};
 use xenon_election::NodeId;
 use xenon_plan::observation::{Replication, SemiSyncSource, ServerState};
 
@@ -45,7 +47,7 @@ pub(crate) fn full() -> Measured {
         name: Some("db1".to_owned()),
         cluster_name: Some("shop".to_owned()),
         service_address: Vec::new(),
-        state: "LEADER".to_owned(),
+        state: NodeState::Leader,
         view_id: 7,
         epoch_id: 3,
         cluster: Some("3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a uuid")),

@@ -2,7 +2,7 @@
 //! else.
 
 use super::unsynced::Unsynced;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use xenon_node::NoteFile;
 
 /// Size of a note that is written in place, bytes.
@@ -27,9 +27,13 @@ struct Waiting {
 
 type Queue = Arc<Mutex<BTreeMap<NoteFile, Waiting>>>;
 
+/// The error of each file whose last write failed.
+type Failures = BTreeMap<NoteFile, io::Error>;
+
 pub(crate) struct Notes {
     queue: Queue,
     wake: SyncSender<()>,
+    failures: watch::Receiver<Failures>,
 }
 
 impl Notes {
@@ -38,9 +42,20 @@ impl Notes {
         let (wake, woken) = sync_channel(1);
         let queue = Queue::default();
         let (waiting, folder) = (Arc::clone(&queue), folder.to_owned());
-        let work = move || write_all(&folder, &waiting, &woken);
+        let (failed, failures) = watch::channel(Failures::new());
+        let work = move || write_all(&folder, &waiting, &woken, &failed);
         std::thread::Builder::new().name("notes".to_owned()).spawn(work)?;
-        Ok(Notes { queue, wake })
+        Ok(Notes { queue, wake, failures })
+    }
+
+    /// Returns a warning for the node's status until every failed write has been retried successfully.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let failures = self.failures.borrow();
+        let (file, error) = failures.first_key_value()?;
+        Some(format!(
+            "{} ({error}); check the disk and permissions of raft.meta-datadir",
+            failure_message(*file)
+        ))
     }
 
     /// Queues a write. The returned channel completes once the file is written, and closes if the write fails.
@@ -65,34 +80,34 @@ impl Notes {
     }
 }
 
-fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>) {
-    // Failed writes are retried, because a full disk may get free space again.
-    let mut failed = BTreeSet::new();
+fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>, failed: &watch::Sender<Failures>) {
     let mut unsynced = Unsynced::default();
     loop {
-        let wait = if failed.is_empty() { Duration::MAX } else { RETRY_INTERVAL };
+        // Failed writes are retried, because a full disk may get free space again.
+        let wait = if failed.borrow().is_empty() { Duration::MAX } else { RETRY_INTERVAL };
         if woken.recv_timeout(wait.min(unsynced.time_left())) == Err(RecvTimeoutError::Disconnected) {
             return;
         }
         for (path, error) in unsynced.sync_if_due() {
             tracing::warn!(%error, "{} could not be saved, and is removed", path.display());
             // As after a failed write, a missing file is safer than a stale one.
-            let _ = std::fs::remove_file(path);
+            discard(&path);
         }
         let all = std::mem::take(&mut *queue.lock().unwrap_or_else(PoisonError::into_inner));
         for (file, Waiting { text, done }) in all {
             let later = done.is_empty().then_some(&mut unsynced);
             match write(&path_of(folder, file), file, text.as_deref(), later) {
                 Ok(()) => {
-                    failed.remove(&file);
+                    failed.send_modify(|failed| drop(failed.remove(&file)));
                     done.into_iter().for_each(|done| {
                         let _ = done.send(());
                     });
                 }
                 Err(error) => {
-                    if failed.insert(file) {
+                    if !failed.borrow().contains_key(&file) {
                         tracing::warn!(%error, "{}", failure_message(file));
                     }
+                    failed.send_modify(|failed| drop(failed.insert(file, error)));
                     // Requeue the content unless a newer one has arrived. Dropping `done` reports the failure.
                     let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
                     queue.entry(file).or_insert(Waiting { text, done: Vec::new() });
@@ -110,7 +125,7 @@ fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Un
         },
         Some(text) if is_in_place(file) => write_in_place(path, text, later).inspect_err(|_| {
             // A stale note would be incomplete, or would start a cancelled switchover.
-            let _ = std::fs::remove_file(path);
+            discard(path);
         }),
         Some(text) => {
             if std::fs::read(path).is_ok_and(|known| known == text) {
@@ -120,6 +135,16 @@ fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Un
             std::fs::write(&new, text)?;
             std::fs::rename(&new, path)
         }
+    }
+}
+
+/// Removes a stale note durably. After a power loss, a stale run history could permit an unsafe rewind (W1).
+fn discard(path: &Path) {
+    let removed = std::fs::remove_file(path)
+        .and_then(|()| path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all()));
+    if let Err(error) = removed {
+        // The caller has reported the failed write.
+        tracing::debug!(%error, "{} could not be removed", path.display());
     }
 }
 
@@ -150,7 +175,7 @@ fn is_in_place(file: NoteFile) -> bool {
 }
 
 /// Returns the warning for a failed write.
-fn failure_message(file: NoteFile) -> &'static str {
+pub(crate) fn failure_message(file: NoteFile) -> &'static str {
     match file {
         NoteFile::RunHistory => {
             "mysqld's history could not be saved: without it, a crashed primary is not rewound"
@@ -254,10 +279,13 @@ mod tests {
         // A directory at the file's path makes the write fail.
         std::fs::create_dir(path_of(folder.path(), NoteFile::RunHistory)).expect("made");
         assert!(notes.write(NoteFile::RunHistory, Some(b"{}".to_vec())).await.is_err());
+        assert!(notes.warning().is_some());
         // The write is retried until it succeeds.
         std::fs::remove_dir(path_of(folder.path(), NoteFile::RunHistory)).expect("removed");
         let deadline = std::time::Instant::now() + RETRY_INTERVAL * 20;
-        while read(folder.path(), NoteFile::RunHistory).as_deref() != Some(&b"{}"[..]) {
+        while notes.warning().is_some()
+            || read(folder.path(), NoteFile::RunHistory).as_deref() != Some(&b"{}"[..])
+        {
             assert!(std::time::Instant::now() < deadline, "not written again");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

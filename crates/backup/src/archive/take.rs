@@ -78,19 +78,6 @@ pub enum BackupPhase {
     Keep,
 }
 
-impl BackupPhase {
-    /// Returns the name shown in the status.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Check => "check",
-            Self::Copy => "copy",
-            Self::Prove => "prove",
-            Self::Sum => "checksum",
-            Self::Keep => "keep",
-        }
-    }
-}
-
 /// Checks all that can be checked before a backup: the directory, the space, the tool where one is wanted, and tables that
 /// would be left out. Changes nothing.
 ///

@@ -7,7 +7,7 @@ use crate::output::{self, Output};
 use crate::session::{ANSWER_TIMEOUT, Answer, Session};
 use std::time::Duration;
 use tokio::time::Instant;
-use xenon_api::{NodeStatus, Request};
+use xenon_api::{NodeState, NodeStatus, Request};
 use xenon_election::{NodeId, Standing};
 
 /// Time for every node to learn of the change.
@@ -227,7 +227,7 @@ async fn wait(
 }
 
 fn leading(answers: &[Answer]) -> Option<&NodeStatus> {
-    let leaders = answers.iter().filter_map(Answer::status).filter(|status| status.state == "LEADER");
+    let leaders = answers.iter().filter_map(Answer::status).filter(|status| status.leads());
     leaders.max_by_key(|status| status.view_id)
 }
 
@@ -328,7 +328,7 @@ fn lingering_members(nodes: &[NodeId], answers: &[Answer]) -> Vec<String> {
         let own = answers.iter().find(|answer| answer.id == node.as_str()).and_then(Answer::status);
         if leader.is_some_and(|leader| has_member(leader, node)) {
             // L4: the server still sends semi-sync acknowledgements, and its disabled agent does not stop it.
-            let off = own.is_some_and(|own| own.state == "STOPPED" && own.mysql.alive);
+            let off = own.is_some_and(|own| own.state == NodeState::Stopped && own.mysql.alive);
             let why = if off {
                 ": its agent takes no part, and its server still acknowledges commits (run there: xenoncli raft \
                  enable)"
@@ -339,7 +339,7 @@ fn lingering_members(nodes: &[NodeId], answers: &[Answer]) -> Vec<String> {
             continue;
         }
         // A disabled agent takes no messages.
-        if own.is_some_and(|own| own.state != "STOPPED" && has_member(own, node)) {
+        if own.is_some_and(|own| own.state != NodeState::Stopped && has_member(own, node)) {
             missing.push(format!("{node} does not know yet that it was removed"));
         }
     }
@@ -355,7 +355,7 @@ fn removal_summary(nodes: &[NodeId], answers: &[Answer]) -> String {
     let off = |node: &&NodeId| {
         let own = answers.iter().find(|answer| answer.id == node.as_str()).and_then(Answer::status);
         // A node that knows of its removal is STOPPED too, so check its member list.
-        own.is_some_and(|own| own.state == "STOPPED" && has_member(own, node))
+        own.is_some_and(|own| own.state == NodeState::Stopped && has_member(own, node))
     };
     let mut text = format!("{} removed from the cluster", listed(nodes));
     for node in nodes.iter().filter(off) {

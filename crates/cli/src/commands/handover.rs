@@ -4,7 +4,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::session::{REQUEST_TIMEOUT, Session};
 use tokio::time::Instant;
-use xenon_api::Request;
+use xenon_api::{NodeState, Request};
 use xenon_rolling::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
 
 pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Outcome {
@@ -14,7 +14,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
         return Err(Failure::new(format!("this node, {local}, is not a member of a cluster"))
             .hint("form one, or join one: xenoncli cluster add"));
     }
-    if own.state == "STOPPED" {
+    if own.state == NodeState::Stopped {
         return Err(Failure::new(format!("this node, {local}, takes no part in elections"))
             .hint("enable it first: xenoncli raft enable"));
     }
@@ -25,7 +25,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
             &format!("{local} leads already, and its server is open for writes"),
         );
     }
-    if own.state == "LEADER" {
+    if own.leads() {
         if no_wait {
             return output::done(output, local, &format!("{local} leads already"));
         }

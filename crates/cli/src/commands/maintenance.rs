@@ -29,7 +29,7 @@ pub(crate) async fn run(
     let until_unix_ms = time.unix_ms().filter(|_| !ends);
     if until_unix_ms.is_some() {
         let status = session.status(&node).await?;
-        if status.state == "LEADER" {
+        if status.leads() {
             if asks {
                 let next = plan_switchover(&session, &node, None).await?.target;
                 switchover::confirm(&session.names_of([&*status]), next.as_str(), &node)?;

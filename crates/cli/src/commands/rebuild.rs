@@ -11,7 +11,9 @@ use crate::status_text;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
-use xenon_api::{CopyMethod, JobKind, JobState, JobStatus, RebuildOptions, Reply, Request, Response};
+use xenon_api::{
+    CopyMethod, JobKind, JobPhase, JobState, JobStatus, RebuildOptions, Reply, Request, Response,
+};
 
 /// Time for the agent to query all members, and for the donor to measure its data.
 const PRECHECK_TIMEOUT: Duration = Duration::from_secs(29);
@@ -180,7 +182,7 @@ impl JobDisplay {
             }
         }
         self.lines = job.lines_before + u64::try_from(job.lines.len()).unwrap_or(0);
-        if !matches!(job.phase.as_str(), "copy" | "checksum") || job.bytes_total == 0 {
+        if !matches!(job.phase, JobPhase::Copy | JobPhase::Checksum) || job.bytes_total == 0 {
             return;
         }
         let eta = job.eta_s.map(|eta| format!(", about {eta} s left")).unwrap_or_default();

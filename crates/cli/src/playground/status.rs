@@ -75,7 +75,7 @@ fn object(state: &State, node: &Node, status: Option<&NodeStatus>) -> serde_json
         "endpoint": node.endpoint,
         "folder": node.folder,
         "config": node.config(),
-        "raft": status.map(|status| status.state.clone()),
+        "raft": status.map(|status| status.state.to_string()),
         "writable": status.map(|status| status.mysql.alive && status.mysql.writable),
         "agent": { "pid": node.agent().map(|agent| agent.pid), "log": node.agent_log() },
         "mysqld": { "pid": node.mysqld().map(|mysqld| mysqld.pid), "log": node.server_log() },

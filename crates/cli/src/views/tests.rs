@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::warnings::{lines as warnings, no_primary};
 use xenon_api::{
     AgentDown, BackupStatus, CopyMethod, Counters, GivenCopy, MemberStatus, MysqlStatus, MysqldStatus,
-    PurgeStatus, ReplicationStatus,
+    NodeState, PurgeStatus, ReplicationStatus,
 };
 use xenon_election::{NodeId, Rejoin, Standing};
 use xenon_gtid::GtidSet;
@@ -25,7 +25,7 @@ pub(crate) fn primary() -> NodeStatus {
         id: NodeId::from("10.0.0.1:8801"),
         name: None,
         cluster_name: None,
-        state: "LEADER".to_owned(),
+        state: NodeState::Leader,
         view_id: 5,
         epoch_id: 2,
         cluster: Some(CLUSTER.parse().unwrap()),
@@ -87,7 +87,7 @@ pub(crate) fn primary() -> NodeStatus {
 fn replica() -> NodeStatus {
     let mut status = primary();
     status.id = NodeId::from("10.0.0.2:8801");
-    status.state = "FOLLOWER".to_owned();
+    status.state = NodeState::Follower;
     status.mysql.writable = false;
     status.mysql.replication = Some(ReplicationStatus {
         source: "10.0.0.1:3306".to_owned(),
@@ -107,7 +107,7 @@ fn replica() -> NodeStatus {
 fn crashed() -> NodeStatus {
     let mut status = primary();
     status.id = NodeId::from("10.0.0.3:8801");
-    status.state = "FOLLOWER".to_owned();
+    status.state = NodeState::Follower;
     status.leader = None;
     status.mysqld = MysqldStatus { last_error: "killed by signal 9".to_owned(), ..MysqldStatus::default() };
     status.mysql = MysqlStatus::default();
@@ -271,7 +271,7 @@ fn extended_json_keeps_legacy_keys() {
 #[test]
 fn lists_warnings_below_the_table() {
     let mut invalid = replica();
-    invalid.state = "INVALID".to_owned();
+    invalid.state = NodeState::Invalid;
     invalid.errant = set("5e11fa47-71ca-11e1-9e33-c80aa9429562:7");
     invalid.unfit = Some("it has errant transactions: 5e11fa47-71ca-11e1-9e33-c80aa9429562:7".to_owned());
     invalid.warnings = vec!["its replication account is missing".to_owned()];
@@ -281,7 +281,7 @@ fn lists_warnings_below_the_table() {
     foreign.cluster = Some("9e11fa47-71ca-11e1-9e33-c80aa9429562".parse().unwrap());
     let mut idle = primary();
     idle.id = NodeId::from("10.0.0.6:8801");
-    idle.state = "IDLE".to_owned();
+    idle.state = NodeState::Idle;
     idle.members.push(voter("10.0.0.6:8801"));
     idle.unfit = Some("it is no voter".to_owned());
     let mut left = primary();

@@ -45,6 +45,8 @@ use xenon_plan::observation::ServerState;
 /// Warnings about the agent itself, shown in the node's status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outside {
+    /// The reason why a state file, such as the run history, is not persisted.
+    pub state_not_saved: Option<String>,
     /// The reason why events are not persisted.
     pub not_kept: Option<String>,
     /// The reason why the HTTP API is unavailable.

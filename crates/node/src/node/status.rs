@@ -24,7 +24,7 @@ impl Node {
             id: self.core.id().clone(),
             name: self.config.server.name.clone(),
             cluster_name: self.config.server.cluster_name.clone(),
-            state: self.core.state().word().to_owned(),
+            state: self.core.state().into(),
             view_id: record.term,
             epoch_id: config.map_or(0, |config| config.id.version),
             cluster: config.map(|config| config.cluster),
@@ -213,6 +213,7 @@ impl Node {
             () if !record.errant.is_empty() => Code::ErrantTransactions,
             () if record.possible_loss.as_ref().is_some_and(|it| it.rows || it.holes) => Code::PossibleLoss,
             () if self.core.unfit_server().is_none() && config.priority(id) == 0 => Code::NeverLeads,
+            () if self.is_unfit_only_by_maintenance() => Code::Maintenance,
             () => Code::CannotLead,
         })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use xenon_api::{BlockedRepair, DonorFacts};
+use xenon_api::{BlockedRepair, DonorFacts, JobPhase};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Permit, Recipient};
@@ -207,7 +207,7 @@ pub enum BackupOutcome {
     /// The phase, and how far it is.
     At {
         /// The phase's name.
-        phase: &'static str,
+        phase: JobPhase,
         /// Bytes done.
         done: u64,
         /// Bytes in all.

@@ -6,7 +6,7 @@ use super::{Progress, Rebuild, bytes};
 use crate::{Action, BackupEvent, BackupOutcome, BackupRequest, Caller, Context, Out};
 use std::path::PathBuf;
 use std::time::Instant;
-use xenon_api::{BackupOptions, EventKind, JobKind, JobState, JobStatus, Reply, Response};
+use xenon_api::{BackupOptions, EventKind, JobKind, JobPhase, JobState, JobStatus, Reply, Response};
 use xenon_election::NodeId;
 
 /// The running or most recent backup.
@@ -51,7 +51,7 @@ impl Backups {
         self.last += 1;
         let status = JobStatus {
             kind: JobKind::Backup,
-            phase: "check".to_owned(),
+            phase: JobPhase::Check,
             by,
             tries: 1,
             started_unix_ms: unix_ms,
@@ -73,9 +73,9 @@ impl Job {
         self.status.lines.push(text);
     }
 
-    fn at(&mut self, now: Instant, phase: &str, done: u64, total: u64) {
+    fn at(&mut self, now: Instant, phase: JobPhase, done: u64, total: u64) {
         if self.status.phase != phase {
-            phase.clone_into(&mut self.status.phase);
+            self.status.phase = phase;
             self.progress = Progress::default();
             if let Some(line) = line_of(phase) {
                 self.line(line.to_owned());
@@ -88,12 +88,12 @@ impl Job {
     }
 }
 
-fn line_of(phase: &str) -> Option<&'static str> {
+fn line_of(phase: JobPhase) -> Option<&'static str> {
     Some(match phase {
-        "copy" => "the server writes a consistent copy of its data, and serves on",
-        "prove" => "the copy is there; a server starts on it and shuts down cleanly",
-        "checksum" => "the copy starts; all pages are checked, and every file gets its checksum",
-        "keep" => "all pages are sound; the backup is synced to disk and gets its name",
+        JobPhase::Copy => "the server writes a consistent copy of its data, and serves on",
+        JobPhase::TestStart => "the copy is there; a server starts on it and shuts down cleanly",
+        JobPhase::Checksum => "the copy starts; all pages are checked, and every file gets its checksum",
+        JobPhase::Publish => "all pages are sound; the backup is synced to disk and gets its name",
         _ => return None,
     })
 }

@@ -214,7 +214,7 @@ impl Job {
         JobStatus {
             kind: if self.journal.backup.is_some() { JobKind::Restore } else { JobKind::Rebuild },
             state,
-            phase: self.journal.phase.word().to_owned(),
+            phase: self.journal.phase.into(),
             by: self.journal.by.clone(),
             donor: self
                 .journal

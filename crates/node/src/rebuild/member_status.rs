@@ -1,10 +1,10 @@
 //! Derives the inputs for rebuild admission and donor selection from the other members' statuses.
 
 use crate::CheckRequest;
-use xenon_api::{JobKind, JobStatus, NodeStatus};
+use xenon_api::{JobKind, JobPhase, JobStatus, NodeState, NodeStatus};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
-use xenon_plan::rebuild::{Candidate, ClusterSeen, Phase};
+use xenon_plan::rebuild::{Candidate, ClusterSeen};
 
 /// A member, and its status, or why there is none.
 pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, String>);
@@ -12,7 +12,7 @@ pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, String>);
 /// Returns the member that claims leadership in the highest term.
 pub(super) fn leader_of(polled: &[Polled]) -> Option<NodeId> {
     let leads = |(id, status): &Polled| {
-        let status = status.as_ref().ok().filter(|status| status.state == "LEADER")?;
+        let status = status.as_ref().ok().filter(|status| status.leads())?;
         Some((status.view_id, id.clone()))
     };
     polled.iter().filter_map(leads).max().map(|(_, id)| id)
@@ -27,9 +27,9 @@ fn active(status: &NodeStatus) -> Option<&JobStatus> {
 fn donor_of<'a>(status: &'a NodeStatus, statuses: &[Polled]) -> Option<&'a NodeId> {
     let job = active(status).filter(|_| status.repair_blocked.is_none())?;
     let has_primary = statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|it| it.mysql.writable));
-    let only_catches_up = job.phase == Phase::Follow.word()
-        && (!has_primary || matches!(status.state.as_str(), "IDLE" | "LEARNER"));
-    let copies = job.kind == JobKind::Rebuild && job.phase != Phase::Check.word() && !only_catches_up;
+    let only_catches_up = job.phase == JobPhase::Follow
+        && (!has_primary || matches!(status.state, NodeState::Idle | NodeState::Learner));
+    let copies = job.kind == JobKind::Rebuild && job.phase != JobPhase::Check && !only_catches_up;
     job.donor.as_ref().filter(|_| copies)
 }
 
@@ -58,11 +58,11 @@ fn lacked_purged(order: &CheckRequest, statuses: &[Polled], member: &NodeStatus)
 pub(super) fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
     let well = |status: &NodeStatus| {
         let follows = status.mysql.replication.as_ref().is_some_and(|r| r.io_running && r.sql_running);
-        let role = match status.state.as_str() {
-            "LEADER" => status.mysql.writable || waited,
-            "FOLLOWER" => follows,
+        let role = match status.state {
+            NodeState::Leader => status.mysql.writable || waited,
+            NodeState::Follower => follows,
             // F2: a node with errant transactions still has everything that it acknowledged.
-            "INVALID" => true,
+            NodeState::Invalid => true,
             _ => false,
         };
         role && status.mysql.alive && status.possible_loss.is_none()
@@ -76,8 +76,7 @@ pub(super) fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bo
         statuses.iter().filter(|(id, status)| is_voter(id) && status.as_ref().is_ok_and(|s| counts(s)));
     let leader = statuses.iter().find(|(id, _)| order.leader.as_ref() == Some(id));
     ClusterSeen {
-        leader_serves: leader
-            .is_some_and(|(_, status)| status.as_ref().is_ok_and(|s| s.state == "LEADER" && well(s))),
+        leader_serves: leader.is_some_and(|(_, status)| status.as_ref().is_ok_and(|s| s.leads() && well(s))),
         paused: order.paused,
         data_voters: order.others.iter().filter(|(_, votes)| *votes).count() + usize::from(order.is_voter),
         is_voter: order.is_voter,
@@ -110,10 +109,13 @@ pub(super) fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candi
             let filters = replication.map(|r| &r.left_out).filter(|left_out| !left_out.is_empty());
             Candidate {
                 id: name,
-                state: status.state.clone(),
+                unfit_state: match status.state {
+                    NodeState::Leader | NodeState::Follower | NodeState::Idle => None,
+                    state => Some(state.as_str()),
+                },
                 alive: status.mysql.alive,
-                leads: order.leader.as_ref() == Some(id) || status.state == "LEADER",
-                idle: status.state == "IDLE",
+                leads: order.leader.as_ref() == Some(id) || status.leads(),
+                idle: status.state == NodeState::Idle,
                 executed: status.mysql.executed.clone(),
                 lacked_purged: lacked_purged(order, statuses, status),
                 follows: replication.is_some_and(|r| r.io_running && r.sql_running),

@@ -13,8 +13,8 @@ const LAG_MAX_S: u64 = 100;
 pub struct Candidate {
     /// The endpoint of its agent.
     pub id: String,
-    /// LEADER, FOLLOWER, IDLE, LEARNER, INVALID …
-    pub state: String,
+    /// The name of the member's state, if that state rules it out, such as LEARNER or INVALID.
+    pub unfit_state: Option<&'static str>,
     /// The server answers.
     pub alive: bool,
     /// The member is the leader.
@@ -96,8 +96,8 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
     if !candidate.alive {
         return Some("has no server that answers".to_owned());
     }
-    if !matches!(candidate.state.as_str(), "LEADER" | "FOLLOWER" | "IDLE") {
-        return Some(format!("is {}", candidate.state));
+    if let Some(state) = candidate.unfit_state {
+        return Some(format!("is {state}"));
     }
     if let Some(possible_loss) = &candidate.possible_loss {
         return Some(format!("may itself lack transactions: {possible_loss}"));

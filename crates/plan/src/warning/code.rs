@@ -185,6 +185,8 @@ codes! {
     HttpUnavailable "http-unavailable" Warning;
     /// The agent cannot write its event log.
     EventsNotSaved "events-not-saved" Warning;
+    /// The agent cannot write a state file, such as the history that a rewind needs.
+    StateNotSaved "state-not-saved" Warning;
     /// A service address cannot be managed.
     ServiceAddress "service-address" Warning;
     /// The leader's start command failed.

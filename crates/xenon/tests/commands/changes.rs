@@ -1,7 +1,7 @@
 //! Members come and go.
 
 use crate::fixture::{CLUSTER, Stage, done, join, lead, refused};
-use xenon_api::{Refusal, Request};
+use xenon_api::{NodeState, Refusal, Request};
 use xenon_election::{NodeId, Standing};
 
 #[test]
@@ -159,7 +159,7 @@ fn lets_go_of_the_last(stage: &Stage) -> NodeId {
 fn a_node_that_is_switched_off_is_not_waited_for() {
     let stage = Stage::cluster(3);
     let id = lets_go_of_the_last(&stage);
-    stage.agents[2].set(|status| status.state = "STOPPED".to_owned());
+    stage.agents[2].set(|status| status.state = NodeState::Stopped);
     let outcome = stage.run(0, &format!("cluster remove {id}"));
     assert_eq!(outcome.code, 0, "{outcome:?}");
     assert!(outcome.out.contains(&format!("but {id} takes no part")), "{}", outcome.out);
@@ -171,7 +171,7 @@ fn a_node_that_knows_of_its_removal_is_not_called_off() {
     let id = lets_go_of_the_last(&stage);
     let gone = id.clone();
     stage.agents[2].set(move |status| {
-        status.state = "STOPPED".to_owned();
+        status.state = NodeState::Stopped;
         status.members.retain(|member| member.id != gone);
     });
     let outcome = stage.run(0, &format!("cluster remove {id}"));

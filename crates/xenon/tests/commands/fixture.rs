@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use xenon_api::{
     BackupStatus, Call, Counters, Event, EventKind, EventPage, MemberStatus, MysqlStatus, MysqldStatus,
-    NodeStatus, PATH_CALL, PurgeStatus, Refusal, ReplicationStatus, Reply, Request, Response,
+    NodeState, NodeStatus, PATH_CALL, PurgeStatus, Refusal, ReplicationStatus, Reply, Request, Response,
 };
 use xenon_channel::{CLI_NAME, Identity, Incoming, Limits, Outgoing, Server};
 use xenon_election::{NodeId, Rejoin, Standing};
@@ -314,7 +314,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         id: id.clone(),
         name: None,
         cluster_name: None,
-        state: "FOLLOWER".to_owned(),
+        state: NodeState::Follower,
         view_id: 0,
         epoch_id: 0,
         cluster: None,
@@ -379,7 +379,7 @@ pub(crate) fn join(status: &mut NodeStatus, members: &[NodeId], leader: &NodeId)
 
 /// It leads, and its server is open for writes.
 pub(crate) fn lead(status: &mut NodeStatus) {
-    status.state = "LEADER".to_owned();
+    status.state = NodeState::Leader;
     status.leader = Some(status.id.clone());
     status.mysql.writable = true;
     status.mysql.replication = None;

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Stage, done, lead, refused};
 use serde_json::json;
-use xenon_api::{Event, EventKind, EventPage, Reply, Request, Response};
+use xenon_api::{Event, EventKind, EventPage, NodeState, Reply, Request, Response};
 
 #[test]
 fn the_leader_hands_over_and_this_node_serves() {
@@ -98,12 +98,12 @@ fn what_cannot_be_is_refused() {
     );
     assert_eq!(outcome.err, wanted);
 
-    stage.agents[1].set(|status| status.state = "STOPPED".to_owned());
+    stage.agents[1].set(|status| status.state = NodeState::Stopped);
     let outcome = stage.run(1, "raft trytoleader");
     assert!(outcome.code == 1 && outcome.err.contains("xenoncli raft enable"), "{outcome:?}");
 
     stage.agents[1].set(|status| {
-        status.state = "FOLLOWER".to_owned();
+        status.state = NodeState::Follower;
         status.leader = None;
     });
     let outcome = stage.run(1, "raft trytoleader");

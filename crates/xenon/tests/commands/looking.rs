@@ -2,6 +2,7 @@
 
 use crate::fixture::Stage;
 use serde_json::json;
+use xenon_api::NodeState;
 
 #[test]
 fn cluster_status_from_a_replica() {
@@ -106,7 +107,7 @@ fn without_a_primary_the_first_line_says_so_and_why() {
     assert_eq!(first(&stage, "cluster status"), closed);
 
     // It has stepped down, and the others have not heard of that yet.
-    stage.agents[0].set(|status| status.state = "FOLLOWER".to_owned());
+    stage.agents[0].set(|status| status.state = NodeState::Follower);
     let none = "no primary: no leader is elected; if it stays so, xenoncli explain says why";
     assert_eq!(first(&stage, "cluster status"), none);
 

@@ -5,7 +5,8 @@ use crate::top::Terminal;
 use serde_json::json;
 use std::sync::{Arc, Mutex};
 use xenon_api::{
-    CheckedGlobal, Maintenance, NodeStatus, ReplicationStatus, Reply, Request, Response, SwitchoverPlan,
+    CheckedGlobal, Maintenance, NodeState, NodeStatus, ReplicationStatus, Reply, Request, Response,
+    SwitchoverPlan,
 };
 use xenon_election::NodeId;
 
@@ -65,7 +66,7 @@ fn plan(target: &NodeId) -> SwitchoverPlan {
 }
 
 fn follow(status: &mut NodeStatus, members: &[NodeId], leader: &NodeId) {
-    status.state = "FOLLOWER".to_owned();
+    status.state = NodeState::Follower;
     status.mysql.writable = false;
     join(status, members, leader);
 }
@@ -120,7 +121,7 @@ fn a_dry_run_shows_the_steps_and_tells_nobody() {
     );
     assert_eq!((outcome.code, outcome.out), (0, expected));
 
-    stage.agents[2].set(|status| status.state = "INVALID".to_owned());
+    stage.agents[2].set(|status| status.state = NodeState::Invalid);
     let json =
         stage.run(0, "rolling set max_connections=100 innodb_read_io_threads=8 --dry-run -o json").json();
     assert_eq!((&json["ok"], json["steps"].as_array().unwrap().len()), (&json!(false), 6), "{json}");

@@ -8,7 +8,8 @@ use crate::top::Terminal;
 use serde_json::json;
 use std::path::Path;
 use xenon_api::{
-    AgentDown, JobKind, JobStatus, Maintenance, NodeStatus, Outage, PlannedSwitchover, TimingStatus,
+    AgentDown, JobKind, JobStatus, Maintenance, NodeState, NodeStatus, Outage, PlannedSwitchover,
+    TimingStatus,
 };
 use xenon_election::Rejoin;
 use xenon_gtid::GtidSet;
@@ -105,7 +106,7 @@ fn receiving_slowly() {
 fn outage() {
     let mut stage = cluster(3);
     stage.agents[0].set(|status| {
-        status.state = "FOLLOWER".to_owned();
+        status.state = NodeState::Follower;
         status.leader = None;
         status.mysql.writable = false;
     });
@@ -128,7 +129,7 @@ fn failover() {
     let stage = cluster(3);
     stage.agents[0].set(|status| {
         server_ends(status, "killed by signal 9");
-        status.state = "FOLLOWER".to_owned();
+        status.state = NodeState::Follower;
         status.leader = None;
         status.outage =
             Some(Outage { since_unix_ms: 1_000, for_ms: 1_200, at_least: false, old_primary: None });
@@ -269,7 +270,7 @@ fn paused_without_a_primary() {
     let error = "Error reconnecting to source 'repl@192.0.2.13:3306'";
     for agent in &stage.agents[..2] {
         agent.set(|status| {
-            status.state = "FOLLOWER".to_owned();
+            status.state = NodeState::Follower;
             status.leader = None;
             status.mysql.writable = false;
             status.unfit = Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());
@@ -317,7 +318,7 @@ fn invalid() {
     let stage = cluster(3);
     stage.agents[2].set(|status| {
         let errant = "5a11fa47-71ca-11e1-9e33-c80aa9429562:1";
-        status.state = "INVALID".to_owned();
+        status.state = NodeState::Invalid;
         status.rejoin = Rejoin::Ask;
         status.errant = errant.parse().unwrap();
         status.unfit = Some(format!("it has errant transactions: {errant}"));
@@ -454,7 +455,7 @@ fn nothing_is_left_without_a_word() {
     // Without a leader an errant node may have the best data that is left.
     for agent in &stage.agents {
         agent.set(|status| {
-            status.state = "INVALID".to_owned();
+            status.state = NodeState::Invalid;
             status.leader = None;
             status.errant = format!("{CLUSTER}:9").parse().unwrap();
             status.unfit = Some("it has errant transactions".to_owned());

@@ -2,7 +2,7 @@
 
 use super::{CheckContext, Findings};
 use crate::admin::apparmor::{LOCAL, PROFILE};
-use crate::admin::host_facts::{Host, Place};
+use crate::admin::host_facts::{Content, Host, Place};
 use xenon_api::Level;
 use xenon_config::{ClusterSecretSource, Config};
 
@@ -183,7 +183,7 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
 }
 
 fn free_space(place: &Place, found: &mut Findings) {
-    let (what, path) = (place.what, place.path.display());
+    let (what, path) = (place.what.label(), place.path.display());
     let check = "disk-room";
     match &place.room {
         Err(why) => found.add(
@@ -209,7 +209,7 @@ fn free_space(place: &Place, found: &mut Findings) {
             );
         }
     }
-    if place.what == "data" {
+    if place.what == Content::Data {
         found.is(
             "own-disk",
             !place.on_root,

@@ -1,7 +1,7 @@
 //! Doctor checks of the node's current status, as opposed to its configuration.
 
 use super::Findings;
-use xenon_api::{Level, NodeStatus};
+use xenon_api::{Code, Level, NodeStatus};
 
 const WARNINGS_MAX: usize = 20;
 
@@ -65,10 +65,16 @@ pub(in crate::admin) fn hint_of_server(status: &NodeStatus) -> &'static str {
 
 /// The node's own warnings that no other check has found.
 pub(in crate::admin) fn warnings(status: &NodeStatus, found: &mut Findings) {
-    for warning in status.warnings.iter().take(WARNINGS_MAX) {
-        if !found.0.iter().any(|(_, _, text, _)| text.contains(warning) || warning.contains(text)) {
-            let hint = "see xenoncli explain, and look the text up in docs/troubleshooting.md";
-            found.add("trouble", Level::Warn, warning, hint);
+    for warning in status.typed_warnings().iter().take(WARNINGS_MAX) {
+        let same_check = match warning.code {
+            Code::UnsafeSetting => Some(warning.subject.as_str()),
+            Code::ForeignReplica => Some("outside-replicas"),
+            _ => None,
+        };
+        if !found.0.iter().any(|(check, level, ..)| *level != Level::Ok && Some(check.as_str()) == same_check)
+        {
+            let hint = format!("see {} in docs/troubleshooting.md", warning.code.name());
+            found.add("trouble", Level::Warn, &warning.message, hint);
         }
     }
 }

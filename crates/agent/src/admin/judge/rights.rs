@@ -4,6 +4,10 @@ use super::{Findings, mysql57};
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
 use xenon_mysqld::ServerVersion;
+use xenon_plan::SqlError;
+
+/// `ER_SERVER_OFFLINE_MODE`.
+const OFFLINE_MODE: u16 = 3032;
 
 /// Privileges that the agent's account must have on `*.*`.
 const NEEDED: [&str; 15] = [
@@ -149,7 +153,7 @@ fn report_privileges(
 
 /// Checks the replication account. `outcome` holds its grants on the local server, or the login error.
 pub(in crate::admin) fn replication_account(
-    outcome: &Result<Vec<String>, String>,
+    outcome: &Result<Vec<String>, SqlError>,
     user: &str,
     settings: &ServerSettings,
     is_member: bool,
@@ -176,7 +180,7 @@ pub(in crate::admin) fn replication_account(
             report_privileges(check, &whose, grants, (wanted, &SUPER), Level::Error, found)
         }
         // A server that is still fenced lets in only the agent.
-        Err(why) if why.contains("error 3032") => found.add(
+        Err(why) if why.is_code(OFFLINE_MODE) => found.add(
             check,
             Level::Unknown,
             format!("the replication account {user} was not tried: the server is in offline mode"),

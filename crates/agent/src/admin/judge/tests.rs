@@ -1,7 +1,7 @@
 //! Tests each doctor check of server settings and host facts in isolation.
 
 use super::*;
-use crate::admin::host_facts::Place;
+use crate::admin::host_facts::{Content, Place};
 use std::path::PathBuf;
 use xenon_config::Config;
 
@@ -145,9 +145,9 @@ fn a_host_is_judged() {
     };
     let seen = Host {
         places: vec![
-            place("data", 4 << 20),
-            place("binary logs", 10 << 20),
-            place("agent's record", 50 << 20),
+            place(Content::Data, 4 << 20),
+            place(Content::BinaryLogs, 10 << 20),
+            place(Content::AgentState, 50 << 20),
         ],
         open_files: Some(1024),
         config_mode: Some(0o644),
@@ -220,14 +220,14 @@ fn warns_about_unencrypted_traffic() {
 /// Without a leader, every server rejects clients, so a failed login does not indicate a broken account.
 #[test]
 fn an_account_is_not_blamed_for_a_server_that_is_closed() {
-    let found_of = |why: &str| {
+    let found_of = |code| {
+        let error = xenon_plan::SqlError::AccessDenied { what: String::new(), code, message: String::new() };
         let mut found = Findings::default();
-        rights::replication_account(&Err(why.to_owned()), "repl", &good(), true, &mut found);
+        rights::replication_account(&Err(error), "repl", &good(), true, &mut found);
         found.0[0].1
     };
-    let offline = "connecting: mysqld answered error 3032 (HY000): The server is currently in offline mode";
-    assert_eq!(found_of(offline), Level::Unknown);
-    assert_eq!(found_of("connecting: mysqld answered error 1045 (28000): Access denied"), Level::Warn);
+    assert_eq!(found_of(3032), Level::Unknown);
+    assert_eq!(found_of(1045), Level::Warn);
 }
 
 /// An account created by an earlier tool has fewer privileges.

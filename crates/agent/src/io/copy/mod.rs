@@ -18,9 +18,10 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
+use xenon_api::JobPhase;
 use xenon_backup::{
-    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout, Scratch,
-    ScratchOptions, Swap, SwapState, clone_data, physical_copy_obstacle, while_kept_down,
+    BackupPhase, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout,
+    Scratch, ScratchOptions, Swap, SwapState, clone_data, physical_copy_obstacle, while_kept_down,
 };
 use xenon_gtid::GtidSet;
 use xenon_mysql::{MysqlClient, PeerTls, Secret};
@@ -458,10 +459,20 @@ pub(crate) enum BackupEnd {
     Failed(String),
 }
 
+fn job_phase(phase: BackupPhase) -> JobPhase {
+    match phase {
+        BackupPhase::Check => JobPhase::Check,
+        BackupPhase::Copy => JobPhase::Copy,
+        BackupPhase::Prove => JobPhase::TestStart,
+        BackupPhase::Sum => JobPhase::Checksum,
+        BackupPhase::Keep => JobPhase::Publish,
+    }
+}
+
 /// The current phase of a backup, and its progress in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BackupProgressReport {
-    pub(crate) phase: &'static str,
+    pub(crate) phase: JobPhase,
     pub(crate) done: u64,
     pub(crate) total: u64,
 }
@@ -474,7 +485,7 @@ pub(crate) async fn take_backup(
 ) -> BackupEnd {
     let (progress, mut seen) = watch::channel(xenon_backup::BackupProgress::default());
     let mut taking = std::pin::pin!(xenon_backup::take_backup(order, &progress, cancel));
-    let mut told = (tokio::time::Instant::now(), "");
+    let mut told = (tokio::time::Instant::now(), JobPhase::Check);
     loop {
         tokio::select! {
             taken = &mut taking => return match taken {
@@ -488,7 +499,7 @@ pub(crate) async fn take_backup(
             },
             Ok(()) = seen.changed() => {
                 let now = *seen.borrow_and_update();
-                let at = BackupProgressReport { phase: now.phase.word(), done: now.done_bytes, total: now.total_bytes };
+                let at = BackupProgressReport { phase: job_phase(now.phase), done: now.done_bytes, total: now.total_bytes };
                 if told.1 != at.phase || told.0.elapsed() >= PROGRESS_INTERVAL {
                     told = (tokio::time::Instant::now(), at.phase);
                     let _ = tell.send(at).await;

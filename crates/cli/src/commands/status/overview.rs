@@ -6,7 +6,7 @@ use crate::paint::Paint;
 use crate::session::Answer;
 use crate::{status_text, warnings};
 use serde::Serialize;
-use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeStatus, Outage};
+use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeState, NodeStatus, Outage};
 use xenon_diagnosis::{Cluster, Health, State};
 
 const COLUMNS: [&str; 6] = ["NODE", "ENDPOINT", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
@@ -179,11 +179,11 @@ fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeS
     let is_witness = member.is_some_and(|member| member.witness);
     let replication = mysql.replication.as_ref().filter(|_| mysql.alive && !mysql.writable);
     let stands_still = replication.is_some_and(|it| !it.io_running || !it.sql_running);
-    let maintenance = status.own_maintenance().filter(|_| status.state != "LEADER");
+    let maintenance = status.own_maintenance().filter(|_| !status.leads());
     let role = maintenance.map_or_else(|| role(status, member), status_text::maintenance_role);
     let level = match () {
         () if is_witness || maintenance.is_some() => Level::Ok,
-        () if !mysql.alive || status.state == "INVALID" => Level::Error,
+        () if !mysql.alive || status.state == NodeState::Invalid => Level::Error,
         () if stands_still || role.starts_with(char::is_uppercase) => Level::Warn,
         () => Level::Ok,
     };
@@ -202,20 +202,20 @@ fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeS
 /// Returns the node's role. Abnormal roles are in upper case.
 fn role(status: &NodeStatus, member: Option<&MemberStatus>) -> String {
     let job = status.job.as_ref().filter(|job| job.is_active());
-    let word = match (job.map(|job| (job.kind, job.percent)), status.state.as_str()) {
+    let word = match (job.map(|job| (job.kind, job.percent)), status.state) {
         (Some((JobKind::Rebuild, percent)), _) => return format!("REBUILDING {percent} %"),
         (Some((JobKind::Restore, percent)), _) => return format!("RESTORING {percent} %"),
         _ if status.cluster.is_none() => "no member",
         _ if status.warns_of(&[xenon_api::Code::EndpointChanged]) => "NEW ENDPOINT",
         _ if member.is_none() => "REMOVED",
         _ if member.is_some_and(|member| member.witness) => "witness",
-        (_, "LEADER") if status.mysql.alive && status.mysql.writable => "primary",
-        (_, "LEADER") => "leader",
-        (_, "FOLLOWER") => "replica",
-        (_, "CANDIDATE") => "candidate",
-        (_, "LEARNER") => "learner",
-        (_, "IDLE") => "idle",
-        (_, other) => other,
+        (_, NodeState::Leader) if status.mysql.alive && status.mysql.writable => "primary",
+        (_, NodeState::Leader) => "leader",
+        (_, NodeState::Follower) => "replica",
+        (_, NodeState::Candidate) => "candidate",
+        (_, NodeState::Learner) => "learner",
+        (_, NodeState::Idle) => "idle",
+        (_, other) => other.as_str(),
     };
     word.to_owned()
 }

@@ -129,7 +129,7 @@ fn row(status: &NodeStatus, leader: Option<&NodeStatus>) -> Row {
     };
     let cells = [
         status.id.to_string(),
-        status.state.clone(),
+        status.state.to_string(),
         status_text::server(status).to_owned(),
         status_text::behind(status, leader).map(|count| count.to_string()).unwrap_or_default(),
         status_text::delay(mysql),
