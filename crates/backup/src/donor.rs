@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use xenon_dialect::{Dialect, Flavor};
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::text;
-use xenon_mysqld::{Dialect, version_of};
+use xenon_mysqld::version_of;
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::CopyMethod;
 
@@ -76,8 +77,11 @@ async fn tables_of(
     );
     let sql = |dialect: &Dialect| {
         // 5.7 has no window functions.
-        let all =
-            if dialect.is_57() { format!("(SELECT COUNT(*) {from})") } else { "COUNT(*) OVER ()".into() };
+        let all = if dialect.has_window_functions() {
+            "COUNT(*) OVER ()".into()
+        } else {
+            format!("(SELECT COUNT(*) {from})")
+        };
         format!(
             "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME, ' (', ENGINE, ')'), {all} {from} \
              ORDER BY TABLE_SCHEMA, TABLE_NAME LIMIT {NAMED_MAX}"
@@ -109,21 +113,18 @@ pub async fn files_outside(client: &MysqlClient, deadline: Duration) -> Result<V
     Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
 }
 
-/// First version with CLONE.
-const CLONE_SINCE: xenon_mysqld::ServerVersion =
-    xenon_mysqld::ServerVersion { major: 8, minor: 0, patch: 17 };
 /// The plugin's library.
 const LIBRARY: &str = "mysql_clone.so";
 
 /// Why this host's mysqld program cannot receive a CLONE: it is too old, or its library is not there. `None` when it
 /// can, as far as that can be seen without starting it.
 pub async fn clone_missing(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
-    let Dialect { version, .. } = match version_of(&options.mysqld).await.ok()? {
-        dialect if dialect.is_mariadb() => return Some("MariaDB has no CLONE".to_owned()),
-        dialect => dialect,
-    };
-    if version < CLONE_SINCE {
-        return Some(format!("MySQL {version} has no CLONE, which came with {CLONE_SINCE}"));
+    let dialect = version_of(&options.mysqld).await.ok()?;
+    if !dialect.has_clone() {
+        return Some(match dialect.flavor {
+            Flavor::MariaDb => "MariaDB has no CLONE".to_owned(),
+            Flavor::MySql => format!("MySQL {} has no CLONE, which came with 8.0.17", dialect.version),
+        });
     }
     let options = options.clone();
     tokio::task::spawn_blocking(move || library_missing(&options)).await.ok().flatten()

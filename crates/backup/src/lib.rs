@@ -24,7 +24,7 @@ mod swap;
 mod work_dir;
 
 pub use archive::check::BackupDestination;
-pub use archive::manifest::{BackupFile, BackupOrigin, Manifest, ServerKind};
+pub use archive::manifest::{BackupFile, BackupOrigin, Manifest};
 pub use archive::method::backup_method;
 pub use archive::restore::{check_backup, copy_backup, read_backup};
 pub use archive::take::{

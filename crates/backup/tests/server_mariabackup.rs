@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use xenon_backup::{
     BackupOrigin, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,
-    CopyPosition, ScratchOptions, ServeRequest, ServerKind, StreamLimits, StreamSettings, Tool, WorkFolder,
-    check_backup, check_complete, copy_backup, finalize_copy, find_backup_tools, keep_settings, prepare_copy,
-    read_backup, read_position, take_backup, tidy_copy,
+    CopyPosition, ScratchOptions, ServeRequest, StreamLimits, StreamSettings, Tool, WorkFolder, check_backup,
+    check_complete, copy_backup, finalize_copy, find_backup_tools, keep_settings, prepare_copy, read_backup,
+    read_position, take_backup, tidy_copy,
 };
+use xenon_dialect::Flavor;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_mysql::{MysqlClient, MysqlClientOptions, written_at};
@@ -343,7 +344,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
     let manifest = take_backup(&order, &progress, never.clone()).await.expect("a backup");
     println!("{} bytes in {:?}", manifest.bytes, began.elapsed());
     let state: GtidSet = set_of(&server.sql("SELECT @@gtid_binlog_state")).unwrap();
-    assert_eq!((manifest.server, manifest.method.as_str()), (ServerKind::MariaDb, "mariabackup"));
+    assert_eq!((manifest.server, manifest.method.as_str()), (Flavor::MariaDb, "mariabackup"));
     assert_eq!((&manifest.gtid_executed, manifest.tables, manifest.page_bytes), (&state, 3, 8192));
     assert!(!server.folder.join("meta/stream-backup").exists(), "no file with a password is left");
     assert_eq!(std::fs::read_dir(&to).unwrap().count(), 3);

@@ -9,8 +9,8 @@ use xenon_backup::{
     CloneFrom, CloneLimits, CloneRequest, CopyPosition, CopyProgress, Scratch, ScratchOptions, WorkFolder,
     clone_data, finalize_copy, read_position, strip_identity, tidy_copy,
 };
+use xenon_dialect::ServerVersion;
 use xenon_gtid::GtidSet;
-use xenon_mysqld::ServerVersion;
 
 /// Transactions that the copy's own table of GTIDs lacks: seen where that table is written after the copy's moment.
 #[tokio::test(flavor = "multi_thread")]

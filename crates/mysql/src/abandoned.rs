@@ -189,7 +189,7 @@ pub(crate) async fn end_predecessors(link: &mut Link, token: &str, until: Instan
 /// Kills one session. `false` when it had ended by itself.
 pub(crate) async fn kill(link: &mut Link, id: u32, what: &str, until: Instant) -> Result<bool, SqlError> {
     // On MariaDB any other KILL commits what waits for an acknowledgement, or tells its client OK (D2).
-    let kill = if link.dialect().is_mariadb() { "KILL SOFT" } else { "KILL CONNECTION" };
+    let kill = if link.dialect().needs_soft_kill() { "KILL SOFT" } else { "KILL CONNECTION" };
     kill_by(link, kill, id, what, until).await
 }
 
@@ -214,7 +214,7 @@ pub(crate) struct Session {
 impl Session {
     /// Kills an agent's session.
     async fn end(&self, link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
-        if link.dialect().is_mariadb() && self.statement.contains(NOTHING) {
+        if !link.dialect().has_empty_transactions() && self.statement.contains(NOTHING) {
             // L3: this commits the unacknowledged marker locally. A waiting marker blocks backups, and thus the rebuild
             // of a replica that could acknowledge the next one.
             return kill_by(link, "KILL HARD", self.id, what, until).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use mysql_async::Row;
 use tokio::time::Instant;
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_plan::SqlError;
 
 use crate::link::{Link, Purpose, named, text, until};
@@ -174,7 +174,7 @@ impl MysqlClient {
     /// transaction.
     async fn open_primary(&self, what: &str, until: Instant) -> Result<Link, AccountError> {
         let mut link = self.open(Purpose::Changing, until).await?;
-        let more = if link.dialect().is_mariadb() { "" } else { " OR @@global.super_read_only" };
+        let more = if link.dialect().has_super_read_only() { " OR @@global.super_read_only" } else { "" };
         let sql = format!("SELECT @@global.read_only{more}, @@session.sql_log_bin, @@global.log_bin");
         let sets = link.ask(what, sql, until).await?;
         let row = sets.first().and_then(|rows| rows.first());

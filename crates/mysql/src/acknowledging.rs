@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use xenon_dialect::Dialect;
 use xenon_gtid::GtidSet;
-use xenon_mysqld::Dialect;
 use xenon_plan::{AcknowledgingList, AcknowledgingReplica, SqlError};
 
 use crate::MysqlClient;

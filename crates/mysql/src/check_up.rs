@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use xenon_dialect::Dialect;
 use xenon_gtid::Uuid;
-use xenon_mysqld::Dialect;
 use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication};
 
@@ -42,9 +42,9 @@ impl ServerSettings {
         leaves_out(|name| self.variables.get(&name.to_ascii_lowercase()).cloned(), &FILTERS)
     }
 
-    /// The server is MariaDB.
-    pub fn is_mariadb(&self) -> bool {
-        self.variables.get("version").is_some_and(|version| version.contains("MariaDB"))
+    /// Returns the server's dialect, or that of the oldest MySQL 8.0 if the version is unknown.
+    pub fn dialect(&self) -> Dialect {
+        self.variables.get("version").and_then(|version| Dialect::parse(version)).unwrap_or(Dialect::OLDEST)
     }
 }
 
@@ -91,10 +91,10 @@ impl MysqlClient {
              SELECT PLUGIN_NAME, PLUGIN_STATUS FROM information_schema.PLUGINS \
                WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync%' OR PLUGIN_NAME IN ('clone', 'METADATA_LOCK_INFO'); \
              SHOW GRANTS; SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())";
-        let more = if link.dialect().is_mariadb() { format!("; {UNBOUND}") } else { String::new() };
+        let more = if link.dialect().has_super_read_only() { String::new() } else { format!("; {UNBOUND}") };
         let mut sets = link.ask(WHAT, format!("{sql}{more}"), until).await?;
         // MariaDB shows filters as variables. A missing privilege is reported as a separate finding.
-        if link.dialect().keeps_variables()
+        if link.dialect().has_set_persist()
             && let (Ok(filters), Some(variables)) =
                 (link.ask(WHAT, GLOBAL_FILTERS, until).await, sets.first_mut())
         {
@@ -211,7 +211,7 @@ pub async fn source_at(
 ) -> Result<Option<Uuid>, SqlError> {
     let until = until(deadline);
     let mut link = log_in(host, port, user, password, tls, until).await?;
-    let sql = format!("SHOW {} STATUS FOR CHANNEL ''", link.dialect().words.replica);
+    let sql = format!("SHOW {} STATUS FOR CHANNEL ''", link.dialect().keywords().replica);
     let sets = link.ask("asking a server for its source", sql, until).await?;
     let replication = sets.first().and_then(|rows| rows.first()).map(replication_of).transpose()?.flatten();
     let runs = |it: &Replication| it.receiver == ReceiverState::Running && it.applier_running;
@@ -246,9 +246,9 @@ pub async fn log_in(
         return opened;
     }
     let replica_would_connect = |greeting: Greeting| match greeting.offers_tls {
-        true => greeting.may_lack_tls_12(),
+        true => greeting.dialect.may_use_yassl(),
         // A MariaDB replica falls back to clear text by itself.
-        false => greeting.dialect.is_mariadb() || greeting.dialect.is_57() && *tls == PeerTls::Preferred,
+        false => greeting.dialect.is_mariadb() || greeting.dialect.is_mysql57() && *tls == PeerTls::Preferred,
     };
     let greeting = Greeting::read(host, port, until.saturating_duration_since(Instant::now())).await;
     if !greeting.is_some_and(replica_would_connect) {

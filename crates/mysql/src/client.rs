@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
+use xenon_dialect::Dialect;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_mysqld::Dialect;
 use xenon_plan::SqlError;
 use xenon_plan::observation::ServerState;
 

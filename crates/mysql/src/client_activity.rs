@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mysql_async::{Row, Value};
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_plan::SqlError;
 use xenon_plan::xa::xid_literal;
 

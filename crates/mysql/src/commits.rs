@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_plan::{Committing, SqlError};
 
 use crate::MysqlClient;

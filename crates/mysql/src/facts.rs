@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use xenon_dialect::Dialect;
 use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_mysqld::Dialect;
 use xenon_plan::SqlError;
 
 use crate::MysqlClient;
@@ -31,11 +31,11 @@ impl MysqlClient {
     pub async fn facts(&self, deadline: Duration) -> Result<ServerFacts, SqlError> {
         let what = "asking mysqld what data it has";
         let sql = |dialect: &Dialect| {
-            let (position, server) = match dialect.is_mariadb() {
-                true => {
+            let (position, server) = match dialect.has_gtid_sets() {
+                false => {
                     ("CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)", "@@global.server_id")
                 }
-                false => ("@@global.gtid_executed", "@@server_uuid"),
+                true => ("@@global.gtid_executed", "@@server_uuid"),
             };
             format!(
                 "SELECT @@version, {position}, {server}, @@innodb_page_size, \
@@ -47,9 +47,9 @@ impl MysqlClient {
         let row =
             sets.first().and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(what, "no row"))?;
         let column = |index| text(row, index).unwrap_or_default();
-        let (executed, server_uuid) = match Dialect::of(&column(0))?.is_mariadb() {
-            true => (set_of(&column(1)), column(2).parse().ok().map(|id| uuid_of(0, id))),
-            false => (column(1).parse().ok(), column(2).parse().ok()),
+        let (executed, server_uuid) = match Dialect::of(&column(0))?.has_gtid_sets() {
+            false => (set_of(&column(1)), column(2).parse().ok().map(|id| uuid_of(0, id))),
+            true => (column(1).parse().ok(), column(2).parse().ok()),
         };
         Ok(ServerFacts {
             version: column(0),

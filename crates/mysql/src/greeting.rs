@@ -1,14 +1,12 @@
 //! Reads a server's greeting, which shows its version and whether it offers TLS before any login.
 
 use std::time::Duration;
+use xenon_dialect::Dialect;
 
 use mysql_async::consts::CapabilityFlags;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-use xenon_mysqld::{Dialect, ServerVersion};
 
-/// Community builds before this release use yaSSL, which ends at TLS 1.1. The agent needs TLS 1.2.
-const OPENSSL_SINCE: ServerVersion = ServerVersion::new(5, 7, 28);
 const LENGTH_MAX: u32 = 1024;
 
 /// The first packet that a supported server sends.
@@ -43,9 +41,5 @@ impl Greeting {
         let offers_tls =
             CapabilityFlags::from_bits_retain(flags.into()).contains(CapabilityFlags::CLIENT_SSL);
         Some(Self { dialect, offers_tls })
-    }
-
-    pub(crate) fn may_lack_tls_12(self) -> bool {
-        self.dialect.version < OPENSSL_SINCE
     }
 }

@@ -42,13 +42,12 @@ pub(crate) async fn measure(
         replication.lag_us = Some(0);
         return Ok(());
     }
-    // MySQL 5.7 has no commit timestamps.
-    if link.dialect().is_57() {
+    if link.dialect().is_mysql57() {
         replication.lag_us = replication.seconds_behind.map(mysql57::behind_us);
         return Ok(());
     }
     let told = replication.seconds_behind.map(|seconds| seconds.saturating_mul(1_000_000));
-    if short {
+    if short || !link.dialect().has_commit_timestamps() {
         replication.lag_us = told;
         return Ok(());
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row, SslOpts, Value};
 use tokio::time::{Instant, timeout_at};
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_plan::SqlError;
 
 use crate::abandoned::{Abandoned, Opened};
@@ -185,7 +185,7 @@ impl Link {
         until: Instant,
     ) -> Result<Vec<Rows>, SqlError> {
         let mut sql = sql.into();
-        if self.dialect.is_mariadb() {
+        if !self.dialect.has_for_channel() {
             // The default channel is the one without a name; MariaDB 10.6 does not know the word.
             sql = sql.replace(" FOR CHANNEL ''", "");
             // The process list shows whose it is; MariaDB keeps connection attributes only with its performance schema on.

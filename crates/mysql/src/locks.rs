@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_plan::{LockWait, SqlError};
 
 use crate::abandoned::kill;
@@ -32,7 +32,8 @@ const ROW_WAITS_57: &str = "(SELECT rt.THREAD_ID AS REQUESTING_THREAD_ID, bt.THR
 /// cannot be stopped during LOCK INSTANCE FOR BACKUP: that is refused (error 3857), and waits for nothing. The intention
 /// lock of every writing statement blocks no applier, and is left out.
 fn waits_query(dialect: &Dialect) -> String {
-    let row_waits = if dialect.is_57() { ROW_WAITS_57 } else { "performance_schema.data_lock_waits" };
+    let row_waits =
+        if dialect.has_data_lock_waits() { "performance_schema.data_lock_waits" } else { ROW_WAITS_57 };
     let waits = format!(
         "(SELECT DISTINCT o.THREAD_ID IS NOT NULL AS ours, m.OBJECT_TYPE, m.OBJECT_SCHEMA, m.OBJECT_NAME, \
            IF(m.LOCK_STATUS = 'PENDING', m.LOCK_TYPE, 'FLUSH') AS wanted \

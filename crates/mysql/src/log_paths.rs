@@ -24,16 +24,17 @@ impl MysqlClient {
     }
 }
 
-fn statements(dialect: &xenon_mysqld::Dialect) -> String {
+fn statements(dialect: &xenon_dialect::Dialect) -> String {
     // On MariaDB, gtid_slave_pos covers transactions that came with a copy and are not in the binlog.
-    let (purged, server) = match dialect.is_mariadb() {
-        true => ("gtid_slave_pos", "server_id"),
-        false => ("gtid_purged", "server_uuid"),
+    let (purged, server) = match dialect.has_gtid_sets() {
+        false => ("gtid_slave_pos", "server_id"),
+        true => ("gtid_purged", "server_uuid"),
     };
     format!(
         "SELECT @@datadir, @@global.log_bin, @@global.log_bin_index, @@global.relay_log_index, @@global.{}, \
          @@global.{purged}, @@{server}; SHOW {} STATUS FOR CHANNEL ''",
-        dialect.words.log_replica_updates, dialect.words.replica
+        dialect.keywords().log_replica_updates,
+        dialect.keywords().replica
     )
 }
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use mysql_async::Row;
 use tokio::time::Instant;
-use xenon_mysqld::{Dialect, semi_sync_in_new_words};
+use xenon_dialect::{Dialect, new_semi_sync_name};
 use xenon_plan::SqlError;
 use xenon_plan::observation::{
     CommitSync, ReceiverState, RedoSync, Replication, SemiSyncReplica, SemiSyncSource, ServerState,
@@ -68,7 +68,7 @@ fn semi_sync_names(rows: Option<&Rows>) -> Vec<String> {
 /// transaction that is applied in between is in both rather than in neither; the purged set before the executed one,
 /// so that it is part of it.
 fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
-    let words = dialect.words;
+    let keywords = dialect.keywords();
     let semi_sync = if semi_sync.is_empty() {
         "SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'".to_owned()
     } else {
@@ -76,7 +76,7 @@ fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
             semi_sync.iter().map(|name| format!("@@global.{name} AS {name}")).collect();
         format!("SELECT {}", columns.join(", "))
     };
-    let binlog = if short { String::new() } else { format!("; {}", words.binlog_status) };
+    let binlog = if short { String::new() } else { format!("; {}", keywords.binlog_status) };
     format!(
         "SHOW {} STATUS FOR CHANNEL ''; \
          SELECT @@global.gtid_purged, @@global.gtid_executed, @@server_uuid, @@version, @@server_id, @@global.read_only, \
@@ -85,8 +85,8 @@ fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
          @@global.innodb_flush_log_at_trx_commit, @@global.sync_relay_log, @@global.{} AS skip, @@global.{} AS exec_mode, \
          @@global.binlog_format; {semi_sync}; \
          {STATES}{binlog}",
-        words.replica,
-        words.log_replica_updates,
+        keywords.replica,
+        keywords.log_replica_updates,
         dialect.variable("replica_skip_errors"),
         dialect.variable("replica_exec_mode")
     )
@@ -283,7 +283,7 @@ fn is_of_the_server(name: &str) -> bool {
 
 /// Names of semi-sync variables and states in the new keywords, whichever plugin is loaded, with their values.
 pub(crate) fn pairs(rows: &Rows) -> HashMap<String, String> {
-    let new_words = |name: String| semi_sync_in_new_words(&name.to_ascii_lowercase());
+    let new_words = |name: String| new_semi_sync_name(&name.to_ascii_lowercase());
     if let Some(row) = as_columns(rows) {
         let column = |index: usize| row.columns_ref().get(index).map(|column| column.name_str().into_owned());
         return (0..row.len()).filter_map(|i| Some((new_words(column(i)?), text(row, i)?))).collect();

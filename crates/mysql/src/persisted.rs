@@ -24,7 +24,7 @@ impl MysqlClient {
     pub async fn persist_closed_start(&self, deadline: Duration) -> Result<Vec<ToPersist>, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
-        if !link.dialect().keeps_variables() {
+        if !link.dialect().has_set_persist() {
             // Without SET PERSIST, the option file must have these settings. Doctor checks that.
             return Ok(Vec::new());
         }

@@ -29,7 +29,7 @@ impl MysqlClient {
         let folder = |path: String| (!path.is_empty()).then(|| data.join(path));
         let binlog = text(row, 1).and_then(folder).and_then(|base| base.parent().map(Path::to_path_buf));
         let redo = text(row, 2).and_then(folder);
-        if link.dialect().is_mariadb() {
+        if link.dialect().has_extra_port() {
             // A second port of the same addresses, for a few connections of their own.
             let sets = link.ask(WHAT, "SELECT @@extra_port", until).await?;
             let port = sets.first().and_then(|rows| text(rows.first()?, 0)?.parse().ok()).unwrap_or(0);

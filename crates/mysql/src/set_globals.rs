@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use xenon_mysqld::{Dialect, semi_sync_in_new_words, semi_sync_in_old_words};
+use xenon_dialect::{Dialect, new_semi_sync_name, old_semi_sync_name};
 use xenon_plan::{SqlError, startup_names};
 
 use crate::MysqlClient;
@@ -166,7 +166,7 @@ async fn check(link: &mut Link, value: &GlobalValue, until: Instant) -> Result<(
 async fn has_value_already(link: &mut Link, name: &str, value: &GlobalTo, until: Instant) -> bool {
     let (GlobalTo::Number(wanted) | GlobalTo::Text(wanted)) = value else { return false };
     // Semi-sync is there under the names of the plugin that was loaded.
-    for name in [semi_sync_in_new_words(name), semi_sync_in_old_words(name)] {
+    for name in [new_semi_sync_name(name), old_semi_sync_name(name)] {
         let sets = link.ask("reading a variable", format!("SELECT @@GLOBAL.{name}"), until).await;
         let is = sets.ok().and_then(|sets| text(sets.first()?.first()?, 0));
         if let Some(is) = is {
@@ -205,7 +205,7 @@ fn statement(what: &str, dialect: &Dialect, values: &[GlobalValue]) -> Result<St
             GlobalTo::Number(number) if is_plain(number) => number.clone(),
             GlobalTo::Number(text) | GlobalTo::Text(text) => quoted(text),
         };
-        if !dialect.keeps_variables() && (*persist || *at_start) {
+        if !dialect.has_set_persist() && (*persist || *at_start) {
             return Err(SqlError::unsupported(&format!("setting {name}"), NOT_KEPT));
         }
         let scope = match (at_start, persist) {
@@ -234,7 +234,7 @@ fn why_kept(name: &str) -> Option<&'static str> {
 }
 
 fn why_ours(name: &str) -> Option<&'static str> {
-    let new = semi_sync_in_new_words(name);
+    let new = new_semi_sync_name(name);
     // Of a component or plugin's variable the part behind the dot counts, too.
     let bare = new.rsplit('.').next().unwrap_or(&new);
     let listed = OURS.iter().chain(&OURS_TOO).find(|(ours, _)| *ours == bare).map(|(_, why)| *why);

@@ -45,7 +45,7 @@ impl MysqlClient {
         if link.dialect().is_mariadb() {
             return Err(SqlError::unsupported(OPENING, "tables of MariaDB servers are not compared"));
         }
-        if link.dialect().is_57() {
+        if link.dialect().is_mysql57() {
             return Err(SqlError::unsupported(OPENING, "tables of MySQL 5.7 servers are not compared"));
         }
         link.run(OPENING, SETTINGS, until).await?;

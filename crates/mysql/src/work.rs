@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_plan::{SqlError, Work};
 
 use crate::MysqlClient;

@@ -3,8 +3,8 @@
 
 use crate::support::*;
 use mysql_async::prelude::Queryable;
+use xenon_dialect::ServerVersion;
 use xenon_gtid::GtidSet;
-use xenon_mysqld::ServerVersion;
 
 /// The first with `binlog_expire_logs_auto_purge`.
 const HAS_SWITCH: ServerVersion = ServerVersion { major: 8, minor: 0, patch: 29 };

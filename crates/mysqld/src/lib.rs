@@ -8,7 +8,6 @@
 //! | Remove transactions that only a crashed primary has | [`binlog_tail_outside`], [`keep_tail`], [`Rewind`] |
 
 mod changed_tables;
-mod dialect;
 mod logs;
 mod mount_record;
 mod options;
@@ -17,7 +16,6 @@ mod quarantine;
 mod rewind;
 
 pub use changed_tables::Table;
-pub use dialect::{Dialect, Family, ServerVersion, Words, semi_sync_in_new_words, semi_sync_in_old_words};
 pub use logs::DiskLimits;
 pub use logs::classify::judge_transactions;
 pub use logs::encrypted::EventLister;

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use crate::support::*;
 use mysql_async::prelude::Queryable;
+use xenon_dialect::{Dialect, ServerVersion};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysqld::{
-    BinlogTail, Dialect, DiskLimits, Dropped, QuarantineSummary, REWIND_STEPS, Rewind, RewindError,
-    ServerVersion, binlog_tail_outside, keep_tail, kept_bytes, kind_in_words, quarantine_of,
+    BinlogTail, DiskLimits, Dropped, QuarantineSummary, REWIND_STEPS, Rewind, RewindError,
+    binlog_tail_outside, keep_tail, kept_bytes, kind_in_words, quarantine_of,
 };
 use xenon_plan::LogPaths;
 use xenon_plan::rewind::{Decision, Facts, Named, RunHistory, Tail, decide};
@@ -199,7 +200,7 @@ async fn written(watch: &mut mysql_async::Conn) -> (String, u64) {
     let version: Option<String> = watch.query_first("SELECT @@version").await.unwrap();
     let dialect = Dialect::of(&version.unwrap()).unwrap();
     let row: Option<(String, u64, String, String, String)> =
-        watch.query_first(dialect.words.binlog_status).await.unwrap();
+        watch.query_first(dialect.keywords().binlog_status).await.unwrap();
     let (file, position, ..) = row.unwrap();
     (file, position)
 }

@@ -1,6 +1,6 @@
 //! The recommended option file, and the comparison of other files with it.
 
-use crate::{Flavor, SETTINGS, Setting};
+use crate::{SETTINGS, Setting, Template};
 use std::collections::BTreeMap;
 
 const PATHS: &[&str] =
@@ -21,8 +21,8 @@ const SIZES: &[&str] = &[
 ];
 
 /// Returns the settings of the recommended option file. Each host adds its own paths, identity and memory sizes.
-pub fn option_file(flavor: Flavor) -> impl Iterator<Item = &'static Setting> {
-    SETTINGS.iter().filter(move |setting| setting.in_file.contains(&flavor))
+pub fn option_file(template: Template) -> impl Iterator<Item = &'static Setting> {
+    SETTINGS.iter().filter(move |setting| setting.in_file.contains(&template))
 }
 
 /// Returns the name that a line of an option file sets, with underscores and without the `loose` prefix.
@@ -32,7 +32,7 @@ pub fn option_name(line: &str) -> String {
 }
 
 /// Lists how a `[mysqld]` section differs from the recommended one, apart from paths, identity and memory sizes.
-pub fn deviations(section: &str, flavor: Flavor) -> Vec<String> {
+pub fn deviations(section: &str, template: Template) -> Vec<String> {
     let is_per_host = |name: &str| [PATHS, IDENTITY, SIZES].iter().any(|names| names.contains(&name));
     let mut options: BTreeMap<String, &str> = section
         .lines()
@@ -41,7 +41,7 @@ pub fn deviations(section: &str, flavor: Flavor) -> Vec<String> {
         .map(|line| (option_name(line), line.split_once('=').map_or("ON", |(_, value)| value.trim())))
         .collect();
     let mut deviations = Vec::new();
-    for Setting { name, value, .. } in option_file(flavor) {
+    for Setting { name, value, .. } in option_file(template) {
         if !options.remove(*name).is_some_and(|found| found == *value || is_per_host(name)) {
             deviations.push(format!("lacks {name} = {value}"));
         }

@@ -9,5 +9,5 @@ mod setting;
 mod settings;
 
 pub use file::{deviations, option_file, option_name};
-pub use setting::{Condition, Flavor, Setting, Severity};
+pub use setting::{Condition, Setting, Severity, Template};
 pub use settings::{SETTINGS, error_for};

@@ -1,8 +1,8 @@
 //! The description of one recommended setting.
 
-/// A range of servers that share one option file.
+/// One of the recommended option files, each of which suits a range of servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Flavor {
+pub enum Template {
     /// MySQL 5.7.
     MySql57,
     /// MySQL 8.0, 8.4 and 9. Options that only some of these know are left to the agent's command line, so that the file
@@ -10,6 +10,17 @@ pub enum Flavor {
     MySql,
     /// MariaDB.
     MariaDb,
+}
+
+impl Template {
+    /// Returns the template for a server.
+    pub fn of(dialect: &xenon_dialect::Dialect) -> Self {
+        match dialect {
+            _ if dialect.is_mariadb() => Self::MariaDb,
+            _ if dialect.is_mysql57() => Self::MySql57,
+            _ => Self::MySql,
+        }
+    }
 }
 
 /// How `xenoncli doctor` reports a value that is not accepted.
@@ -71,9 +82,9 @@ pub struct Setting {
     /// The recommended value.
     pub value: &'static str,
     /// The servers on which it is checked.
-    pub flavors: &'static [Flavor],
+    pub templates: &'static [Template],
     /// The servers whose option file sets it. The others rely on the server's default or on the agent.
-    pub in_file: &'static [Flavor],
+    pub in_file: &'static [Template],
     /// The situation in which it is checked.
     pub condition: Condition,
     /// The severity of another value.
@@ -105,12 +116,12 @@ impl Setting {
     }
 
     /// Returns the instructions that correct the variable on a server that calls it `name`.
-    pub fn hint(&self, name: &str, flavor: Flavor) -> String {
+    pub fn hint(&self, name: &str, template: Template) -> String {
         let line = format!("{name} = {}", self.value);
         // A persisted value overrides the option file.
-        let (scope, reset) = match flavor {
-            Flavor::MySql => ("PERSIST", format!(", RESET PERSIST IF EXISTS {name}")),
-            Flavor::MySql57 | Flavor::MariaDb => ("GLOBAL", String::new()),
+        let (scope, reset) = match template {
+            Template::MySql => ("PERSIST", format!(", RESET PERSIST IF EXISTS {name}")),
+            Template::MySql57 | Template::MariaDb => ("GLOBAL", String::new()),
         };
         match self.fix {
             Fix::Online => format!("{line} in the option file, and SET {scope} {line}"),

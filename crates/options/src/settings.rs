@@ -1,11 +1,11 @@
 //! The table of recommended settings.
 
-use crate::setting::Flavor::{self, MariaDb, MySql, MySql57};
 use crate::setting::Severity::{self, Error, ErrorOnPrimary, Note, Warning};
+use crate::setting::Template::{self, MariaDb, MySql, MySql57};
 use crate::setting::{Accepts, Condition, Fix, Setting};
 
-const ALL: &[Flavor] = &[MySql57, MySql, MariaDb];
-const MYSQL: &[Flavor] = &[MySql57, MySql];
+const ALL: &[Template] = &[MySql57, MySql, MariaDb];
+const MYSQL: &[Template] = &[MySql57, MySql];
 
 const POWER_LOSS: &str = "a power loss can lose acknowledged transactions";
 const SKIPPED_ROWS: &str = "a replica can skip rows, and then needs a rebuild";
@@ -33,7 +33,7 @@ const fn setting(
         name,
         new_name: None,
         value,
-        flavors: ALL,
+        templates: ALL,
         in_file: &[],
         condition: Condition::Always,
         severity,
@@ -59,7 +59,7 @@ pub const SETTINGS: &[Setting] = &[
         ..setting("binlog", "log_bin", "binlog", Error)
     },
     Setting {
-        flavors: MYSQL,
+        templates: MYSQL,
         in_file: MYSQL,
         fix: Fix::Other(
             "SET GLOBAL gtid_mode step by step to ON (OFF_PERMISSIVE, ON_PERMISSIVE, ON) on every node, \
@@ -69,28 +69,28 @@ pub const SETTINGS: &[Setting] = &[
         ..setting("gtid-mode", "gtid_mode", "ON", Error)
     },
     Setting {
-        flavors: MYSQL,
+        templates: MYSQL,
         in_file: MYSQL,
         fix: Fix::Online,
         risk: "transactions without a GTID could be lost unnoticed",
         ..setting("gtid-consistency", "enforce_gtid_consistency", "ON", Error)
     },
     Setting {
-        flavors: &[MariaDb],
+        templates: &[MariaDb],
         in_file: &[MariaDb],
         fix: Fix::Online,
         risk: "a transaction out of order would go unnoticed, and elections depend on the order",
         ..setting("gtid-strict-mode", "gtid_strict_mode", "ON", Error)
     },
     Setting {
-        flavors: &[MariaDb],
+        templates: &[MariaDb],
         fix: Fix::Online,
         risk: "elections compare domain 0",
         ..setting("gtid-domain", "gtid_domain_id", "0", Error)
     },
     // MariaDB 12.3 and later.
     Setting {
-        flavors: &[MariaDb],
+        templates: &[MariaDb],
         accepts: Accepts::AnyOf(&["", "NULL"]),
         fix: Fix::Other("remove binlog_storage_engine from the option file, and restart the server"),
         risk: "a binary log inside InnoDB supports no semi-sync, and the agent cannot read its files",
@@ -114,13 +114,13 @@ pub const SETTINGS: &[Setting] = &[
         ..setting("replica-updates", "log_slave_updates", "ON", Error)
     },
     Setting {
-        flavors: &[MySql57],
+        templates: &[MySql57],
         in_file: &[MySql57],
         risk: "after a crash a replica may not know what it has received",
         ..setting("replication-positions", "master_info_repository", "TABLE", Error)
     },
     Setting {
-        flavors: &[MySql57],
+        templates: &[MySql57],
         in_file: &[MySql57],
         risk: "after a crash a replica may not know what it has applied",
         ..setting("replication-positions", "relay_log_info_repository", "TABLE", Error)
@@ -171,28 +171,28 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         new_name: Some("replica_preserve_commit_order"),
-        flavors: MYSQL,
+        templates: MYSQL,
         condition: Condition::ParallelApplier,
         risk: "readers of a replica can see transactions in another order, and gaps",
         ..setting("commit-order", "slave_preserve_commit_order", "ON", Warning)
     },
     // The agent passes this option and the next one to the MySQL versions that need them.
     Setting {
-        flavors: &[MySql],
+        templates: &[MySql],
         condition: Condition::RoomForAppliers,
         accepts: Accepts::AtLeast(5),
         risk: LAG,
         ..setting("applier-threads", "replica_parallel_workers", "32", Warning)
     },
     Setting {
-        flavors: &[MySql],
+        templates: &[MySql],
         accepts: Accepts::AnyOf(&["WRITESET", "WRITESET_SESSION"]),
         fix: Fix::Other("SET PERSIST binlog_transaction_dependency_tracking = WRITESET"),
         risk: LAG,
         ..setting("dependency-tracking", "binlog_transaction_dependency_tracking", "WRITESET", Warning)
     },
     Setting {
-        flavors: &[MariaDb],
+        templates: &[MariaDb],
         in_file: &[MariaDb],
         condition: Condition::RoomForAppliers,
         accepts: Accepts::AtLeast(2),
@@ -201,38 +201,38 @@ pub const SETTINGS: &[Setting] = &[
     },
     // The agent sets it before a server takes writes.
     Setting {
-        flavors: &[MariaDb],
+        templates: &[MariaDb],
         condition: Condition::Primary,
         fix: Fix::Online,
         risk: "clients read rows that no replica has, and a failover loses them",
         ..setting("semi-sync", "rpl_semi_sync_master_wait_point", "AFTER_SYNC", Error)
     },
     Setting {
-        flavors: MYSQL,
+        templates: MYSQL,
         risk: "stuck commits, clients' work before a switchover and the applier's position cannot be observed",
         ..setting("performance-schema", "performance_schema", "ON", Error)
     },
     Setting {
-        flavors: &[MySql],
+        templates: &[MySql],
         accepts: Accepts::AtLeast(2 << 20),
         fix: Fix::Online,
         risk: "CLONE needs 2 MiB at least: this node can be neither donor nor recipient",
         ..setting("packet-size", "max_allowed_packet", "67108864", Warning)
     },
     Setting {
-        flavors: MYSQL,
+        templates: MYSQL,
         fix: Fix::Online,
         risk: "after an error in the binary log, commits succeed that no replica gets",
         ..setting("binlog-errors", "binlog_error_action", "ABORT_SERVER", Error)
     },
     // Percona Server only.
     Setting {
-        flavors: MYSQL,
+        templates: MYSQL,
         risk: PURGED_BY_SIZE,
         ..setting("binlog-space", "binlog_space_limit", "0", Warning)
     },
     Setting {
-        flavors: &[MariaDb],
+        templates: &[MariaDb],
         fix: Fix::Online,
         risk: PURGED_BY_SIZE,
         ..setting("binlog-space", "max_binlog_total_size", "0", Warning)

@@ -1,13 +1,13 @@
 //! Every option file that the repository shows or installs is the recommended one.
 
-use xenon_options::Flavor::{MariaDb, MySql, MySql57};
+use xenon_options::Template::{MariaDb, MySql, MySql57};
 use xenon_options::{SETTINGS, deviations, error_for};
 
 const MYSQL: &str = include_str!("../../../docs/samples/mysql.cnf");
 
 #[test]
 fn guide_samples_and_package_test_use_the_recommended_files() {
-    for (name, text, flavors) in [
+    for (name, text, templates) in [
         ("install.md", include_str!("../../../docs/install.md"), &[MySql][..]),
         ("install-script.md", include_str!("../../../docs/install-script.md"), &[MySql]),
         ("mariadb.md", include_str!("../../../docs/mariadb.md"), &[MariaDb]),
@@ -17,11 +17,11 @@ fn guide_samples_and_package_test_use_the_recommended_files() {
         ("test-systemd", include_str!("../../../packaging/test-systemd"), &[MySql]),
     ] {
         let sections: Vec<&str> = text.split("\n[mysqld]\n").skip(1).collect();
-        assert_eq!(sections.len(), flavors.len(), "the number of option files in {name}");
-        for (section, flavor) in sections.into_iter().zip(flavors) {
+        assert_eq!(sections.len(), templates.len(), "the number of option files in {name}");
+        for (section, template) in sections.into_iter().zip(templates) {
             let lines: Vec<&str> =
                 section.lines().take_while(|line| !["END", "```"].contains(line)).collect();
-            assert_eq!(deviations(&lines.join("\n"), *flavor), [""; 0], "{name}, {flavor:?}");
+            assert_eq!(deviations(&lines.join("\n"), *template), [""; 0], "{name}, {template:?}");
         }
     }
 }
@@ -38,13 +38,13 @@ fn only_paths_identity_and_sizes_may_differ() {
 fn every_recommendation_passes_its_own_check() {
     for setting in SETTINGS {
         assert!(setting.accepts(setting.value) && !setting.risk.is_empty(), "{setting:?}");
-        assert!(setting.in_file.iter().all(|flavor| setting.flavors.contains(flavor)), "{setting:?}");
+        assert!(setting.in_file.iter().all(|template| setting.templates.contains(template)), "{setting:?}");
     }
 }
 
 #[test]
 fn a_binary_log_inside_innodb_is_an_error() {
     let error = |value: &str| error_for("binlog_storage_engine", value);
-    assert!(error("innodb").is_some_and(|setting| setting.flavors.contains(&MariaDb)));
+    assert!(error("innodb").is_some_and(|setting| setting.templates.contains(&MariaDb)));
     assert!(error("").is_none() && error("NULL").is_none());
 }

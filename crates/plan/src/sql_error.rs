@@ -87,6 +87,12 @@ pub enum SqlError {
     },
 }
 
+impl From<xenon_dialect::UnsupportedServer> for SqlError {
+    fn from(error: xenon_dialect::UnsupportedServer) -> Self {
+        Self::unsupported("choosing the dialect for this server", error.to_string())
+    }
+}
+
 impl SqlError {
     /// The server's error number, when it answered with one.
     pub fn code(&self) -> Option<u16> {

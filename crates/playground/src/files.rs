@@ -70,7 +70,7 @@ pub fn own_tmpdir(folder: &Path) -> Option<String> {
 
 /// Returns the recommended option file with this node's own lines and the caller's.
 fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
-    let recommended = xenon_options::option_file(base.flavor());
+    let recommended = xenon_options::option_file(base.template());
     let mut lines: Vec<String> =
         recommended.map(|setting| format!("{}={}", setting.name, setting.value)).collect();
     for overrides in [host_lines(node, base, settings), settings.server.clone()] {
@@ -191,7 +191,7 @@ mod tests {
     use super::*;
     use std::net::Ipv4Addr;
     use std::os::unix::fs::PermissionsExt;
-    use xenon_options::{Flavor, deviations};
+    use xenon_options::{Template, deviations};
 
     #[test]
     fn writes_the_recommended_options_and_a_valid_private_configuration() {
@@ -218,16 +218,16 @@ mod tests {
             agent: vec![("raft".to_owned(), "priority".to_owned(), 3.into())],
             ..Settings::default()
         };
-        for (family, version, flavor) in [
-            (Family::MariaDb, "10.11.14", Flavor::MariaDb),
-            (Family::MySql, "5.7.44", Flavor::MySql57),
-            (Family::MySql, "8.4.3", Flavor::MySql),
+        for (family, version, template) in [
+            (Family::MariaDb, "10.11.14", Template::MariaDb),
+            (Family::MySql, "5.7.44", Template::MySql57),
+            (Family::MySql, "8.4.3", Template::MySql),
         ] {
             let (dir, mysqld) = (folder.path().to_owned(), folder.path().join("bin/mysqld"));
             let base = Base { dir, mysqld, family, version: version.to_owned() };
             write(&node, &accounts, &base, &settings).expect("files");
             let text = std::fs::read_to_string(node.defaults_file()).expect("my.cnf");
-            assert_eq!(deviations(&text, flavor), ["adds innodb_io_capacity"], "{version}");
+            assert_eq!(deviations(&text, template), ["adds innodb_io_capacity"], "{version}");
         }
         let loaded = xenon_config::load(&node.config()).expect("the configuration loads");
         assert!(loaded.warnings.is_empty(), "{}", loaded.warnings);

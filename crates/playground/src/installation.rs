@@ -4,7 +4,7 @@ use crate::family::{Family, SERVERS};
 use anyhow::{Context, Result, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use xenon_options::Flavor;
+use xenon_options::Template;
 
 /// Names the directory of `xenon` and `xenoncli`.
 const XENON_BIN_DIR: &str = "XENON_BIN_DIR";
@@ -83,11 +83,11 @@ impl Base {
     }
 
     /// Returns which recommended option file this server takes.
-    pub fn flavor(&self) -> Flavor {
+    pub fn template(&self) -> Template {
         match self.family {
-            Family::MariaDb => Flavor::MariaDb,
-            Family::MySql if self.is_57() => Flavor::MySql57,
-            Family::MySql => Flavor::MySql,
+            Family::MariaDb => Template::MariaDb,
+            Family::MySql if self.is_57() => Template::MySql57,
+            Family::MySql => Template::MySql,
         }
     }
 

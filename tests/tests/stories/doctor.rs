@@ -9,7 +9,7 @@ use xenon_tests::{COMES_UP, HEALS, Story, on_hosts, options_of};
 async fn accepts_the_recommended_file(family: Family) -> Result<()> {
     let cluster = LocalCluster::create(options_of(family, 2)?)?;
     let leader = cluster.serve(COMES_UP).await?;
-    let flavor = cluster.base().flavor();
+    let template = cluster.base().template();
     let story = Story::of(cluster).await?;
     let output = story.xenoncli(leader, &["doctor", "-o", "json"]).await?;
     let json: serde_json::Value = serde_json::from_slice(&output.stdout)?;
@@ -17,9 +17,9 @@ async fn accepts_the_recommended_file(family: Family) -> Result<()> {
     findings.retain(|finding| SETTINGS.iter().any(|setting| setting.check == finding.check));
     ensure!(findings.iter().all(|finding| finding.level == Level::Ok), "{findings:#?}");
     for node in story.cluster.nodes() {
-        let deviations = deviations(&std::fs::read_to_string(node.defaults_file())?, flavor);
+        let deviations = deviations(&std::fs::read_to_string(node.defaults_file())?, template);
         ensure!(deviations.is_empty(), "the stories' option file {deviations:?}");
-        for setting in option_file(flavor).filter(|setting| setting.condition == Condition::Always) {
+        for setting in option_file(template).filter(|setting| setting.condition == Condition::Always) {
             let is_it = |finding: &Finding| finding.node == Some(node.id()) && finding.check == setting.check;
             ensure!(findings.iter().any(is_it), "{} was not checked on {}", setting.name, node.name);
         }

@@ -109,11 +109,7 @@ impl DoctorRun {
             None => found.ok("server", "a witness has no server"),
             Some(Ok(settings)) => {
                 let version = settings.variables.get("version").map(String::as_str).unwrap_or_default();
-                let (version, family) = match version.split_once("-MariaDB") {
-                    Some((version, _)) => (version, "MariaDB"),
-                    None => (version, "MySQL"),
-                };
-                found.ok("server", format!("mysqld answers: {family} {version}"));
+                found.ok("server", format!("mysqld answers: {}", xenon_dialect::server_name(version)));
                 judge::server(settings, host.as_ref().ok(), &beside, &mut found);
                 judge::variables::blame_role_variables(&self.context.config, &mut found);
                 judge::encryption::check(settings, &mut found);
@@ -123,17 +119,17 @@ impl DoctorRun {
                     let tables = self.context.mysql_client.keyless_tables(rows_min, SERVER_TIMEOUT).await;
                     judge::slow_replicas::primary_keys(tables, &mut found);
                 }
-                if settings.is_mariadb() && beside.leads {
+                if settings.dialect().is_mariadb() && beside.leads {
                     let objects = self.context.mysql_client.privileged_objects(DEFINERS_TIMEOUT).await;
                     judge::definers::check(objects, &mut found);
                 }
-                if settings.is_mariadb() {
+                if settings.dialect().is_mariadb() {
                     let tool = find_backup_tools(Tool::Mariabackup, &self.context.kit_places())
                         .await
                         .map(|kit| kit.version);
                     judge::mariadb::backup_tool(&tool, &mut found);
                 }
-                if judge::mysql57::is_mysql57(settings) {
+                if settings.dialect().is_mysql57() {
                     let tool = find_backup_tools(Tool::Xtrabackup, &self.context.kit_places())
                         .await
                         .map(|kit| kit.version);
@@ -273,7 +269,7 @@ impl DoctorRun {
             config: self.context.config_path.clone(),
             mysqld: self.mysqld.clone(),
             started_by_others: settings
-                .filter(|settings| settings.is_mariadb())
+                .filter(|settings| settings.dialect().is_mariadb())
                 .filter(|_| self.mysqld.is_none())
                 .map(|_| self.context.mysqld_options(data.clone())),
             socket: self.context.config.mysql.socket.clone().filter(|_| settings.is_some()),

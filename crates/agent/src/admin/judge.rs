@@ -95,7 +95,7 @@ pub(super) fn server(
     }
     series::check(settings, found);
     variables::check(settings, beside, found);
-    if settings.is_mariadb() {
+    if settings.dialect().is_mariadb() {
         return mariadb::server(settings, beside, found);
     }
     semi_sync(&settings.plugins, host.is_some_and(|host| host.semi_sync_files), found);
@@ -115,7 +115,7 @@ pub(super) fn server(
     if let Some(danger) = open_start(settings).filter(|_| !beside.agent_starts) {
         found.add(danger.check, Level::Error, danger.what, danger.hint);
     }
-    if mysql57::is_mysql57(settings) {
+    if settings.dialect().is_mysql57() {
         mysql57::server(settings, found);
     }
     rights::administrator(settings, found);
@@ -123,7 +123,7 @@ pub(super) fn server(
 
 /// L5: returns why this MySQL server could come up writable unless its agent starts it.
 pub(super) fn open_start(settings: &ServerSettings) -> Option<Danger> {
-    let (why, hint) = if mysql57::is_mysql57(settings) {
+    let (why, hint) = if settings.dialect().is_mysql57() {
         (
             "MySQL 5.7 cannot persist variables",
             "remove mysql.monitor-disabled, so that the agent starts mysqld",

@@ -43,7 +43,10 @@ async fn connection(
     let source = &replication.source;
     // A MySQL receiver that asks for TLS connects with it or not at all. MariaDB's falls back silently unless it
     // verifies, and does not show the outcome, so the agent repeats its login.
-    let is_encrypted = if replication.ssl && replication.verified_ca.is_none() && settings.is_mariadb() {
+    let is_encrypted = if replication.ssl
+        && replication.verified_ca.is_none()
+        && settings.dialect().is_mariadb()
+    {
         let (user, password) = (&context.replication_user, &context.replication_password);
         is_encrypted_at(&source.host, source.port, user, password, &context.replication_tls, QUERY_TIMEOUT)
             .await?

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use xenon_dialect::Flavor;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_mysqld::Dialect;
 
 use super::{MANIFEST, MANIFEST_SUM};
 use crate::CopyError;
@@ -14,34 +14,6 @@ use crate::CopyError;
 const FORMAT: u32 = 1;
 /// Longest manifest that is read, bytes: room for a million files.
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
-
-/// The server product. Neither can start on the other's data.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ServerKind {
-    /// MySQL, or Percona Server.
-    #[default]
-    Mysql,
-    /// MariaDB.
-    MariaDb,
-}
-
-impl ServerKind {
-    /// Returns the product that speaks `dialect`.
-    #[must_use]
-    pub fn of(dialect: &Dialect) -> Self {
-        if dialect.is_mariadb() { Self::MariaDb } else { Self::Mysql }
-    }
-}
-
-impl std::fmt::Display for ServerKind {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Mysql => "MySQL",
-            Self::MariaDb => "MariaDB",
-        })
-    }
-}
 
 /// A backup's description, `manifest.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +26,7 @@ pub struct Manifest {
     pub method: String,
     /// The source server's product; MySQL if absent.
     #[serde(default)]
-    pub server: ServerKind,
+    pub server: Flavor,
     /// The source server's `@@version`.
     pub server_version: String,
     /// The source's `@@server_uuid`, derived from `server_id` on MariaDB. A restored server generates its own.
@@ -192,7 +164,7 @@ pub(super) fn example() -> Manifest {
             possible_loss: None,
         },
         method: "clone".into(),
-        server: ServerKind::Mysql,
+        server: Flavor::MySql,
         server_version: "9.7.4-2".into(),
         server_uuid: "aaaaaaaa-0000-4000-8000-000000000001".parse().expect("uuid"),
         gtid_executed: "aaaaaaaa-0000-4000-8000-000000000001:1-7".parse().expect("set"),

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use xenon_dialect::Dialect;
 use xenon_mysql::MysqlClient;
-use xenon_mysqld::Dialect;
 use xenon_plan::SqlError;
 
 use crate::donor::physical_copy_obstacle;
@@ -20,7 +20,7 @@ const ENCRYPTED_FLAG: u32 = 1 << 13;
 /// Neither method is possible, or the server does not answer.
 pub async fn backup_method(client: &MysqlClient, places: &BackupToolPaths) -> Result<CopyMethod, CopyError> {
     let version = client.facts(QUERY_TIMEOUT).await?.version;
-    let physical = match Dialect::of(&version)? {
+    let physical = match Dialect::of(&version).map_err(xenon_plan::SqlError::from)? {
         dialect if dialect.has_clone() => CopyMethod::Clone,
         dialect if dialect.is_mariadb() => CopyMethod::Mariabackup,
         _ => CopyMethod::Xtrabackup,
@@ -44,7 +44,8 @@ pub async fn backup_method(client: &MysqlClient, places: &BackupToolPaths) -> Re
 /// The scratch server would add its own master key to the keyring, where the running server could overwrite it.
 async fn encryption_obstacle(client: &MysqlClient) -> Result<Option<String>, SqlError> {
     let sql = |dialect: &Dialect| {
-        let table = if dialect.is_57() { "INNODB_SYS_TABLESPACES" } else { "INNODB_TABLESPACES" };
+        let table =
+            if dialect.has_data_dictionary() { "INNODB_TABLESPACES" } else { "INNODB_SYS_TABLESPACES" };
         format!("SELECT NAME FROM information_schema.{table} WHERE FLAG & {ENCRYPTED_FLAG} LIMIT 1")
     };
     let sets = client.ask_once("looking for encrypted tablespaces", sql, QUERY_TIMEOUT).await?;

@@ -109,7 +109,7 @@ mod tests {
             format: Manifest::FORMAT,
             origin: origin(None),
             method: "clone".to_owned(),
-            server: crate::ServerKind::Mysql,
+            server: xenon_dialect::Flavor::MySql,
             server_version: "9.7.4".to_owned(),
             server_uuid: "3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a UUID"),
             gtid_executed: GtidSet::default(),

@@ -6,14 +6,15 @@ use std::path::Path;
 
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
-use xenon_mysqld::{Dialect, ServerVersion, version_of};
+use xenon_dialect::{Dialect, Flavor, ServerVersion};
+use xenon_mysqld::version_of;
 
 use super::DATA;
 use super::files::{PERFORMANCE_SCHEMA, PIECE_BYTES, digest, fill, list, stop_if_cancelled};
 use super::manifest::hex;
 use crate::scratch::blocking;
 use crate::work_dir::sync_folder;
-use crate::{BackupFile, CopyError, Manifest, ServerKind};
+use crate::{BackupFile, CopyError, Manifest};
 
 /// Reads a backup's manifest and compares it with the files that are there, by name and length. Nothing is changed.
 ///
@@ -74,7 +75,7 @@ impl Manifest {
 
     /// A server reads the data of its own kind and series (8.0, 8.4, 9.7 …), from its own version or an earlier one.
     fn suits_server(&self, program: &Dialect) -> Result<(), String> {
-        let (kind, here, program) = (self.server, ServerKind::of(program), program.version);
+        let (kind, here, program) = (self.server, program.flavor, program.version);
         if kind != here {
             return Err(format!(
                 "the backup is of {kind} {}, and this node's mysqld is {here} {program}, which does not start on such \
@@ -88,8 +89,7 @@ impl Manifest {
                 self.server_version
             ));
         };
-        let series = |version: ServerVersion| (version.major, version.minor);
-        if series(backup) == series(program) && program.patch >= backup.patch {
+        if backup.series() == program.series() && program.patch >= backup.patch {
             return Ok(());
         }
         Err(format!(
@@ -290,10 +290,10 @@ mod tests {
             let manifest = Manifest { server, server_version: backup.to_owned(), ..example() };
             manifest.suits_server(&Dialect::of(program).expect("version"))
         };
-        assert_eq!(of(ServerKind::MariaDb, mariadb, mariadb), Ok(()));
-        let why = of(ServerKind::MariaDb, mariadb, mysql).expect_err("of MariaDB");
+        assert_eq!(of(Flavor::MariaDb, mariadb, mariadb), Ok(()));
+        let why = of(Flavor::MariaDb, mariadb, mysql).expect_err("of MariaDB");
         assert!(why.contains("of MariaDB 10.11.19") && why.contains("mysqld is MySQL 8.0.40"), "{why}");
-        let why = of(ServerKind::Mysql, mysql, mariadb).expect_err("of MySQL");
+        let why = of(Flavor::MySql, mysql, mariadb).expect_err("of MySQL");
         assert!(why.contains("of MySQL 8.0.40") && why.contains("mysqld is MariaDB 10.11.19"), "{why}");
     }
 }

@@ -1,9 +1,9 @@
 //! The copy of a backup without CLONE: the stream of a backup tool or of a logical copy, received on the same host.
 
 use std::path::Path;
+use xenon_dialect::{Dialect, ServerVersion};
 
 use tokio::sync::watch;
-use xenon_mysqld::{Dialect, ServerVersion};
 
 use super::take::tell;
 use crate::scratch::blocking;
@@ -19,10 +19,10 @@ const FOLDER: &str = "stream-backup";
 
 /// Finds the local backup tool and checks that it matches the server's release series.
 pub(super) async fn kit(places: &BackupToolPaths, server: &str) -> Result<BackupTools, String> {
-    let is_57 = Dialect::of(server).is_ok_and(|dialect| dialect.is_57());
+    let is_57 = Dialect::of(server).is_ok_and(|dialect| dialect.is_mysql57());
     let tool = if is_57 { Tool::Xtrabackup } else { Tool::Mariabackup };
     let kit = find_backup_tools(tool, places).await?;
-    let series = |text: &str| ServerVersion::parse(text).map(|version| (version.major, version.minor));
+    let series = |text: &str| ServerVersion::parse(text).map(ServerVersion::series);
     if series(&kit.version) == if is_57 { Some((2, 4)) } else { series(server) } {
         return Ok(kit);
     }

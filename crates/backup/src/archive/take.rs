@@ -16,12 +16,13 @@ use crate::scratch::blocking;
 use crate::work_dir::sync_folder;
 use crate::{
     BackupDestination, BackupOrigin, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Layout,
-    Manifest, Scratch, ScratchOptions, ServerKind, StreamSettings, WorkFolder, backup_method, check_complete,
-    end_marked, finalize_copy, strip_identity, sync_all,
+    Manifest, Scratch, ScratchOptions, StreamSettings, WorkFolder, backup_method, check_complete, end_marked,
+    finalize_copy, strip_identity, sync_all,
 };
 use tokio::sync::watch;
+use xenon_dialect::{Dialect, Flavor};
 use xenon_mysql::{MysqlClient, ServerFacts, written_at};
-use xenon_mysqld::{Dialect, MysqldOptions};
+use xenon_mysqld::MysqldOptions;
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::CopyMethod;
 
@@ -150,8 +151,8 @@ async fn make(
 ) -> Result<Manifest, CopyError> {
     let started_unix_ms = unix_ms();
     let before = order.mysql_client.facts(QUERY_TIMEOUT).await?;
-    let dialect = Dialect::of(&before.version)?;
-    let server = ServerKind::of(&dialect);
+    let dialect = Dialect::of(&before.version).map_err(xenon_plan::SqlError::from)?;
+    let server = dialect.flavor;
     let server_uuid =
         before.server_uuid.ok_or_else(|| SqlError::decode("making a backup", "no server_uuid"))?;
     let (parent, name, mysqld) = (room.parent.clone(), room.incomplete.clone(), order.mysqld.clone());
@@ -189,8 +190,8 @@ async fn make(
             // A MariaDB copy does not record which server wrote which earlier transactions.
             let after = order.mysql_client.facts(QUERY_TIMEOUT).await?;
             let executed = match server {
-                ServerKind::Mysql => facts.executed.clone(),
-                ServerKind::MariaDb => written_at(&facts.executed, &[&before.executed, &after.executed]),
+                Flavor::MySql => facts.executed.clone(),
+                Flavor::MariaDb => written_at(&facts.executed, &[&before.executed, &after.executed]),
             };
             ServerFacts { executed, ..facts }
         }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use xenon_dialect::ServerVersion;
 use xenon_mysql::link::{Link, Purpose, text, until};
 use xenon_mysql::literal::quoted;
 use xenon_mysql::log_in;
-use xenon_mysqld::ServerVersion;
 use xenon_plan::SqlError;
 
 use crate::{Donor, Scratch};

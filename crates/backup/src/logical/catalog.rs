@@ -56,7 +56,7 @@ pub(super) async fn tables(connection: &mut Connection) -> Result<Vec<Table>, Sq
         let is_local = schema == "mysql" && LOCAL_TABLES.contains(&name.as_str());
         let is_help = schema == "mysql" && name.starts_with("help_");
         // MySQL creates these when it initialises the new data directory.
-        if (is_local || is_help) && !connection.dialect.is_mariadb() {
+        if (is_local || is_help) && connection.dialect.has_initialize() {
             continue;
         }
         let access = match engine.as_str() {

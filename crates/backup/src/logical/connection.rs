@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder, Row, Value};
+use xenon_dialect::Dialect;
 use xenon_mysql::link::{PROGRAM_ATTRIBUTE, Purpose, text, until};
 use xenon_mysql::{FromDriver, MysqlClient};
-use xenon_mysqld::Dialect;
 use xenon_plan::SqlError;
 
 use super::WHAT;

@@ -77,9 +77,9 @@ async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Resu
         result = watch_clients(locked.connection) => result?,
     }
     output.send(objects.after_tables).await?;
-    let set_position = match server.dialect.is_mariadb() {
-        true => note_applied(&position),
-        false => format!("SET GLOBAL gtid_purged = {}", quoted(&position.to_string())),
+    let set_position = match server.dialect.has_gtid_sets() {
+        false => note_applied(&position),
+        true => format!("SET GLOBAL gtid_purged = {}", quoted(&position.to_string())),
     };
     let name = Frame::new(Kind::Name, "the GTID position");
     output.send([name, Frame::new(Kind::Sql, set_position), Frame::new(Kind::End, "")]).await?;

@@ -66,7 +66,7 @@ impl Load {
 async fn load(server: Server, mut pieces: mpsc::Receiver<Vec<u8>>) -> Result<(), CopyError> {
     let mut connection = server.connect().await?;
     connection.run(NO_CHECKS).await?;
-    if server.dialect.is_mariadb() {
+    if !server.dialect.has_initialize() {
         connection.run("CREATE DATABASE IF NOT EXISTS performance_schema CHARACTER SET utf8").await?;
     }
     let mut loader = Loader {

@@ -30,9 +30,9 @@ impl Objects {
         let mut objects = Self::default();
         let dialect = connection.dialect;
         // MariaDB and MySQL 5.7 keep routines and events in system tables, whose rows are copied.
-        let lists: &[&str] = match dialect.is_mariadb() || dialect.is_57() {
-            true => &[TRIGGERS, VIEWS],
-            false => &[ROUTINES, TRIGGERS, EVENTS, VIEWS],
+        let lists: &[&str] = match dialect.has_data_dictionary() {
+            false => &[TRIGGERS, VIEWS],
+            true => &[ROUTINES, TRIGGERS, EVENTS, VIEWS],
         };
         for list in lists {
             for row in connection.rows(list).await? {
@@ -40,7 +40,7 @@ impl Objects {
             }
         }
         objects.add_schemas(connection).await?;
-        if !dialect.is_mariadb() {
+        if dialect.has_general_tablespaces() {
             objects.add_tablespaces(connection).await?;
         }
         Ok(objects)
@@ -48,7 +48,7 @@ impl Objects {
 
     async fn add_object(&mut self, connection: &mut Connection, listed: [String; 5]) -> Result<(), SqlError> {
         let [kind, schema, name, definer, more_settings] = listed;
-        if schema == "sys" && definer == "mysql.sys@localhost" && !connection.dialect.is_mariadb() {
+        if schema == "sys" && definer == "mysql.sys@localhost" && connection.dialect.has_initialize() {
             return Ok(());
         }
         let schema = identifier(&schema);
@@ -89,7 +89,7 @@ impl Objects {
             // Older servers list every directory, such as lost+found, with this prefix.
             let is_directory = name.starts_with("#mysql50#");
             // MySQL creates its system schema itself, and rejects changes to it.
-            if is_directory || name == "mysql" && !connection.dialect.is_mariadb() {
+            if is_directory || name == "mysql" && connection.dialect.has_initialize() {
                 continue;
             }
             let schema = identifier(&name);
@@ -109,9 +109,9 @@ impl Objects {
 
     /// General tablespaces get new files inside the copy.
     async fn add_tablespaces(&mut self, connection: &mut Connection) -> Result<(), SqlError> {
-        let from = match connection.dialect.is_57() {
-            true => "'N' FROM information_schema.INNODB_SYS_TABLESPACES",
-            false => "ENCRYPTION FROM information_schema.INNODB_TABLESPACES",
+        let from = match connection.dialect.has_data_dictionary() {
+            false => "'N' FROM information_schema.INNODB_SYS_TABLESPACES",
+            true => "ENCRYPTION FROM information_schema.INNODB_TABLESPACES",
         };
         let sql = format!(
             "SELECT NAME, SPACE, ZIP_PAGE_SIZE, {from} WHERE SPACE_TYPE = 'General' AND NAME <> 'mysql'"

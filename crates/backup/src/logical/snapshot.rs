@@ -176,13 +176,13 @@ async fn require_no_prepared_xa(connection: &mut Connection) -> Result<(), Obsta
 }
 
 async fn position(connection: &mut Connection) -> Result<GtidSet, SqlError> {
-    let position = if connection.dialect.is_mariadb() {
+    let position = if connection.dialect.has_gtid_sets() {
+        let [text] = strings(&connection.row("SELECT @@global.gtid_executed").await?);
+        text.parse().ok()
+    } else {
         let [text] =
             strings(&connection.row("SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos)").await?);
         set_of(&text)
-    } else {
-        let [text] = strings(&connection.row("SELECT @@global.gtid_executed").await?);
-        text.parse().ok()
     };
     position.ok_or_else(|| SqlError::decode(WHAT, "the GTID position is not understood"))
 }

@@ -52,7 +52,7 @@ impl Scratch {
         })
         .await?;
         let mut arguments: Vec<_> = storage.iter().map(String::as_str).chain(QUICK).collect();
-        if !version_of(&options.mysqld.mysqld).await?.is_mariadb() {
+        if version_of(&options.mysqld.mysqld).await?.has_initialize() {
             Self::initialize(options, data, &arguments, until, deadline).await?;
         }
         arguments.extend(LOAD_OPTIONS);

@@ -12,9 +12,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use xenon_dialect::Dialect;
 use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
 use xenon_mysqld::{
-    Defaults, Dialect, Mysqld, MysqldOptions, SafeSection, hold_all_below, joined, spawn, user, version_of,
+    Defaults, Mysqld, MysqldOptions, SafeSection, hold_all_below, joined, spawn, user, version_of,
 };
 
 use crate::work_dir::sync_folder;
@@ -300,7 +301,7 @@ async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, 
             false => vec!["--no-defaults".to_owned()],
         };
         passed.extend(defaults.arguments(&PASSED_ON));
-        if dialect.is_57() {
+        if dialect.is_mysql57() {
             passed.extend(defaults.arguments(&["innodb_undo_tablespaces"]));
         }
         if dialect.is_mariadb() {
@@ -317,7 +318,7 @@ async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, 
     arguments.push(joined("--log-error=", &work.join("scratch.err")));
     arguments.push(joined("--tmpdir=", &work.join("tmp")));
     arguments.push(format!("--innodb-buffer-pool-size={}M", options.buffer_pool_mib).into());
-    arguments.push(format!("{}=ON", dialect.words.skip_start_option).into());
+    arguments.push(format!("{}=ON", dialect.keywords().skip_start_option).into());
     arguments.extend(
         [
             "--skip-networking",

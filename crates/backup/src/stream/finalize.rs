@@ -4,15 +4,16 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
+use xenon_dialect::Flavor;
 use xenon_gtid::GtidSet;
 use xenon_mysql::link::{Purpose, until};
 use xenon_mysql::literal::quoted;
 use xenon_mysql::{MysqlClient, ServerFacts, note_applied, note_executed};
-use xenon_mysqld::{Family, version_of};
+use xenon_mysqld::version_of;
 use xenon_plan::SqlError;
 
 use crate::work_dir::sync_folder;
-use crate::{CopyError, CopyPosition, Scratch, ScratchOptions, ServerKind, StreamError};
+use crate::{CopyError, CopyPosition, Scratch, ScratchOptions, StreamError};
 
 /// A statement.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -72,10 +73,10 @@ pub async fn finalize_copy(
 ) -> Result<ServerFacts, StreamError> {
     let program = version_of(&options.mysqld.mysqld).await.map_err(CopyError::from)?;
     let (is_of, position) = match position {
-        CopyPosition::Gtids(set) => (ServerKind::Mysql, set),
-        CopyPosition::MariaDb(set) => (ServerKind::MariaDb, set),
+        CopyPosition::Gtids(set) => (Flavor::MySql, set),
+        CopyPosition::MariaDb(set) => (Flavor::MariaDb, set),
     };
-    let here = ServerKind::of(&program);
+    let here = program.flavor;
     if is_of != here {
         let why =
             format!("it is of a {is_of} server, and this node's is {here}: copy from a node of its kind");
@@ -120,10 +121,10 @@ async fn add_executed(
 ) -> Result<(), SqlError> {
     let until = until(deadline);
     let mut link = client.open(Purpose::Reading, until).await?;
-    let sql = match link.dialect().family {
-        Family::MariaDb => note_applied(position),
-        Family::V57 => note_executed(position),
-        Family::V80 | Family::V84 => {
+    let sql = match link.dialect().flavor {
+        Flavor::MariaDb => note_applied(position),
+        Flavor::MySql if link.dialect().is_mysql57() => note_executed(position),
+        Flavor::MySql => {
             format!("SET GLOBAL gtid_purged = {}", quoted(&format!("+{lacks}")))
         }
     };

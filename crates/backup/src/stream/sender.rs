@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::process::ChildStdout;
 use tokio::time::{Instant, sleep, timeout};
+use xenon_dialect::ServerVersion;
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::{Purpose, until};
-use xenon_mysqld::ServerVersion;
 
 use super::child::{Running, Start, option};
 use super::option_file::OptionFile;

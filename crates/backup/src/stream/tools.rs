@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
+use xenon_dialect::Flavor;
 
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
@@ -166,7 +167,7 @@ async fn runs(setpriv: &Path) -> bool {
 /// `xtrabackup version 8.4.0-1 based on MySQL server 8.4.0 …`, `mariadb-backup based on MariaDB server 10.11.19-MariaDB …`.
 fn version_in(tool: Tool, said: &str) -> Option<String> {
     let before = match tool {
-        Tool::Xtrabackup if said.contains("MariaDB") => return None,
+        Tool::Xtrabackup if Flavor::of(said) == Flavor::MariaDb => return None,
         Tool::Xtrabackup => "xtrabackup version ",
         Tool::Mariabackup => "MariaDB server ",
     };

@@ -164,9 +164,9 @@ impl Control {
         }
         let user = quoted_line(READING, user)?;
         // 5.7 has neither such privileges nor their table.
-        let copies = match self.dialect()?.is_57() {
-            true => "SELECT Host FROM mysql.user WHERE FALSE".to_owned(),
-            false => {
+        let copies = match self.dialect()?.has_dynamic_privileges() {
+            false => "SELECT Host FROM mysql.user WHERE FALSE".to_owned(),
+            true => {
                 format!("SELECT HOST FROM mysql.global_grants WHERE USER = {user} AND PRIV = 'BACKUP_ADMIN'")
             }
         };

@@ -31,9 +31,9 @@ impl Control {
     pub(super) async fn stop_other_appliers(&mut self, until: Instant) -> Result<(), SqlError> {
         let what = "stopping the appliers of channels from other systems";
         let dialect = self.dialect()?;
-        let sql = match dialect.is_mariadb() {
-            true => "SHOW ALL SLAVES STATUS".to_owned(),
-            false => format!("SHOW {} STATUS", dialect.words.replica),
+        let sql = match dialect.has_for_channel() {
+            false => "SHOW ALL SLAVES STATUS".to_owned(),
+            true => format!("SHOW {} STATUS", dialect.keywords().replica),
         };
         for row in self.link()?.ask(what, sql, until).await?.iter().flatten() {
             let name = named(row, &["Channel_Name", "Connection_name"]).unwrap_or_default();
@@ -67,9 +67,9 @@ impl Control {
         until: Instant,
     ) -> Result<(), SqlError> {
         let (dialect, name) = (self.dialect()?, quoted(name));
-        let sql = match dialect.is_mariadb() {
-            true => format!("{verb} SLAVE {name} SQL_THREAD"),
-            false => format!("{verb} {} SQL_THREAD FOR CHANNEL {name}", dialect.words.replica),
+        let sql = match dialect.has_for_channel() {
+            false => format!("{verb} SLAVE {name} SQL_THREAD"),
+            true => format!("{verb} {} SQL_THREAD FOR CHANNEL {name}", dialect.keywords().replica),
         };
         self.link()?.run(what, sql, until).await
     }

@@ -39,7 +39,7 @@ impl Control {
         term: u64,
         deadline: Duration,
     ) -> Result<MarkerWritten, SqlError> {
-        if self.dialect()?.is_mariadb() {
+        if !self.dialect()?.has_empty_transactions() {
             return self.mariadb_write_marker(WHAT, term, deadline).await;
         }
         let until = until(deadline);

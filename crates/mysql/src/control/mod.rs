@@ -21,7 +21,7 @@ mod xa_recovery;
 use std::time::Duration;
 
 use tokio::sync::OwnedSemaphorePermit;
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_plan::SqlError;
 
 use crate::MysqlClient;

@@ -72,10 +72,10 @@ impl Control {
         self.finish_crash_recovery("finishing crash recovery", until(deadline)).await?;
         let link = self.link()?;
         // MariaDB has one such variable, which does not bind the agent's account.
-        let sql = if link.dialect().is_mariadb() {
-            "SET GLOBAL read_only = 1"
-        } else {
+        let sql = if link.dialect().has_super_read_only() {
             "SET GLOBAL read_only = 1; SET GLOBAL super_read_only = 0"
+        } else {
+            "SET GLOBAL read_only = 1"
         };
         link.run("allowing the agent's own writes", sql, until(deadline)).await
     }
@@ -83,10 +83,10 @@ impl Control {
     /// Makes the server writable: both variables off.
     pub async fn open_for_writes(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let link = self.link()?;
-        let sql = if link.dialect().is_mariadb() {
-            "SET GLOBAL read_only = 0"
-        } else {
+        let sql = if link.dialect().has_super_read_only() {
             "SET GLOBAL super_read_only = 0, GLOBAL read_only = 0"
+        } else {
+            "SET GLOBAL read_only = 0"
         };
         link.run("opening for writes", sql, until(deadline)).await?;
         if let Err(error) = self.resume_other_appliers(until(deadline)).await {
@@ -104,7 +104,7 @@ async fn break_deadlocks(client: &MysqlClient, closing: u32, end: Instant) -> Op
     sleep(2 * ROW_LOCK_INTERVAL).await;
     let mut side = client.open(Purpose::Reading, end).await.ok()?;
     // D1: on MariaDB any other KILL could release a commit that waits for its acknowledgement.
-    let kill = if side.dialect().is_mariadb() { "KILL SOFT" } else { "KILL" };
+    let kill = if side.dialect().needs_soft_kill() { "KILL SOFT" } else { "KILL" };
     let sql = format!(
         "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'; \
          SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> {closing} AND USER <> 'system user' \
@@ -131,7 +131,7 @@ async fn close(link: &mut Link, mysql_client: &MysqlClient, bound: Duration) -> 
     let id = link.id();
     // A fallback timeout in case no connection is free for the KILL.
     let server_bound_s = bound.as_secs() + 1;
-    let variable = if link.dialect().is_mariadb() { "read_only" } else { "super_read_only" };
+    let variable = if link.dialect().has_super_read_only() { "super_read_only" } else { "read_only" };
     let sql = format!(
         "SET SESSION lock_wait_timeout = {server_bound_s}; SET GLOBAL {variable} = 1; \
          SET SESSION lock_wait_timeout = 31536000"

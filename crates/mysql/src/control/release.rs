@@ -19,10 +19,10 @@ impl Control {
     /// [`SqlError::Timeout`] when nobody acknowledged in time, or when a transaction of that number is under way.
     pub async fn release_commits(&mut self, gtid: &Gtid, deadline: Duration) -> Result<(), SqlError> {
         let (what, until) = ("releasing commits that wait", until(deadline));
-        let outcome = if self.dialect()?.is_mariadb() {
-            write_nothing(self.link()?, what, gtid.number, until).await
-        } else {
+        let outcome = if self.dialect()?.has_empty_transactions() {
             write_empty(self.link()?, what, "", &gtid.to_string(), until).await.map(drop)
+        } else {
+            write_nothing(self.link()?, what, gtid.number, until).await
         };
         if outcome.is_err() {
             // gtid_next may still name it: the next statement would be written under it.
@@ -43,7 +43,7 @@ impl Control {
     /// As [`Control::release_commits`]; those before are written.
     pub async fn write_empties(&mut self, gtids: &GtidSet, deadline: Duration) -> Result<u64, SqlError> {
         let (until, what) = (until(deadline), "writing empty transactions");
-        self.refuse_on_mariadb(what)?;
+        self.require_empty_transactions(what)?;
         let mut left = gtids
             .intervals()
             .flat_map(|SourceInterval { uuid, tag, first, last }| {
@@ -70,8 +70,8 @@ impl Control {
 
 impl Control {
     /// MariaDB does not log empty transactions.
-    fn refuse_on_mariadb(&self, what: &str) -> Result<(), SqlError> {
-        if self.dialect()?.is_mariadb() {
+    fn require_empty_transactions(&self, what: &str) -> Result<(), SqlError> {
+        if !self.dialect()?.has_empty_transactions() {
             return Err(SqlError::unsupported(what, "MariaDB writes no empty transactions"));
         }
         Ok(())

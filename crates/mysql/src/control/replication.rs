@@ -113,7 +113,7 @@ impl Control {
                 return Ok(Frozen { state });
             }
         }
-        let stop = format!("STOP {} IO_THREAD FOR CHANNEL ''", link.dialect().words.replica);
+        let stop = format!("STOP {} IO_THREAD FOR CHANNEL ''", link.dialect().keywords().replica);
         // STOP returns when the thread has ended, so an observation begun after it comes after that. Otherwise the
         // first observation that shows "stopped" may have read the retrieved set before the thread queued its last
         // transaction: one observation more.
@@ -198,7 +198,7 @@ impl Control {
         }
         // The server waits for the bound once more before it checks it.
         let until = Instant::now() + 2 * STOP_TIMEOUT + ANSWER_TIMEOUT;
-        let stop = format!("STOP {} SQL_THREAD FOR CHANNEL ''", self.link()?.dialect().words.replica);
+        let stop = format!("STOP {} SQL_THREAD FOR CHANNEL ''", self.link()?.dialect().keywords().replica);
         let bound = STOP_TIMEOUT.as_secs().to_string();
         self.run_with_global(what, ("rpl_stop_replica_timeout", &bound), &stop, until).await
     }
@@ -234,7 +234,7 @@ impl Control {
         let chosen = "SELECT COUNT(*), @@skip_name_resolve FROM performance_schema.variables_info \
              WHERE VARIABLE_SOURCE <> 'COMPILED' \
              AND VARIABLE_NAME IN ('replica_net_timeout', 'slave_net_timeout')";
-        let chosen = if link.dialect().is_57() { mysql57::CHOSEN_SILENCE } else { chosen };
+        let chosen = if link.dialect().is_mysql57() { mysql57::CHOSEN_SILENCE } else { chosen };
         let row = match link.ask(what, chosen, until).await {
             Ok(sets) => sets.into_iter().next().and_then(|rows| rows.into_iter().next()),
             // Without the privilege to read the table, leave the timeout unchanged.
@@ -270,7 +270,7 @@ impl Control {
             return Ok(Stopped::RollsBack);
         }
         let link = self.link()?;
-        let sql = format!("STOP {} FOR CHANNEL ''", link.dialect().words.replica);
+        let sql = format!("STOP {} FOR CHANNEL ''", link.dialect().keywords().replica);
         link.run("stopping replication", sql, until).await?;
         Ok(if had_a_part { Stopped::WithoutAPart } else { Stopped::Whole })
     }
@@ -346,14 +346,17 @@ impl Control {
         self.replica_statement(what, "STOP", " FOR CHANNEL ''", deadline).await?;
         let until = until(deadline);
         let link = self.link()?;
-        let words = link.dialect().words;
-        let status = link.ask(what, format!("SHOW {} STATUS FOR CHANNEL ''", words.replica), until).await?;
+        let keywords = link.dialect().keywords();
+        let status =
+            link.ask(what, format!("SHOW {} STATUS FOR CHANNEL ''", keywords.replica), until).await?;
         let delay_s = status.iter().flatten().find_map(|row| named(row, &["SQL_Delay"])?.parse::<u32>().ok());
-        let mut sql = format!("RESET {} FOR CHANNEL ''", words.replica);
+        let mut sql = format!("RESET {} FOR CHANNEL ''", keywords.replica);
         if let Some(delay_s) = delay_s.filter(|delay_s| *delay_s > 0) {
             // RESET clears the delay. The same round trip restores it, even if the agent dies meanwhile.
-            sql +=
-                &format!("; {} {}DELAY = {delay_s} FOR CHANNEL ''", words.change_source, words.source_option);
+            sql += &format!(
+                "; {} {}DELAY = {delay_s} FOR CHANNEL ''",
+                keywords.change_source, keywords.source_option
+            );
         }
         link.run(what, sql, until).await
     }
@@ -402,8 +405,8 @@ impl Control {
                 "the applier does not run, so the relay logs would be lost",
             ));
         }
-        let words = link.dialect().words;
-        let prefix = words.source_option;
+        let keywords = link.dialect().keywords();
+        let prefix = keywords.source_option;
         let mut options =
             format!("{prefix}HOST = {}, {prefix}PORT = {}", quoted_line(&what, &source.host)?, source.port);
         if full {
@@ -427,7 +430,7 @@ impl Control {
             // Its previous source may have had a certificate while this one has none, or the reverse.
             options.push_str(&format!(", {prefix}SSL = {}", u8::from(tls.is_on())));
         }
-        let sql = format!("{} {options} FOR CHANNEL ''", words.change_source);
+        let sql = format!("{} {options} FOR CHANNEL ''", keywords.change_source);
         link.run(&what, sql, until).await
     }
 
@@ -456,7 +459,7 @@ impl Control {
         rest: &str,
         until: Instant,
     ) -> Result<(), SqlError> {
-        let start = format!("START {} {rest}", self.link()?.dialect().words.replica);
+        let start = format!("START {} {rest}", self.link()?.dialect().keywords().replica);
         let few = format!("CAST(LEAST(@xenon, {FEW_WORKERS}) AS UNSIGNED)");
         self.run_with_global(what, ("replica_parallel_workers", &few), &start, until).await
     }
@@ -492,7 +495,7 @@ impl Control {
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let link = self.link()?;
-        let sql = format!("{verb} {}{rest}", link.dialect().words.replica);
+        let sql = format!("{verb} {}{rest}", link.dialect().keywords().replica);
         link.run(what, sql, until(deadline)).await
     }
 }

@@ -97,14 +97,14 @@ impl Control {
         let what = "removing the rescue channel";
         let until = until(deadline);
         let link = self.link()?;
-        let replica = link.dialect().words.replica;
-        let statements = if link.dialect().is_mariadb() {
-            [format!("STOP SLAVE '{CHANNEL}'"), format!("RESET SLAVE '{CHANNEL}' ALL")]
-        } else {
+        let replica = link.dialect().keywords().replica;
+        let statements = if link.dialect().has_for_channel() {
             [
                 format!("STOP {replica} FOR CHANNEL '{CHANNEL}'"),
                 format!("RESET {replica} ALL FOR CHANNEL '{CHANNEL}'"),
             ]
+        } else {
+            [format!("STOP SLAVE '{CHANNEL}'"), format!("RESET SLAVE '{CHANNEL}' ALL")]
         };
         for sql in statements {
             match link.run(what, sql, until).await {
@@ -134,19 +134,19 @@ impl Control {
             ));
         }
         let link = self.link()?;
-        if link.dialect().is_mariadb() {
+        if !link.dialect().has_for_channel() {
             let sql = format!(
                 "CHANGE MASTER '{CHANNEL}' TO MASTER_HOST = 'xenon-rescue', {}; START SLAVE '{CHANNEL}' SQL_THREAD",
                 replay_options(&name_of(&files.file(1)), 4)
             );
             return link.run(what, sql, until).await;
         }
-        let words = link.dialect().words;
-        let prefix = words.source_option;
+        let keywords = link.dialect().keywords();
+        let prefix = keywords.source_option;
         let make = format!(
             "{} {prefix}HOST = 'xenon-rescue', {prefix}AUTO_POSITION = 0, RELAY_LOG_FILE = {}, RELAY_LOG_POS = 4 FOR \
              CHANNEL '{CHANNEL}'",
-            words.change_source,
+            keywords.change_source,
             quoted(&name_of(&files.file(1)))
         );
         link.run(what, make, until).await?;
@@ -157,10 +157,10 @@ impl Control {
     pub async fn rescue_error(&mut self, deadline: Duration) -> Result<Option<String>, SqlError> {
         let what = "checking the rescue channel";
         let link = self.link()?;
-        let sql = if link.dialect().is_mariadb() {
-            format!("SHOW SLAVE '{CHANNEL}' STATUS")
+        let sql = if link.dialect().has_for_channel() {
+            format!("SHOW {} STATUS FOR CHANNEL '{CHANNEL}'", link.dialect().keywords().replica)
         } else {
-            format!("SHOW {} STATUS FOR CHANNEL '{CHANNEL}'", link.dialect().words.replica)
+            format!("SHOW SLAVE '{CHANNEL}' STATUS")
         };
         let sets = link.ask(what, sql, until(deadline)).await?;
         let Some(row) = sets.first().and_then(|rows| rows.first()) else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use xenon_mysqld::{semi_sync_in_new_words, semi_sync_in_old_words};
+use xenon_dialect::{new_semi_sync_name, old_semi_sync_name};
 use xenon_plan::SqlError;
 
 use super::{Control, ReadOnlyOutcome};
@@ -71,8 +71,8 @@ impl Control {
                 "a commit cannot wait for no acknowledgement; semi-sync wants at least 1",
             ));
         }
-        let is_mariadb = self.dialect()?.is_mariadb();
-        if is_mariadb && wait_for > 1 {
+        let dialect = self.dialect()?;
+        if !dialect.has_semi_sync_wait_count() && wait_for > 1 {
             return Err(SqlError::unsupported(
                 what,
                 format!(
@@ -81,12 +81,12 @@ impl Control {
                 ),
             ));
         }
-        let count = if is_mariadb {
-            String::new()
-        } else {
+        let count = if dialect.has_semi_sync_wait_count() {
             format!("GLOBAL rpl_semi_sync_source_wait_for_replica_count = {wait_for}, ")
+        } else {
+            String::new()
         };
-        let open = if opens && !is_mariadb { OPEN_IF_SWITCHED_ON } else { "" };
+        let open = if opens && !dialect.is_mariadb() { OPEN_IF_SWITCHED_ON } else { "" };
         // Enable last, so that semi-sync is never on with an old count or a finite timeout.
         let assignments = format!(
             "@xenon_was_on = @@GLOBAL.rpl_semi_sync_source_enabled, \
@@ -210,7 +210,7 @@ impl Control {
         if link.dialect().is_mariadb() {
             return Ok(false);
         }
-        let words = link.dialect().words;
+        let keywords = link.dialect().keywords();
         let sql = "SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync\\_%' \
                    AND PLUGIN_STATUS = 'ACTIVE'";
         let sets = link.ask(what, sql, until).await?;
@@ -222,9 +222,10 @@ impl Control {
             .unwrap_or_default();
         let state = observe::observe(link, true, until).await?;
         let mut any = false;
-        for (side, both) in
-            [(words.semi_sync_source, ["source", "master"]), (words.semi_sync_replica, ["replica", "slave"])]
-        {
+        for (side, both) in [
+            (keywords.semi_sync_source, ["source", "master"]),
+            (keywords.semi_sync_replica, ["replica", "slave"]),
+        ] {
             // Loaded under its old name on a newer server: the two exclude each other, and the old one does the same.
             let names = both.map(|side| format!("rpl_semi_sync_{side}"));
             if names.iter().any(|name| loaded.contains(name)) {
@@ -244,10 +245,10 @@ impl Control {
         until: Instant,
     ) -> Result<Vec<Rows>, SqlError> {
         let link: &mut Link = self.link()?;
-        let new = semi_sync_in_new_words(new_words);
-        let old = semi_sync_in_old_words(new_words);
+        let new = new_semi_sync_name(new_words);
+        let old = old_semi_sync_name(new_words);
         let (first, second) =
-            if link.dialect().words.semi_sync_source == "source" { (new, old) } else { (old, new) };
+            if link.dialect().keywords().semi_sync_source == "source" { (new, old) } else { (old, new) };
         match link.ask(what, format!("SET {first}"), until).await {
             Err(error) if error.is_code(UNKNOWN_VARIABLE) => {}
             outcome => return outcome,

@@ -53,7 +53,7 @@ impl Control {
         }
         let dialect = self.dialect()?;
         let name = dialect.variable(name);
-        let in_new_words = xenon_mysqld::semi_sync_in_new_words(&name);
+        let in_new_words = xenon_dialect::new_semi_sync_name(&name);
         if let Some((_, why)) = OURS.iter().find(|(ours, _)| *ours == name || *ours == in_new_words) {
             return Err(SqlError::unsupported(what, format!("{why}; remove it from the config")));
         }
@@ -66,7 +66,7 @@ impl Control {
     /// an acknowledgement keep waiting.
     pub async fn set_offline(&mut self, on: bool, deadline: Duration) -> Result<(), SqlError> {
         let what = if on { "sending clients away" } else { "letting clients in" };
-        if self.dialect()?.is_mariadb() {
+        if !self.dialect()?.has_offline_mode() {
             return self.mariadb_set_offline(what, on, deadline).await;
         }
         let sql = format!("SET GLOBAL offline_mode = {}", u8::from(on));

@@ -11,8 +11,9 @@ use std::time::{Duration, Instant};
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
+use xenon_dialect::ServerVersion;
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
-use xenon_mysqld::{Mysqld, MysqldOptions, ServerVersion, find_mysqld};
+use xenon_mysqld::{Mysqld, MysqldOptions, find_mysqld};
 #[allow(unused_imports, reason = "each test file is a program of its own")]
 pub use xenon_plan::account::Members;
 

@@ -1,10 +1,9 @@
 //! Builds the agent's mysqld arguments: a safe, read-only start (L5), and defaults that reduce replication lag.
 
 use super::{mariadb, mysql57};
-use crate::{Defaults, Dialect, Family, ServerVersion};
+use crate::Defaults;
+use xenon_dialect::{Dialect, ServerVersion};
 
-/// From here on replicas apply with several threads, in commit order, by default.
-const PARALLEL_BY_DEFAULT: ServerVersion = ServerVersion::new(8, 0, 27);
 /// From here on there are no semi-sync plugins of the old names any more.
 const OLD_SEMI_SYNC_GONE: ServerVersion = ServerVersion::new(9, 0, 0);
 /// From here on `gtid_mode` is ON unless something sets it.
@@ -33,19 +32,18 @@ pub fn has_memory_for_appliers() -> bool {
 /// server is left alone. What `SET PERSIST` has kept prevails.
 pub(super) fn applier_workers(dialect: &Dialect, defaults: &Defaults) -> Option<String> {
     let said = ["replica_parallel_workers", "slave_parallel_workers"].iter().any(|name| defaults.has(name));
-    let has_default = !dialect.is_mariadb() && dialect.version >= PARALLEL_BY_DEFAULT;
-    (has_default && !said && has_memory_for_appliers())
+    (dialect.applies_in_parallel_by_default() && !said && has_memory_for_appliers())
         .then(|| format!("--replica-parallel-workers={APPLIER_WORKERS}"))
 }
 
 /// Enables WRITESET tracking unless the operator chose a mode. Before 8.4, replicas otherwise apply in parallel only
 /// the transactions that committed concurrently.
 pub(super) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Option<String> {
-    if dialect.is_57() {
-        return mysql57::dependency_tracking(dialect.version, defaults).map(str::to_owned);
+    if dialect.is_mysql57() {
+        return mysql57::dependency_tracking(dialect, defaults).map(str::to_owned);
     }
     let name = "binlog_transaction_dependency_tracking";
-    (dialect.family == Family::V80 && !defaults.has(name))
+    (dialect.has_dependency_tracking_option() && !defaults.has(name))
         .then(|| format!("--{}=WRITESET", name.replace('_', "-")))
 }
 
@@ -54,11 +52,11 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
     if dialect.is_mariadb() {
         return mariadb::forced_arguments(defaults);
     }
-    let words = dialect.words;
+    let keywords = dialect.keywords();
     let mut arguments = vec![
         "--read-only=ON".to_owned(),
         "--super-read-only=ON".to_owned(),
-        format!("{}=ON", words.skip_start_option),
+        format!("{}=ON", keywords.skip_start_option),
         // S3: with ON a restart throws away what was received and acknowledged, and not applied yet.
         "--relay-log-recovery=OFF".to_owned(),
         // Else commits go on without a binary log after an error there, and wait for no replica.
@@ -69,7 +67,7 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
     // A side that the option file loads, under either name, is not loaded twice: the two names exclude each other. And
     // where it sets a variable of the old name (its plugin came by INSTALL PLUGIN), only the old plugin knows that:
     // the server would not start.
-    for (side, old) in [(words.semi_sync_source, "master"), (words.semi_sync_replica, "slave")] {
+    for (side, old) in [(keywords.semi_sync_source, "master"), (keywords.semi_sync_replica, "slave")] {
         let (library, old_library) = (format!("semisync_{side}"), format!("semisync_{old}"));
         if !defaults.loads(&library) && !defaults.loads(&old_library) {
             let sets_old =
@@ -78,7 +76,7 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
         }
     }
     // 5.7 has no CLONE, and does not start with --replicate-same-server-id.
-    if dialect.is_57() {
+    if dialect.is_mysql57() {
         arguments.extend(mysql57::FORCED.map(str::to_owned));
         return arguments;
     }
@@ -101,5 +99,5 @@ pub(super) fn same_server_id_argument(
 ) -> Option<&'static str> {
     let mode = persisted.or(defaults.value("gtid_mode"));
     let has_gtids = mode.map_or(dialect.version >= GTIDS_BY_DEFAULT, |mode| mode.eq_ignore_ascii_case("ON"));
-    (dialect.keeps_variables() && has_gtids).then_some("--replicate-same-server-id=ON")
+    (dialect.has_set_persist() && has_gtids).then_some("--replicate-same-server-id=ON")
 }

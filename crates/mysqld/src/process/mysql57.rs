@@ -1,10 +1,8 @@
 //! The arguments and the `server_id` of a MySQL 5.7 server that the agent starts.
 
 use super::start::version_of;
-use crate::{Defaults, MysqldOptions, RewindError, ServerVersion, keep_server_id};
-
-/// `binlog_transaction_dependency_tracking` came with this release.
-const WRITESETS_SINCE: ServerVersion = ServerVersion::new(5, 7, 22);
+use crate::{Defaults, MysqldOptions, RewindError, keep_server_id};
+use xenon_dialect::Dialect;
 
 /// An operator's own `server_id`s are smaller.
 const SERVER_ID_MIN: u32 = 1 << 31;
@@ -15,12 +13,14 @@ pub(crate) fn translate_argument(argument: &str) -> &str {
 }
 
 /// Which transactions replicas may apply in parallel; only where an operator has the server collect what is needed for it.
-pub(crate) fn dependency_tracking(version: ServerVersion, defaults: &Defaults) -> Option<&'static str> {
+pub(crate) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Option<&'static str> {
     let extracts = defaults
         .value("transaction_write_set_extraction")
         .is_some_and(|method| !["OFF", "0"].iter().any(|off| method.eq_ignore_ascii_case(off)));
-    (version >= WRITESETS_SINCE && extracts && !defaults.has("binlog_transaction_dependency_tracking"))
-        .then_some("--binlog-transaction-dependency-tracking=WRITESET")
+    (dialect.has_dependency_tracking_option()
+        && extracts
+        && !defaults.has("binlog_transaction_dependency_tracking"))
+    .then_some("--binlog-transaction-dependency-tracking=WRITESET")
 }
 
 /// Additional arguments for a safe start (L5). They come last on the command line.
@@ -45,7 +45,7 @@ pub(crate) const FORCED: [&str; 6] = [
 /// It cannot be written down.
 pub async fn renew_server_id(options: &MysqldOptions, random: u32) -> Result<(), RewindError> {
     // A program that does not run starts no server either.
-    if !version_of(&options.mysqld).await.is_ok_and(|dialect| dialect.is_57()) {
+    if !version_of(&options.mysqld).await.is_ok_and(|dialect| dialect.is_mysql57()) {
         return Ok(());
     }
     let meta_dir = options.meta_dir.clone();
@@ -81,7 +81,7 @@ mod tests {
         let tracks = |version: &str, text: &str| {
             let file = options(folder.path(), text).defaults_file;
             let defaults = Defaults::read(&crate::process::test_mysqld(), &file, &[]).expect("read");
-            dependency_tracking(ServerVersion::parse(version).expect("a version"), &defaults).is_some()
+            dependency_tracking(&Dialect::parse(version).expect("a version"), &defaults).is_some()
         };
         let extracts = "transaction-write-set-extraction = XXHASH64";
         assert!(tracks("5.7.41", extracts));

@@ -11,6 +11,7 @@ use std::time::Duration;
 use rustix::process::Pid;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
+use xenon_dialect::{Dialect, Flavor, ServerVersion};
 use xenon_plan::SqlError;
 
 use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
@@ -20,7 +21,7 @@ use super::{mariadb, mysql57};
 use crate::mount_record::{is_hidden_by_disk, noted_folder};
 use crate::options::mysqld_safe::SafeSection;
 use crate::options::persisted;
-use crate::{Defaults, Dialect, Family, Mysqld, MysqldOptions, RewindError, ServerVersion, start_options};
+use crate::{Defaults, Mysqld, MysqldOptions, RewindError, start_options};
 
 /// What mysqld prints is kept up to this size; a larger file is moved to `mysqld.out.1` at the next start.
 const OUT_BYTES: u64 = 16 * 1024 * 1024;
@@ -194,10 +195,10 @@ impl Mysqld {
         arguments.extend(dependency_tracking(&dialect, &prepared.defaults).map(OsString::from));
         arguments.extend(prepared.safe.argument(&prepared.defaults).map(OsString::from));
         let translate_argument = |given: &String| {
-            OsString::from(match dialect.family {
-                Family::MariaDb => mariadb::translate_argument(given),
-                Family::V57 => mysql57::translate_argument(given),
-                Family::V80 | Family::V84 => given,
+            OsString::from(match dialect.flavor {
+                Flavor::MariaDb => mariadb::translate_argument(given),
+                Flavor::MySql if dialect.is_mysql57() => mysql57::translate_argument(given),
+                Flavor::MySql => given,
             })
         };
         arguments.extend(others.into_iter().map(translate_argument));
@@ -207,7 +208,7 @@ impl Mysqld {
         arguments.extend(
             same_server_id_argument(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
         );
-        if dialect.is_mariadb() || dialect.is_57() {
+        if dialect.is_mariadb() || dialect.is_mysql57() {
             let meta = options.meta_dir.clone();
             let noted = tokio::task::spawn_blocking(move || start_options(&meta)).await;
             let noted = noted.unwrap_or_else(|error| {
@@ -239,7 +240,7 @@ async fn ensure_read_only_start(
     {
         return Err(StartError::InitFile { path });
     }
-    if !dialect.keeps_variables() {
+    if !dialect.has_set_persist() {
         return Ok(());
     }
     let data_dir = match named.or_else(|| options.data_dir.clone()).or_else(|| noted_folder(options)) {
@@ -331,7 +332,8 @@ pub async fn version_of(program: &Path) -> Result<Dialect, StartError> {
     // "…/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", "mariadbd  Ver 10.11.14-MariaDB-log for Linux …"
     let version = text.split_once("Ver ").map(|(_, rest)| rest).unwrap_or_default();
     let version = version.split_ascii_whitespace().next().unwrap_or_default();
-    Dialect::of(version).map_err(|source| StartError::Version { program: program.to_owned(), source })
+    Dialect::of(version)
+        .map_err(|source| StartError::Version { program: program.to_owned(), source: source.into() })
 }
 
 /// Runs the program and returns its standard output. Empty output is an error.

@@ -5,7 +5,7 @@ use xenon_api::Level;
 use xenon_mysql::ServerSettings;
 
 pub(in crate::admin) fn check(settings: &ServerSettings, found: &mut Findings) {
-    let name = if settings.is_mariadb() { "encrypt_binlog" } else { "binlog_encryption" };
+    let name = if settings.dialect().is_mariadb() { "encrypt_binlog" } else { "binlog_encryption" };
     if settings.variables.get(name).is_some_and(|value| is_on(value)) {
         found.add(
             "binlog-encryption",

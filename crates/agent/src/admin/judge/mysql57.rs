@@ -2,14 +2,10 @@
 
 use super::Findings;
 use xenon_api::Level;
+use xenon_dialect::ServerVersion;
 use xenon_mysql::ServerSettings;
-use xenon_mysqld::ServerVersion;
 
 const FINAL_RELEASE: &str = "5.7.44";
-
-pub(in crate::admin) fn is_mysql57(settings: &ServerSettings) -> bool {
-    settings.variables.get("version").is_some_and(|version| version.starts_with("5.7."))
-}
 
 /// Must run after the checks that 5.7 shares with later versions.
 pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
@@ -83,7 +79,6 @@ mod tests {
 
     #[test]
     fn an_old_release_and_positions_in_files_are_named() {
-        assert!(is_mysql57(&settings("5.7.44-log", "TABLE")) && !is_mysql57(&settings("8.0.36", "TABLE")));
         assert_eq!(bad_of(&settings("5.7.44-log", "TABLE")), []);
         assert_eq!(bad_of(&settings("5.7.41", "TABLE")), [("mysql-release".to_owned(), Level::Warn)]);
         let files = bad_of(&settings("5.7.44", "FILE"));

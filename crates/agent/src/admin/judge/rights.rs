@@ -1,9 +1,8 @@
 //! Doctor checks of the admin and replication accounts' privileges, based on `SHOW GRANTS`.
 
-use super::{Findings, mysql57};
+use super::Findings;
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
-use xenon_mysqld::ServerVersion;
 use xenon_plan::SqlError;
 
 /// `ER_SERVER_OFFLINE_MODE`.
@@ -30,8 +29,6 @@ const NEEDED: [&str; 15] = [
 /// Optional privileges. Without them, operators must themselves grant the replication account's privileges, load
 /// plugins, and disconnect clients that have SYSTEM_USER.
 const WANTED: [&str; 3] = ["GRANT OPTION", "INSERT", "SYSTEM_USER"];
-/// The first version with SYSTEM_USER.
-const WITH_SYSTEM_USER: &str = "8.0.16";
 /// Privileges that SUPER includes.
 const SUPER: [&str; 6] = [
     "REPLICATION CLIENT",
@@ -87,22 +84,20 @@ const REPLICATION_57: [&str; 2] = ["REPLICATION SLAVE", "REPLICATION CLIENT"];
 /// Checks the privileges of the agent's own account.
 pub(super) fn administrator(settings: &ServerSettings, found: &mut Findings) {
     let whose = "the agent's account (mysql.admin)";
-    if settings.is_mariadb() {
-        let version = settings.variables.get("version").and_then(|text| ServerVersion::parse(text));
-        let by_super = if version < ServerVersion::parse("11.0.0") { &SUPER_MARIADB[..] } else { &[] };
+    if settings.dialect().is_mariadb() {
+        let by_super = if settings.dialect().has_broad_super() { &SUPER_MARIADB[..] } else { &[] };
         let is_lacking = !missing_privileges(&settings.grants, &NEEDED_MARIADB, by_super).is_empty();
         let level = if is_lacking { Level::Error } else { Level::Warn };
         let all: Vec<&str> = NEEDED_MARIADB.into_iter().chain(WANTED_MARIADB).collect();
         return report_privileges("admin-rights", whose, &settings.grants, (&all, by_super), level, found);
     }
-    if mysql57::is_mysql57(settings) {
+    if settings.dialect().is_mysql57() {
         let is_lacking = !missing_privileges(&settings.grants, &NEEDED_57, &SUPER).is_empty();
         let level = if is_lacking { Level::Error } else { Level::Warn };
         let all: Vec<&str> = NEEDED_57.into_iter().chain(WANTED_57).collect();
         return report_privileges("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
     }
-    let version = settings.variables.get("version").and_then(|text| ServerVersion::parse(text));
-    let has_system_user = version >= ServerVersion::parse(WITH_SYSTEM_USER);
+    let has_system_user = settings.dialect().has_system_user();
     let wanted = WANTED.into_iter().filter(|name| has_system_user || *name != "SYSTEM_USER");
     let lacks = missing_privileges(&settings.grants, &NEEDED, &SUPER);
     let level = if lacks.is_empty() { Level::Warn } else { Level::Error };
@@ -163,8 +158,8 @@ pub(in crate::admin) fn replication_account(
     match outcome {
         Ok(grants) => {
             let wanted = match settings {
-                it if it.is_mariadb() => &REPLICATION_MARIADB[..],
-                it if mysql57::is_mysql57(it) => &REPLICATION_57[..],
+                it if it.dialect().is_mariadb() => &REPLICATION_MARIADB[..],
+                it if it.dialect().is_mysql57() => &REPLICATION_57[..],
                 _ => &REPLICATION[..],
             };
             let whose = format!("the replication account {user}");

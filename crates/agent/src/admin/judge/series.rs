@@ -2,22 +2,23 @@
 
 use super::Findings;
 use xenon_api::Level;
+use xenon_dialect::{Dialect, Flavor};
 use xenon_mysql::ServerSettings;
-use xenon_mysqld::ServerVersion;
 
 const TESTED_MYSQL: &[&str] = &["5.7", "8.0", "8.4", "9.7"];
 const TESTED_MARIADB: &[&str] = &["10.11", "11.8"];
 
 pub(super) fn check(settings: &ServerSettings, found: &mut Findings) {
-    let Some(version) = settings.variables.get("version").and_then(|text| ServerVersion::parse(text)) else {
+    let Some(Dialect { flavor, version }) =
+        settings.variables.get("version").and_then(|text| Dialect::parse(text))
+    else {
         return;
     };
-    let (product, tested) =
-        if settings.is_mariadb() { ("MariaDB", TESTED_MARIADB) } else { ("MySQL", TESTED_MYSQL) };
+    let tested = if flavor == Flavor::MariaDb { TESTED_MARIADB } else { TESTED_MYSQL };
     let series = format!("{}.{}", version.major, version.minor);
     let is_tested = tested.contains(&series.as_str());
     let text =
-        format!("Xenon {} been tested on {product} {series}", if is_tested { "has" } else { "has not" });
+        format!("Xenon {} been tested on {flavor} {series}", if is_tested { "has" } else { "has not" });
     let hint = format!(
         "rehearse a switchover, a failover and a rebuild, or use a tested series: {}",
         tested.join(", ")

@@ -1,22 +1,17 @@
 //! Checks a server's global variables against the recommended settings.
 
-use super::{CheckContext, Findings, mysql57};
+use super::{CheckContext, Findings};
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
-use xenon_mysqld::ServerVersion;
-use xenon_options::{Condition, Flavor, SETTINGS, Setting, Severity};
+use xenon_options::{Condition, SETTINGS, Setting, Severity, Template};
 
 pub(super) fn check(server: &ServerSettings, beside: &CheckContext, found: &mut Findings) {
-    let flavor = match (server.is_mariadb(), mysql57::is_mysql57(server)) {
-        (true, _) => Flavor::MariaDb,
-        (false, true) => Flavor::MySql57,
-        (false, false) => Flavor::MySql,
-    };
+    let template = Template::of(&server.dialect());
     // The node reports some of these itself, such as skipped errors.
     let reported: Vec<String> = found.0.iter().map(|(check, ..)| check.clone()).collect();
-    for setting in SETTINGS.iter().filter(|setting| setting.flavors.contains(&flavor)) {
+    for setting in SETTINGS.iter().filter(|setting| setting.templates.contains(&template)) {
         if holds(setting.condition, server, beside) && !reported.iter().any(|check| check == setting.check) {
-            check_one(setting, server, flavor, beside.leads, found);
+            check_one(setting, server, template, beside.leads, found);
         }
     }
     if beside.agent_purges {
@@ -46,11 +41,17 @@ pub(in crate::admin) fn blame_role_variables(config: &xenon_config::Config, foun
     }
 }
 
-fn check_one(setting: &Setting, server: &ServerSettings, flavor: Flavor, leads: bool, found: &mut Findings) {
+fn check_one(
+    setting: &Setting,
+    server: &ServerSettings,
+    template: Template,
+    leads: bool,
+    found: &mut Findings,
+) {
     let Some((name, value)) = setting.names().find_map(|name| Some((name, server.variables.get(name)?)))
     else {
         // Variables that the option file does not set may exist in some versions only.
-        if setting.in_file.contains(&flavor) && setting.severity != Severity::Note {
+        if setting.in_file.contains(&template) && setting.severity != Severity::Note {
             let text = format!("this server has no variable {}", setting.name);
             found.add(setting.check, Level::Unknown, text, "use a supported version of MySQL or MariaDB");
         }
@@ -65,7 +66,7 @@ fn check_one(setting: &Setting, server: &ServerSettings, flavor: Flavor, leads: 
         (Severity::Warning, _) | (Severity::ErrorOnPrimary, false) => Level::Warn,
         (Severity::Error, _) | (Severity::ErrorOnPrimary, true) => Level::Error,
     };
-    found.add(setting.check, level, text, setting.hint(name, flavor));
+    found.add(setting.check, level, text, setting.hint(name, template));
 }
 
 fn holds(condition: Condition, server: &ServerSettings, beside: &CheckContext) -> bool {
@@ -78,8 +79,8 @@ fn holds(condition: Condition, server: &ServerSettings, beside: &CheckContext) -
             .or_else(|| variable("slave_parallel_workers"))
             .is_some_and(|threads| threads.parse().is_ok_and(|threads: u32| threads > 1)),
         Condition::RoomForAppliers => {
-            let version = variable("version").and_then(|text| ServerVersion::parse(text));
-            beside.has_applier_memory && (server.is_mariadb() || version >= ServerVersion::parse("8.0.27"))
+            beside.has_applier_memory
+                && (server.dialect().is_mariadb() || server.dialect().applies_in_parallel_by_default())
         }
     }
 }

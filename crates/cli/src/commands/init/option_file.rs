@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use xenon_config::InitOptions;
 use xenon_mysqld::Defaults;
-use xenon_options::Flavor;
+use xenon_options::Template;
 
 /// Returns the missing lines as text for a terminal, or `None` if the file has them all.
 pub(super) fn proposal(options: &InitOptions) -> Option<String> {
@@ -16,7 +16,7 @@ pub(super) fn proposal(options: &InitOptions) -> Option<String> {
         .err()
         .map(|error| format!(", unless it has them (it was not read: {error})"))
         .unwrap_or_default();
-    let lines = missing_lines(options, &present.unwrap_or_default(), flavor_below(&options.basedir));
+    let lines = missing_lines(options, &present.unwrap_or_default(), template_below(&options.basedir));
     (!lines.is_empty()).then(|| {
         format!(
             "\nAdd these lines to the section [mysqld] of {}{unread}:\n     {}",
@@ -26,19 +26,19 @@ pub(super) fn proposal(options: &InitOptions) -> Option<String> {
     })
 }
 
-fn flavor_below(basedir: &Path) -> Flavor {
+fn template_below(basedir: &Path) -> Template {
     if mariadb::is_installed_in(basedir) {
-        Flavor::MariaDb
+        Template::MariaDb
     } else if basedir.join("bin/mysql_install_db").exists() {
         // MySQL 8.0 removed this program.
-        Flavor::MySql57
+        Template::MySql57
     } else {
-        Flavor::MySql
+        Template::MySql
     }
 }
 
 /// A server that has data keeps its `server_id` and the name of its binary log, so any value of those is accepted.
-fn missing_lines(options: &InitOptions, present: &Defaults, flavor: Flavor) -> Vec<String> {
+fn missing_lines(options: &InitOptions, present: &Defaults, template: Template) -> Vec<String> {
     let mut lines = Vec::new();
     let mut propose = |name: &str, value: &str, accepts: &dyn Fn(&str) -> bool| {
         // An option without a value is switched on.
@@ -50,7 +50,7 @@ fn missing_lines(options: &InitOptions, present: &Defaults, flavor: Flavor) -> V
     propose("report_host", &options.address, &|_| true);
     let bind = if options.address.contains(':') { "::" } else { "0.0.0.0" };
     propose("bind_address", bind, &|value| value != "localhost" && !value.starts_with("127.0.0."));
-    for setting in xenon_options::option_file(flavor) {
+    for setting in xenon_options::option_file(template) {
         // Without name lookups, an agent that connects over TCP would not match its account at 'localhost'.
         if setting.name != "skip_name_resolve" || options.socket.is_some() {
             propose(setting.name, setting.value, &|value| setting.accepts(value));
@@ -80,7 +80,7 @@ fn server_id(address: &str) -> u32 {
 mod tests {
     use super::*;
 
-    fn missing(file: &str, socket: Option<&str>, flavor: Flavor) -> String {
+    fn missing(file: &str, socket: Option<&str>, template: Template) -> String {
         let folder = tempfile::tempdir().expect("a folder");
         let defaults_file = folder.path().join("my.cnf");
         std::fs::write(&defaults_file, format!("[mysqld]\n{file}")).expect("written");
@@ -90,17 +90,17 @@ mod tests {
         missing_lines(
             &InitOptions { address, defaults_file, socket, ..InitOptions::default() },
             &present,
-            flavor,
+            template,
         )
         .join("\n")
     }
 
     #[test]
     fn proposes_the_recommended_file_once() {
-        for flavor in [Flavor::MySql57, Flavor::MySql, Flavor::MariaDb] {
-            let lines = missing("", Some("/s"), flavor);
-            assert_eq!(xenon_options::deviations(&lines, flavor), [""; 0]);
-            assert_eq!(missing(&lines, Some("/s"), flavor), "");
+        for template in [Template::MySql57, Template::MySql, Template::MariaDb] {
+            let lines = missing("", Some("/s"), template);
+            assert_eq!(xenon_options::deviations(&lines, template), [""; 0]);
+            assert_eq!(missing(&lines, Some("/s"), template), "");
         }
     }
 
@@ -108,7 +108,7 @@ mod tests {
     fn keeps_the_identity_of_a_server_and_the_agents_tcp_login() {
         let file =
             "server-id = 101\nlog-bin\nbinlog_format = MIXED\nbind-address = 127.0.0.1\nlog-slave-updates";
-        let lines = missing(file, None, Flavor::MariaDb);
+        let lines = missing(file, None, Template::MariaDb);
         assert!(lines.contains("binlog_format") && lines.contains("bind_address"), "{lines}");
         for kept in ["server_id", "log_bin", "log_slave_updates", "skip_name_resolve"] {
             assert!(!lines.contains(kept), "{lines}");
