@@ -165,7 +165,7 @@ export function reportTitle(report) {
 export function reportBody(report, parts) {
   return [
     h('p', { class: 'lead' }, report.cause),
-    todo(report.todo),
+    todo(report.todo, report.todo_codes),
     h(
       'dl',
       { class: 'pairs' },
@@ -225,9 +225,12 @@ function earlier(parts) {
   return parts.length > 0 && [h('h3', null, 'Earlier in this outage'), list];
 }
 
-/** @param {string[]} texts */
-function todo(texts) {
-  if (texts.every((text) => text.startsWith('nothing urgent')))
+/**
+ * @param {string[]} texts
+ * @param {string[]} codes
+ */
+function todo(texts, codes = []) {
+  if (texts.every((_, at) => codes[at] === 'review-quarantine'))
     return h('p', { class: 'note ok' }, texts.length === 0 ? 'Nothing to do.' : texts.join(' · '));
   return h('div', { class: 'note warn' }, h('h3', null, 'What to do now'), h('ul', null, items(texts)));
 }

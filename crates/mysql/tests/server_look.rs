@@ -78,7 +78,7 @@ async fn errors_say_what_to_do() {
     assert!(!error.to_string().contains("hunter2"));
     wrong.port = free_port(&server.host);
     let error = MysqlClient::new(wrong).observe(LONG).await.unwrap_err();
-    assert!(matches!(error, SqlError::Unreachable { .. }), "{error}");
+    assert!(matches!(error, SqlError::Unreachable { nobody_listens: true, .. }), "{error}");
     // The socket, and TLS where it is demanded.
     let mut by_socket = mysql_client_options("nowhere.invalid", 1);
     by_socket.socket = Some(server.folder.path().join("s"));

@@ -66,13 +66,10 @@ pub(in crate::admin) fn hint_of_server(status: &NodeStatus) -> &'static str {
 /// The node's own warnings that no other check has found.
 pub(in crate::admin) fn warnings(status: &NodeStatus, found: &mut Findings) {
     for warning in status.typed_warnings().iter().take(WARNINGS_MAX) {
-        let same_check = match warning.code {
-            Code::UnsafeSetting => Some(warning.subject.as_str()),
-            Code::ForeignReplica => Some("outside-replicas"),
-            _ => None,
-        };
-        if !found.0.iter().any(|(check, level, ..)| *level != Level::Ok && Some(check.as_str()) == same_check)
-        {
+        // The subject of these warnings is the name of the check that reports the same problem.
+        let is_duplicate = matches!(warning.code, Code::UnsafeSetting | Code::ForeignReplica)
+            && found.0.iter().any(|(check, level, ..)| *level != Level::Ok && *check == warning.subject);
+        if !is_duplicate {
             let hint = format!("see {} in docs/troubleshooting.md", warning.code.name());
             found.add("trouble", Level::Warn, &warning.message, hint);
         }
