@@ -229,7 +229,8 @@ fn check_endpoint(config: &Config, id: &NodeId, record: &Record) -> anyhow::Resu
     let names: Vec<_> = members.map(ToString::to_string).collect();
     ensure!(
         names.contains(&id.to_string()),
-        "server.endpoint is not given, and no member of this node's cluster is {id}; write the one of {} that this node is",
+        "server.endpoint is not set, and {id} is not a member of this node's cluster; set it to this node's entry \
+         among {}",
         names.join(", ")
     );
     Ok(())
@@ -240,7 +241,7 @@ async fn load_previous_state(folder: &Path, events: &Events) -> (xenon_node::Not
     let mut told = Vec::new();
     let rewind = Rewind::load(folder).unwrap_or_else(|error| {
         // Each step of a rewind is safe on its own, so it can be left unfinished.
-        told.push(format!("a rewind that was begun is not resumed: {error}"));
+        told.push(format!("cannot resume an interrupted rewind: {error}"));
         None
     });
     copy::forget_given(folder).await;

@@ -145,7 +145,7 @@ impl Driver {
                 Request::FindEvents(query) => Reply::Ok(Response::Events(events.find(query).await)),
                 Request::Reports => events.reports().await,
                 Request::Report { id } => events.report(id).await,
-                _ => Reply::refused("this is no request for events or reports", "report this"),
+                _ => Reply::refused("not a request for events or reports", "report this"),
             }
         };
         tokio::spawn(async move { reply.send(answer.await) });

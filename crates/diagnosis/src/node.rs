@@ -42,7 +42,7 @@ impl Cluster<'_> {
         if let Some(down) = self.agent_down(id) {
             let warning = Code::AgentDown.warning(match down.replicating {
                 true => "cannot take over until its agent is back",
-                false => "clients may wait there for ever until its agent is back",
+                false => "clients may wait there indefinitely until its agent is back",
             });
             return Finding::of_node(State::AgentDown, node, warning.with_command(Command::RestartAgent));
         }
@@ -112,7 +112,7 @@ impl Cluster<'_> {
                 (
                     State::Attention,
                     Code::Removed
-                        .warning(format!("is no longer a member; to have it back: {add}"))
+                        .warning(format!("is no longer a member; to add it again: {add}"))
                         .with_command(add),
                 )
             }
@@ -145,7 +145,7 @@ impl Cluster<'_> {
                 )
             }
             Symptom::NoAnswer(_) => {
-                let text = "mysqld does not answer: it is starting, or hangs; its error log says which";
+                let text = "mysqld does not answer: it is starting, or hangs; check its error log";
                 (condition, Code::ServerUnresponsive.warning(text))
             }
             Symptom::Replication(error) => (condition, self.replication_error(status, error)?),
@@ -192,7 +192,7 @@ impl Cluster<'_> {
             (true, None) => return None,
             (true, Some(_)) => (
                 Code::SourceUnreachable,
-                "; it tries again by itself; if that lasts: xenoncli doctor".to_owned(),
+                "; it retries automatically; if that lasts: xenoncli doctor".to_owned(),
             ),
             (false, None) => (Code::NotReplicating, String::new()),
             (false, Some(_)) => {

@@ -55,7 +55,7 @@ pub(super) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit:
     }
     let statuses = || answers.iter().filter_map(Answer::status);
     let Some(primary) = statuses().find(|status| status.id.as_str() == wanted) else {
-        return fatal(format!("{wanted} is no member any more"));
+        return fatal(format!("{wanted} is no longer a member"));
     };
     if !primary.leads() {
         let now = leader(answers).map_or("nobody", |status| status.id.as_str());
@@ -122,7 +122,7 @@ fn of_node(
     if status.leads() {
         return None;
     }
-    let Some(replication) = &mysql.replication else { return passing("replicates from nobody") };
+    let Some(replication) = &mysql.replication else { return passing("has no replication source") };
     if !replication.io_running || !replication.sql_running {
         return passing(&format!("does not replicate: {}", replication.last_error));
     }

@@ -161,7 +161,7 @@ impl<'a, A: Agents> Executor<'a, A> {
         if begun.elapsed() < self.wait {
             return Ok(());
         }
-        Err(Failed::new(format!("{}; it has had {} s (--wait)", why(), self.wait.as_secs())))
+        Err(Failed::new(format!("{}; timed out after {} s (--wait)", why(), self.wait.as_secs())))
     }
 
     /// Keeps the node from being chosen as primary, and silences its warnings. The maintenance expires by itself if

@@ -44,8 +44,9 @@ pub async fn wait_for_primary(
             // A waiting switchover may have aborted earlier handovers.
             let last = events.iter().rev().find_map(|event| Some((event.handover_code()?, &event.text)));
             if let Some((EventCode::HandoverAborted, text)) = last {
-                return Err(Failed::new(format!("{leader}: {text}"))
-                    .hint("fix what it names, and try again; xenoncli status shows every node"));
+                return Err(Failed::new(format!("{leader}: {text}")).hint(
+                    "correct the cause above, and repeat the switchover; xenoncli status shows every node",
+                ));
             }
         }
         if now >= until {

@@ -89,7 +89,7 @@ fn config_conflict(config: &Config, value: &GlobalValue) -> Option<Reply> {
     let cuts_off = value.name == "require_secure_transport" && !is_off && !config.replication.ssl;
     cuts_off.then(|| {
         Reply::refused(
-            "replicas connect without TLS (replication.ssl), and could not get in any more",
+            "replicas connect without TLS (replication.ssl), and would be locked out",
             "set replication.ssl in every xenon.json, and restart the agents first",
         )
     })
@@ -125,7 +125,7 @@ fn refusal_for(error: &SqlError, names: &[String]) -> Reply {
         Some(3630) => {
             "the agent's account (mysql.admin) needs SYSTEM_VARIABLES_ADMIN and PERSIST_RO_VARIABLES_ADMIN"
         }
-        Some(_) => "give a value that this variable takes",
+        Some(_) => "give a value that is valid for this variable",
         None => "see xenoncli status",
     };
     Reply::refused(without_values(error, names), hint)

@@ -92,7 +92,7 @@ pub(super) async fn begin_maintenance(
         if leads {
             return Ok(json(&plan_switchover(&way, node.as_str(), None).await.map_err(problem)?));
         }
-        let message = format!("{node} does not lead: clients notice nothing but that it gets no reads");
+        let message = format!("{node} does not lead: writes are unaffected, and reads go to other nodes");
         return Ok(json(&Done { ok: true, node, message }));
     }
     if leads {
@@ -121,7 +121,7 @@ pub(super) async fn force_majority(
         _ => {
             return Err(Problem::bad_request(
                 "either \"dry_run\" or \"confirm\" is needed",
-                "see by \"dry_run\": true what may be lost, and confirm the node that goes on",
+                "preview the possible data loss with \"dry_run\": true, then name the surviving node in \"confirm\"",
             ));
         }
     };
@@ -135,7 +135,7 @@ pub(super) async fn force_majority(
     if !plan.nodes.iter().any(|one| one.node == node && !one.is_lost) {
         return Err(Problem::refused(Refusal::new(
             format!("nothing was changed: {node} is not among the nodes that are left"),
-            format!("confirm {}, which has the most", plan.keep),
+            format!("confirm {}, which has the most recent data", plan.keep),
         )));
     }
     let lost = lost.unwrap_or_else(|| plan.lost());
@@ -154,5 +154,8 @@ async fn plan(asker: &AgentClient, who: &Who) -> Result<MajorityPlan, Problem> {
             Reply::Refused(refusal) => return Err(Problem::refused(refusal)),
         }
     }
-    Err(Problem::refused(Refusal::new("each node names another one to ask", Refusal::LATER)))
+    Err(Problem::refused(Refusal::new(
+        "the nodes keep redirecting the request to each other",
+        Refusal::LATER,
+    )))
 }

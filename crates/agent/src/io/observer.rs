@@ -106,7 +106,7 @@ async fn session(mysql_client: MysqlClient, times: Timers, inputs: mpsc::Sender<
             return;
         }
         if held {
-            tracing::debug!(%error, "the watching session was lost");
+            tracing::debug!(%error, "the monitoring connection to mysqld was lost");
             // The cause may also be an operator's KILL, so probe to see whether the server is shutting down.
             probe(&mysql_client, deadline, &inputs).await;
         }

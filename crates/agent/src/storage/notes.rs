@@ -219,7 +219,7 @@ fn padded(text: &[u8]) -> io::Result<Vec<u8>> {
     // The content is single-line JSON, so a newline terminates it.
     bytes.push(b'\n');
     if bytes.len() > NOTE_BYTES {
-        return Err(io::Error::other(format!("a note of {} bytes is too long", text.len())));
+        return Err(io::Error::other(format!("a state file of {} bytes exceeds the size limit", text.len())));
     }
     bytes.resize(NOTE_BYTES, b' ');
     Ok(bytes)

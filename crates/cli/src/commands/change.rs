@@ -214,8 +214,8 @@ async fn wait(
         if now >= until {
             let what = format!("{message}; but after {} s: {}", PROPAGATION_TIMEOUT.as_secs(), waits_for());
             return Err(Failure::new(what).hint(
-                "it continues by itself once the nodes answer; see xenoncli status, and the logs of these \
-                 agents",
+                "the change completes automatically when the nodes answer; check xenoncli status and the logs of \
+                 those agents",
             ));
         }
         if now >= begun + PROGRESS_DELAY && !said {
@@ -330,7 +330,7 @@ fn lingering_members(nodes: &[NodeId], answers: &[Answer]) -> Vec<String> {
             // L4: the server still sends semi-sync acknowledgements, and its disabled agent does not stop it.
             let off = own.is_some_and(|own| own.state == NodeState::Stopped && own.mysql.alive);
             let why = if off {
-                ": its agent takes no part, and its server still acknowledges commits (run there: xenoncli raft \
+                ": its agent is disabled, and its server still acknowledges commits (run there: xenoncli raft \
                  enable)"
             } else {
                 ""
@@ -360,7 +360,7 @@ fn removal_summary(nodes: &[NodeId], answers: &[Answer]) -> String {
     let mut text = format!("{} removed from the cluster", listed(nodes));
     for node in nodes.iter().filter(off) {
         text.push_str(&format!(
-            "; but {node} takes no part, and learns of it after xenoncli raft enable there"
+            "; but {node} is disabled, and learns of its removal only after you run there: xenoncli raft enable"
         ));
     }
     text

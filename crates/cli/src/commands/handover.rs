@@ -15,7 +15,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
             .hint("form one, or join one: xenoncli cluster add"));
     }
     if own.state == NodeState::Stopped {
-        return Err(Failure::new(format!("this node, {local}, takes no part in elections"))
+        return Err(Failure::new(format!("this node, {local}, is disabled"))
             .hint("enable it first: xenoncli raft enable"));
     }
     if serves(&own) {
@@ -34,7 +34,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
     }
     let Some(leader) = own.leader.as_ref().map(ToString::to_string) else {
         return Err(Failure::new("no leader is known that could hand over")
-            .hint("the nodes elect one by themselves; if they do not: xenoncli explain"));
+            .hint("wait for the election; if no leader is elected, run xenoncli explain"));
     };
     // The leader's handover events after this one are about this handover.
     let seen = if no_wait { 0 } else { last_event(session, &leader).await? };

@@ -75,8 +75,9 @@ pub(crate) async fn run_confirmed(
     if asks && !options.dry_run {
         let names = session.names().await;
         let node = names.full(session.local());
-        names
-            .confirm(&format!("The server of {node} goes down when its copy is ready to take over. Go on"))?;
+        names.confirm(&format!(
+            "This replaces the data of {node}, and stops its mysqld once the copy is ready. Go on"
+        ))?;
     }
     run(session, options, output).await
 }
@@ -92,7 +93,7 @@ pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> O
                 heard = Instant::now();
                 let Some(job) = status.job.filter(|job| job.kind == kind) else {
                     return Err(Failure::new(format!("the agent has no record of this {word} any more"))
-                        .hint("see its log"));
+                        .hint("check the agent's log: journalctl -u xenon"));
                 };
                 let message = job.lines.last().cloned().unwrap_or_default();
                 // The last line is printed below, as the command's result.

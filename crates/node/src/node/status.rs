@@ -91,11 +91,11 @@ impl Node {
             cluster.push(match config.rejoin {
                 Rejoin::Auto => {
                     format!(
-                        "nodes that cannot come back as they are get rebuilt automatically (rejoin: {word})"
+                        "nodes that cannot rejoin with their data are rebuilt automatically (rejoin: {word})"
                     )
                 }
                 Rejoin::Ask => {
-                    format!("nodes that cannot come back as they are wait for an operator (rejoin: {word})")
+                    format!("nodes that cannot rejoin with their data wait for an operator (rejoin: {word})")
                 }
             });
         }

@@ -90,10 +90,10 @@ impl Job {
 
 fn line_of(phase: JobPhase) -> Option<&'static str> {
     Some(match phase {
-        JobPhase::Copy => "the server writes a consistent copy of its data, and serves on",
-        JobPhase::TestStart => "the copy is there; a server starts on it and shuts down cleanly",
-        JobPhase::Checksum => "the copy starts; all pages are checked, and every file gets its checksum",
-        JobPhase::Publish => "all pages are sound; the backup is synced to disk and gets its name",
+        JobPhase::Copy => "copying the data while the server stays online",
+        JobPhase::TestStart => "the copy is complete; testing it with a temporary server",
+        JobPhase::Checksum => "the copy starts; verifying all pages and computing file checksums",
+        JobPhase::Publish => "all pages are valid; syncing the backup to disk and renaming it",
         _ => return None,
     })
 }
@@ -125,7 +125,7 @@ impl Rebuild {
         let possible_loss = doubtful_data(cx);
         let mut line = format!("backup to {} requested by {who}", options.to);
         if let Some(possible_loss) = &possible_loss {
-            line = format!("{line}. Better back up another node: {possible_loss}");
+            line = format!("{line}. Consider backing up another node: {possible_loss}");
             out.warn(format!("backup of a node whose data may differ from the cluster's: {possible_loss}"));
         }
         let to = PathBuf::from(&options.to);
@@ -186,7 +186,10 @@ impl Rebuild {
                 (EventKind::Job, text)
             }
             BackupOutcome::Checked(Err(why)) => {
-                answer = Some(Reply::refused(why.clone(), "remove the cause, and try again"));
+                answer = Some(Reply::refused(
+                    why.clone(),
+                    "correct the error above, and try again; xenoncli doctor checks the requirements for backups",
+                ));
                 job.status.state = JobState::Failed;
                 job.status.last_error.clone_from(&why);
                 (EventKind::Job, format!("no backup: {why}"))

@@ -124,7 +124,7 @@ pub(super) fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candi
                     .map_or_else(GtidSet::new, |r| r.retrieved.subtract(&status.mysql.executed))
                     .count(),
                 possible_loss: filters
-                    .map(|left_out| format!("its applier leaves some out ({left_out})"))
+                    .map(|left_out| format!("it has replication filters ({left_out})"))
                     .or_else(|| status.possible_loss.clone()),
                 busy: busy.or_else(|| donors_of_others(id)),
                 version: status.mysql.version.clone(),

@@ -160,7 +160,7 @@ pub fn choose<'a>(
         }
     }
     if let (Some(from), None, true) = (from, best, reasons.is_empty()) {
-        reasons.push((from.to_owned(), "is no member of this cluster, or has no data".to_owned()));
+        reasons.push((from.to_owned(), "is not a member of this cluster, or has no data".to_owned()));
     }
     best.ok_or(NoDonor { reasons })
 }

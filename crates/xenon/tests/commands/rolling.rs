@@ -166,7 +166,8 @@ fn a_server_that_does_not_come_up_ends_the_work() {
 
     stage.agents[2].set(|status| status.mysql.alive = true);
     let outcome = stage.run(0, &format!("rolling restart {third}"));
-    let hint = format!("  try: see to that (xenoncli status), then xenoncli rolling restart {third}\n");
+    let hint =
+        format!("  try: resolve this fault (xenoncli status), then xenoncli rolling restart {third}\n");
     assert!(outcome.code == 1 && outcome.err.ends_with(&hint), "{outcome:?}");
 }
 

@@ -184,8 +184,8 @@ fn server_down() {
     stage.agents[1].set(|status| {
         server_ends(status, words);
         status.warnings = vec![format!(
-            "mysqld has ended 6 times within 15 s: a crash loop; it is started again in 297 s, or at once if you run there: \
-             xenoncli mysql start. Last words: {words}"
+            "mysqld has ended 6 times within 15 s: a crash loop; it is started again in 297 s, or at once if you \
+             run there: xenoncli mysql start. Last error: {words}"
         )];
     });
     shows(&stage, "server-down.txt", 4);
@@ -206,7 +206,7 @@ fn both_replicas_down() {
 fn all_tables_are_locked() {
     let stage = cluster(3);
     let what = "all writes wait for session 205 of dump@db1, which holds FLUSH TABLES WITH READ LOCK, for a backup \
-                perhaps. They go on when it releases that; to end it, on the primary: KILL 205";
+         perhaps. They resume when it releases the lock; to end it, on the primary: KILL 205";
     stage.agents[0].set(|status| status.warnings = vec![what.to_owned()]);
     shows(&stage, "locked.txt", 4);
 }

@@ -38,7 +38,7 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
             "open-files",
             Level::Warn,
             format!("the agent may open only {limit} files"),
-            format!("LimitNOFILE={FILES} or more in its service, or ulimit -n"),
+            format!("set LimitNOFILE={FILES} or more in the agent's systemd unit, or raise ulimit -n"),
         ),
         _ => found.ok("open-files", "the agent may open enough files"),
     }
@@ -62,7 +62,7 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
                 "the option file has {} in [mysqld_safe], without effect: the agent starts mysqld without that script",
                 host.left_to_script.join(", ")
             ),
-            "put what mysqld knows, such as log-error and pid-file, into [mysqld]; give malloc-lib a full path",
+            "move server options such as log-error and pid-file to [mysqld], and give malloc-lib an absolute path",
         );
     }
     if !host.denied.is_empty() {
@@ -73,7 +73,7 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
         found.add(
             "apparmor",
             Level::Warn,
-            format!("AppArmor keeps mysqld from writing to {text}, where the agent has it write"),
+            format!("AppArmor prevents mysqld from writing to {text}, which the agent requires"),
             format!("add to {LOCAL}: {rules} then apparmor_parser -r {PROFILE}"),
         );
     }
@@ -85,7 +85,9 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
             "autostart",
             Level::Warn,
             format!("{names} starts mysqld at boot, as the agent does, and starts it writable"),
-            format!("systemctl disable {names}; or leave the start to it: mysql.monitor-disabled"),
+            format!(
+                "systemctl disable {names}, or let systemd start mysqld by setting mysql.monitor-disabled"
+            ),
         );
     } else {
         found.ok(
@@ -123,7 +125,7 @@ fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Fi
         format!("{key} expires in {days} day(s)")
     };
     let level = if days < 0 { Level::Error } else { Level::Warn };
-    let hint = "issue a new one, put it in its place, and restart the agents one after the other";
+    let hint = "install a renewed certificate, and restart the agents one at a time";
     found.is("certificate", days >= CERTIFICATE_DAYS, level, text, hint);
 }
 
@@ -151,8 +153,8 @@ pub(in crate::admin) fn network_security(config: &Config, found: &mut Findings) 
         has_tls || is_local,
         Level::Warn,
         text,
-        "server.api-tls-cert and server.api-tls-key; or listen at 127.0.0.1 behind a proxy with TLS, or let only \
-         hosts that you trust reach the port",
+        "set server.api-tls-cert and server.api-tls-key, listen on 127.0.0.1 behind a TLS proxy, or restrict the \
+         port to trusted hosts",
     );
 }
 
@@ -166,7 +168,7 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
         .is_ok_and(|secret| secret.source == ClusterSecretSource::DerivedFromReplicationAccount);
     let is_default = config.replication.passwd == Config::default().replication.passwd;
     let (level, text) = match (is_derived, is_default) {
-        (false, _) => (Level::Ok, "the agents share a secret of their own"),
+        (false, _) => (Level::Ok, "the agents use a dedicated cluster secret"),
         (true, false) => (
             Level::Warn,
             "the agents' secret is derived from the replication account, which every server and backup knows",
@@ -217,12 +219,12 @@ fn free_space(place: &Place, found: &mut Findings) {
             format!(
                 "{what} ({path}) {}",
                 if place.on_root {
-                    "is on the system disk: whatever fills that one stops mysqld"
+                    "is on the system disk, so a full system disk stops mysqld"
                 } else {
-                    "has a disk of its own"
+                    "has a dedicated disk"
                 }
             ),
-            "mount a disk of its own there",
+            "mount a dedicated disk there",
         );
     }
 }

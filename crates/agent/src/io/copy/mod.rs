@@ -89,7 +89,7 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, String> {
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result.map_err(|error| error.to_string()),
-        Err(_) => Err("its thread is gone".to_owned()),
+        Err(_) => Err("its worker thread has exited".to_owned()),
     }
 }
 
@@ -124,7 +124,8 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &ProgressSender) 
     if own && !layout.inside {
         return clone(order, &order.mysql_client, to, tell).await;
     }
-    let line = "this node's own mysqld cannot receive the copy: an empty one is started for it".to_owned();
+    let line =
+        "this node's own mysqld cannot receive the copy: starting a temporary server instead".to_owned();
     let _ = tell.send(Told::Line(line)).await;
     let options =
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: SCRATCH_MIB };
@@ -258,7 +259,7 @@ pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
         if xenon_mysqld::disk_missing(options).is_some()
             && let Err(error) = xenon_mysqld::forget_disk(options)
         {
-            tracing::warn!(%error, "the note of the old data's disk could not be removed");
+            tracing::warn!(%error, "cannot remove the record of the old data's disk");
         }
         replace(&order, &swap, || order.places.external.move_aside().and_then(|()| swap.forward()))
     })
@@ -297,7 +298,7 @@ pub(crate) async fn put_back(order: &CopyRequest) -> Result<(), String> {
 /// Kills an aborted copy and removes its files.
 pub(crate) async fn abort_copy(order: &CopyRequest) -> Result<(), String> {
     if let Err(error) = order.mysql_client.kill_abandoned(KILL_TIMEOUT).await {
-        tracing::debug!(%error, "the copy's statement ends with mysqld, or at the next change");
+        tracing::debug!(%error, "the copy statement keeps running until mysqld stops or the agent next changes the server");
     }
     work::remove(&order.mysqld).await
 }
@@ -517,7 +518,7 @@ pub(crate) async fn clean_up_backup(
 ) -> Result<(), String> {
     // Opening a control connection kills such statements. A server that is down has none.
     if let Err(error) = mysql_client.control(FACTS_TIMEOUT).await {
-        tracing::debug!(%error, "statements of an earlier agent were not looked for");
+        tracing::debug!(%error, "cannot check for statements left by a previous agent");
     }
     xenon_backup::abandon_backup(to, meta).await.map_err(|error| error.to_string())
 }
