@@ -265,7 +265,7 @@ function agent(node, status) {
     pair(
       'Membership',
       standing ?? 'member of no cluster',
-      priority === null ? '' : `, priority ${number(priority)}${priority === 0 ? ' (never leads)' : ''}`,
+      priority === null ? '' : `, priority ${number(priority)}${priority === 0 ? ' (last resort)' : ''}`,
     ),
     pair('Leader', status.leader ?? 'unknown'),
     pair('A node that cannot rejoin', status.rejoin === 'ask' ? 'waits for an operator' : 'is rebuilt automatically'),

@@ -92,7 +92,7 @@ function row(node, cluster, onOpen) {
       null,
       roleWord(node),
       node.standing && node.standing !== 'voter' ? ` · ${node.standing}` : '',
-      node.priority === 0 ? ' · never leads' : '',
+      node.priority === 0 ? ' · last resort' : '',
     ),
     cells.map((cell, at) => h('td', { class: NUMBERS.has(COLUMNS[at + 2]) ? 'number' : null }, cell)),
   );

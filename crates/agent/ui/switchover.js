@@ -256,7 +256,7 @@ export function cannotLead(node) {
   if (!node.answers) return 'does not answer';
   if (node.status.state === 'INVALID') return 'INVALID: it has errant transactions';
   if (node.role !== 'replica' && node.role !== 'leader') return `${ROLES[node.role]}: it cannot lead in this role`;
-  if (node.priority === 0) return 'priority 0: it never leads';
+  if (node.priority === 0) return 'priority 0: it leads only as a last resort';
   return null;
 }
 

@@ -136,7 +136,7 @@ pub enum Request {
     SetPriority {
         /// Whose.
         node: NodeId,
-        /// 0 = never leads.
+        /// 0 leads only as a last resort.
         priority: Option<u32>,
     },
     /// `raft disable`: take no part in elections.

@@ -228,7 +228,7 @@ pub struct MemberStatus {
     /// Its standing: voter, learner and so on.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub standing: Standing,
-    /// Preference among equally up-to-date nodes; 0 = never leads.
+    /// Preference among equally up-to-date nodes; 0 leads only as a last resort.
     pub priority: u32,
     /// It votes and has no data.
     #[serde(default)]

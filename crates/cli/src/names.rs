@@ -290,7 +290,7 @@ mod tests {
                 "db",
                 Err("db is not a member of this cluster; the members are db1 (10.0.0.1:8801), db2".to_owned()),
             ),
-            ("", Err(" is no member".to_owned())),
+            ("", Err(" is not a member".to_owned())),
         ] {
             match (names.find(word), meant) {
                 (Ok(found), meant) => assert_eq!(Ok(found.to_string()), meant, "{word}"),

@@ -152,7 +152,7 @@ pub enum Request {
     Prefer {
         /// The member whose priority is set.
         node: NodeId,
-        /// 0 = never leads.
+        /// 0 leads only as a last resort.
         priority: Option<u32>,
     },
     /// F2: lead despite errant transactions, because all eligible nodes are lost.

@@ -25,7 +25,7 @@ pub enum Standing {
 pub struct Member {
     /// The voting status.
     pub standing: Standing,
-    /// Preference among equally recent nodes (V8); 0 = never leads.
+    /// Preference among equally recent nodes (V8); 0 leads only as a last resort.
     #[serde(default = "one")]
     pub priority: u32,
     /// An operator has set the priority, which overrides the node's config file.

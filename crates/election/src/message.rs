@@ -310,7 +310,7 @@ pub struct Report {
 /// The membership settings in a node's config file. The leader copies them into the cluster config.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Wish {
-    /// Preference among equally recent nodes (V8); 0 = never leads.
+    /// Preference among equally recent nodes (V8); 0 leads only as a last resort.
     pub priority: u32,
     /// The node replicates, but never votes or leads.
     pub idle: bool,

@@ -125,7 +125,12 @@ pub const SETTINGS: &[Setting] = &[
         risk: "after a crash a replica may not know what it has applied",
         ..setting("replication-positions", "relay_log_info_repository", "TABLE", Error)
     },
-    Setting { in_file: ALL, risk: POWER_LOSS, ..setting("sync-binlog", "sync_binlog", "1", ErrorOnPrimary) },
+    Setting {
+        in_file: ALL,
+        fix: Fix::Online,
+        risk: POWER_LOSS,
+        ..setting("sync-binlog", "sync_binlog", "1", ErrorOnPrimary)
+    },
     Setting {
         in_file: ALL,
         fix: Fix::Online,

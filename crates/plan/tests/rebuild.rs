@@ -151,7 +151,7 @@ fn who_cannot_give_is_named_with_the_reason() {
         assert!(none.contains(says) && none.contains(&id), "{none}");
     }
     let non_member = choose(&[replica("a")], &me(), Some("b")).expect_err("a stranger").to_string();
-    assert!(non_member.contains("no member"), "{non_member}");
+    assert!(non_member.contains("not a member"), "{non_member}");
     assert!(choose(&[], &me(), None).is_err());
     assert_eq!(["9.7.4-1", "8.0.36", "9", "8.4.0-debug"].map(series), ["9.7", "8.0", "9", "8.4"]);
 }

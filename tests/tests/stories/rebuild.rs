@@ -30,7 +30,8 @@ async fn nightly_an_invalid_node_by_hand() -> Result<()> {
         refused.status.code() == Some(1) && text(&refused.stderr).contains("never rebuilt"),
         "the leader is refused"
     );
-    for (from, says) in [(endpoint(node)?, "is this node itself"), ("127.0.0.1:1".to_owned(), "no member")] {
+    for (from, says) in [(endpoint(node)?, "is this node itself"), ("127.0.0.1:1".to_owned(), "not a member")]
+    {
         let refused = story.xenoncli(node, &["mysql", "rebuildme", "--from", &from]).await?;
         ensure!(
             refused.status.code() == Some(1) && text(&refused.stderr).contains(says),

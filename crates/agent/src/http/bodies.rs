@@ -238,7 +238,7 @@ pub(crate) struct PauseBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PriorityBody {
-    /// 0 (never leads) to 100; `null`: as the node's own config file says.
+    /// 0 (last resort) to 100; `null` uses the node's configuration file.
     #[serde(deserialize_with = "Option::deserialize")]
     #[cfg_attr(test, schemars(required, range(max = 100)))]
     pub(crate) priority: Option<u32>,

@@ -162,7 +162,7 @@ fn a_node_that_is_switched_off_is_not_waited_for() {
     stage.agents[2].set(|status| status.state = NodeState::Stopped);
     let outcome = stage.run(0, &format!("cluster remove {id}"));
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    assert!(outcome.out.contains(&format!("but {id} takes no part")), "{}", outcome.out);
+    assert!(outcome.out.contains(&format!("but {id} is disabled")), "{}", outcome.out);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn a_node_that_knows_of_its_removal_is_not_called_off() {
     });
     let outcome = stage.run(0, &format!("cluster remove {id}"));
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    assert!(!outcome.out.contains("takes no part"), "{}", outcome.out);
+    assert!(!outcome.out.contains("is disabled"), "{}", outcome.out);
 }
 
 #[test]

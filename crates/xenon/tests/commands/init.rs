@@ -104,7 +104,7 @@ fn wrong_values_are_refused_before_anything_is_written() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("xenon.json");
     for (line, stdin, words) in [
-        ("--address 0.0.0.0 --replpwd-stdin", "pwd\n", "every address of this host"),
+        ("--address 0.0.0.0 --replpwd-stdin", "pwd\n", "a wildcard address"),
         ("--address 10.0.0.1", "", "no password is given"),
         ("--address 10.0.0.1 --replpwd-stdin", "\n", "is empty"),
         (
