@@ -1,11 +1,11 @@
-# Everything a person or CI does, one word each. `make` lists them.
+# Build, test and packaging targets for developers and CI. `make` lists them.
 
 PROFILE ?= dev
 NEXTEST_PROFILE ?= default
-# Of chaos and nightly: how long, and which faults again.
+# The duration of a chaos run, and the seed that reproduces its faults.
 MINUTES ?= 5
 SEED ?=
-# What goes to the program that is run: make play ARGS="--nodes 5"
+# Arguments for the target's program: make play ARGS="--nodes 5"
 ARGS ?=
 # How many seeds `make sim` runs; 0 goes on until it is stopped.
 SEEDS ?= 10000
@@ -22,66 +22,66 @@ CACHE := $(or $(XENON_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/xenon)
 TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
 BIN_DIR = $(TARGET)/$(if $(filter dev test,$(PROFILE)),debug,$(PROFILE))
 
-# A toolchain or a test runner that was installed a minute ago is not on the PATH of this shell yet.
+# Tools that scripts/setup has just installed are not yet on the caller's PATH.
 export PATH := $(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(CACHE)/tools/bin
 
-# A failed test ends with what was wrong, not with forty lines of stack; make test RUST_BACKTRACE=1 has them.
+# Keep failure messages short. `make test RUST_BACKTRACE=1` adds backtraces.
 export RUST_BACKTRACE := 0
 
-# A MariaDB server with its backup tool, for the one test of that; without it the test says that it is skipped.
+# Each WITH_… variable fetches a prerequisite and exports its path for the rest of the recipe. Tests skip themselves if a
+# prerequisite is missing, except in CI (tests/skip).
 WITH_MARIADB = MARIADB_BASEDIR=$$(scripts/mariadb basedir || true) && export MARIADB_BASEDIR
 
-# The next series of it, to which one story moves a cluster up; without it that story says that it is skipped.
+# The next MariaDB series, for the server upgrade test and `make servers`.
 WITH_NEWER_MARIADB = MARIADB_NEWER_BASEDIR=$$(scripts/mariadb newer || true) && export MARIADB_NEWER_BASEDIR
 
-# The series of MySQL before it, likewise.
+# Earlier MySQL series, for the same purposes.
 WITH_OLDER_MYSQL = export MYSQL_80_BASEDIR=$${MYSQL_80_BASEDIR:-$$(scripts/mysql older 8.0)} MYSQL_84_BASEDIR=$${MYSQL_84_BASEDIR:-$$(scripts/mysql older 8.4)}
 
-# A headless browser for the tests of the dashboard; without it they say that they are skipped.
+# A headless browser for the dashboard tests.
 WITH_BROWSER = XENON_BROWSER=$$(scripts/browser dir || true) && export XENON_BROWSER
 
-# Prometheus' checker of rules and metrics; without it the one test of that says that it is skipped.
+# Prometheus' validator for alert rules and metrics.
 WITH_PROMTOOL = PROMTOOL=$$(scripts/promtool || true) && export PROMTOOL
 
-# Database drivers for the tests of the client port; without them those tests say that they are skipped.
+# Database drivers for the client port tests.
 WITH_DRIVERS = XENON_DRIVERS=$$(scripts/drivers dir || true) && export XENON_DRIVERS
 
-# The programs as first released, beside which those of this source must work; without them the one test of that says that it is
-# skipped.
+# The executables of the first release, for the mixed-version tests.
 WITH_RELEASED = XENON_RELEASED_BIN_DIR=$$(scripts/released || true) && export XENON_RELEASED_BIN_DIR
 
-# The programs of the latest release, for the upgrade test. CI fails without them; elsewhere the test says that it is skipped.
+# The executables of the latest release, for the upgrade test.
 WITH_PREVIOUS = XENON_PREVIOUS_BIN_DIR=$$(scripts/released previous $(if $(filter ci,$(NEXTEST_PROFILE)),,|| true)) && export XENON_PREVIOUS_BIN_DIR
 
 # Where `make install` puts the two programs: $(PREFIX)/sbin.
 PREFIX ?= /usr/local
 
-# The servers' base folder, for the rest of the recipe; a failure ends the recipe.
+# The MySQL server. The recipe fails without it.
 WITH_MYSQL = MYSQL_BASEDIR=$$(scripts/mysql basedir) && export MYSQL_BASEDIR XENON_BIN_DIR='$(BIN_DIR)'
 
 .DEFAULT_GOAL := help
 .PHONY: help build install play check test servers guides nightly nightly-tests nightly-packages chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
-help: ## List what can be made
+help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 	@echo
 	@echo '  PROFILE=release builds play and test optimised; ARGS="…" goes to the program of play, bench, model and sim.'
 
 build: override PROFILE := $(if $(filter file,$(origin PROFILE)),release,$(PROFILE))
-build: ## Build xenon and xenoncli into bin/ (PROFILE=dev: sooner, and slower programs)
+build: ## Build xenon and xenoncli into bin/ (PROFILE=dev: faster build, slower executables)
 	@scripts/setup build
 	@cargo build --profile $(PROFILE) -p xenon
 	@install -d bin
 	@install -m 755 '$(BIN_DIR)/xenon' '$(BIN_DIR)/xenoncli' bin/
-	@echo 'bin/xenon and bin/xenoncli are there; a file bin/config.path with the path of xenon.json leads xenoncli to it'
+	@echo 'Built bin/xenon and bin/xenoncli. xenoncli reads the path of xenon.json from bin/config.path, if that file exists.'
 
-install: ## Install what `make build` has built into $(PREFIX)/sbin (PREFIX=/usr/local)
+install: ## Install the result of `make build` into PREFIX/sbin (PREFIX=/usr/local)
 	@[ -x bin/xenon ] && [ -x bin/xenoncli ] || { echo 'Nothing is built yet: run make build first' >&2; exit 1; }
 	install -d '$(DESTDIR)$(PREFIX)/sbin'
 	install -m 755 bin/xenon bin/xenoncli '$(DESTDIR)$(PREFIX)/sbin/'
 
 play: override PROFILE := $(if $(filter file,$(origin PROFILE)),play,$(PROFILE))
-play: ## Start a cluster of three real servers here, to look at and to break
+play: ## Start a local cluster of three real servers to experiment with
 	@scripts/setup play
 	@$(if $(findstring mariadb,$(ARGS)),$(WITH_MARIADB),$(WITH_MYSQL)) && \
 	cargo build --profile $(PROFILE) -p xenon && \
@@ -103,16 +103,16 @@ test: setup ## Run the main test suite, real servers included (`make nightly` ru
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	$(WITH_PREVIOUS) && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
-	{ [ "$$(id -u)" = 0 ] || echo 'Not root: stories that cut hosts off or break disks are skipped.'; } && \
+	{ [ "$$(id -u)" = 0 ] || echo 'Not root: tests that inject network or disk faults are skipped.'; } && \
 	TMPDIR=$$(scripts/scratch) cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $(NEXTEST_PROFILE) \
 		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" && \
 	scripts/skipped '$(TARGET)/nextest/$(NEXTEST_PROFILE)/junit.xml'
 
-servers: setup ## Repeat the main stories on both series of MariaDB, and on MySQL 8.0 and 8.4; then `make guides` (SERVERS=…)
+servers: setup ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0 and 8.4, then run `make guides` (SERVERS=…)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	on() { \
-		[ -n "$$3" ] || { echo "SKIPPED: a server of $$1 could not be fetched"; return; }; \
+		[ -n "$$3" ] || { echo "Cannot fetch a server for $$part" >&2; failed=1; return; }; \
 		for stories in $$4; do \
 			env XENON_SERVER="$$1" "$$2=$$3" cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $$stories $(ARGS) || failed=1; \
 		done; \
@@ -151,24 +151,24 @@ nightly-tests: setup ## Run the tests named nightly_…, in four shards of at mo
 		scripts/skipped '$(TARGET)/nextest/nightly/junit.xml'; \
 	done && exit $$failed
 
-nightly-packages: ## Test the Debian package: installation, systemd, and a setup of three hosts
+nightly-packages: ## Test the Debian package, its systemd unit, a setup of three hosts, and `cargo install`
 	@scripts/setup nightly
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	packaging/test && packaging/test-systemd && packaging/test-hosts
+	packaging/test && packaging/test-systemd && packaging/test-hosts && packaging/test-cargo-install
 
-chaos: ## Break a cluster of real servers in every way, in the order of a seed (MINUTES=… SEED=… XENON_SERVER=mariadb)
+chaos: ## Inject seeded random faults into a cluster of real servers (MINUTES=… SEED=… XENON_SERVER=mariadb)
 	@scripts/setup chaos
 	@$(if $(filter mariadb,$(XENON_SERVER)),$(WITH_MARIADB) XENON_BIN_DIR='$(BIN_DIR)',$(WITH_MYSQL)) && \
 	cargo build --profile $(PROFILE) --workspace --bins && \
 	exec '$(BIN_DIR)/chaos' --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-api-fuzz: ## Throw generated requests at the HTTP API of a real agent, and check its answers against openapi.json
+api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate the responses against openapi.json
 	@scripts/setup network
 	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
 	XENON_BIN_DIR='$(BIN_DIR)' scripts/schemathesis $(ARGS)
 
-lint: ## Check format, clippy's findings, the purity of the deciding crates, the scripts, the dashboard and the driver tests
+lint: ## Lint the Rust code, scripts, dashboard and driver tests, and check that the pure crates do no IO
 	@scripts/setup lint
 	cargo fmt --all --check
 	shellcheck $$(grep -slE '^#!.*(bash|/sh)' scripts/* tests/tools/* packaging/* packaging/debian/* .ci/run)
@@ -188,37 +188,37 @@ dist: ## Build a package and an archive with static programs, for any x86-64 Lin
 
 bench: override PROFILE = release
 
-bench: ## Measure failover, switchover and running cost on real servers, beside the peers
+bench: ## Measure failover, switchover and overhead on real servers, compared with Group Replication and proxies
 	@scripts/setup bench
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && \
 	cargo build --release -p xenon && \
 	previous=$$(XENON_RELEASED_PROFILE=release scripts/released previous) && \
 	cargo run --release -p xenon-benches --bin bench -- --previous "$$previous/xenon" $(ARGS)
 
-address-moves: ## Measure how long the service address takes from host to host (as root; network namespaces)
+address-moves: ## Measure how long the service address takes to move between hosts (as root)
 	@scripts/setup network
 	cargo run --release -p xenon-address --example moves $(ARGS)
 
-model: ## Check the election crate in every order of events, and that planted mistakes are found
+model: ## Model-check the election crate, and verify that every mutant is caught
 	@scripts/setup build
 	cargo run --profile search -p xenon-checks -- $(ARGS)
 
-sim-scale: ## Elections of 3 to 511 nodes in virtual time: how long they take, and how many messages
+sim-scale: ## Simulate elections of 3 to 511 nodes, and report their duration and message count
 	cargo run --profile search -p xenon-sim -- --scale $(ARGS)
 
-sim: ## Run whole clusters in virtual time from SEEDS seeds (0: until stopped), with every fault there is
+sim: ## Simulate clusters under random faults for SEEDS seeds (0: until stopped)
 	cargo run --profile search -p xenon-sim -- --seeds $(SEEDS) $(ARGS)
 
-soak: ## Aim faults in virtual time at what they have met least, for an hour (MINUTES=…), until one breaks something
+soak: ## Simulate rarely covered faults for an hour (MINUTES=…), or until an invariant is violated
 	cargo run --profile search -p xenon-sim -- --soak $(if $(filter file,$(origin MINUTES)),60,$(MINUTES)) $(ARGS)
 
-fuzz: ## Throw bytes at every parser, SECONDS=60 each; fails when one breaks
+fuzz: ## Fuzz every parser (SECONDS=60 each)
 	@scripts/fuzz $(SECONDS)
 
 setup: ## Install the missing packages and tools that `make test` needs
 	@scripts/setup test
 
-clean-cache: ## Remove the fetched MySQL server, the test runner and the linters from the cache folder
+clean-cache: ## Remove the downloaded servers and tools, and the builds of earlier releases
 	@scripts/mysql clean
 	@scripts/mariadb clean
 	@scripts/browser clean
