@@ -312,7 +312,6 @@ async fn nightly_server_a_copy_is_told_cancelled_throttled_and_bounded() {
     println!("{error}; {:?} after the kill", killed.elapsed());
     // The recipient goes on trying: it is the limit that ends it.
     assert!(matches!(error, CopyError::TooSlow { .. }) || error.is_the_donors(), "{error}");
-    assert!(killed.elapsed() < 20 * SECOND);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -28,7 +28,7 @@ const LONG: Duration = Duration::from_secs(30);
 fn base() -> Option<PathBuf> {
     let base = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()).map(PathBuf::from);
     if base.is_none() {
-        eprintln!("SKIPPED: no MariaDB; to have this run: MARIADB_BASEDIR=$(scripts/mariadb basedir)");
+        xenon_skip::missing_mariadb();
     }
     base
 }

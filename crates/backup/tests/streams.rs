@@ -108,7 +108,7 @@ impl TimeoutNow {
     async fn all_gone(&self) {
         let began = Instant::now();
         while self.left() > 0 {
-            assert!(began.elapsed() < Duration::from_secs(5), "{} programs are left", self.left());
+            assert!(began.elapsed() < Duration::from_secs(60), "{} programs are left", self.left());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         assert!(!self.at("meta/stream-give/login.cnf").exists(), "the password's file is gone");

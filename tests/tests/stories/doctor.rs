@@ -35,7 +35,7 @@ async fn accepts_the_recommended_file_of_mysql() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_the_recommended_file_of_mariadb() -> Result<()> {
     if Base::from_environment(Family::MariaDb)?.is_none() {
-        println!("SKIPPED: no MariaDB server (scripts/mariadb, MARIADB_BASEDIR)");
+        xenon_skip::missing_mariadb();
         return Ok(());
     }
     accepts_the_recommended_file(Family::MariaDb).await

@@ -249,7 +249,7 @@ fn nightly_the_network_is_cut_while_it_copies() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_the_disk_fills_while_it_copies() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
-        eprintln!("SKIPPED: disks of their own need root and loop devices");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
     }
     let mut options = options(3)?;

@@ -361,7 +361,7 @@ fn nightly_the_network_is_cut_during_the_stream() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_the_disk_fills_during_the_stream() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
-        eprintln!("SKIPPED: disks of their own need root and loop devices");
+        xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
     }
     let tools = Tools::empty()?;

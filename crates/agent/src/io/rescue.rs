@@ -208,7 +208,7 @@ mod tests {
         std::fs::write(&file, "x").expect("write");
         give_to_server(&file).await.expect("ours already");
         if !rustix::process::geteuid().is_root() {
-            eprintln!("SKIPPED: only root can give a file away");
+            xenon_skip::unsupported("changing the owner of a file needs root");
             return;
         }
         std::os::unix::fs::chown(folder.path(), Some(999), Some(998)).expect("chown");

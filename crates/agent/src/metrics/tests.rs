@@ -417,7 +417,7 @@ fn promtool_finds_nothing_to_mend() {
     let promtool =
         std::env::var_os("PROMTOOL").filter(|path| !path.is_empty()).unwrap_or_else(|| "promtool".into());
     if Command::new(&promtool).arg("--version").output().is_err() {
-        println!("SKIPPED: promtool is not here (scripts/promtool fetches it)");
+        xenon_skip::missing("promtool (scripts/promtool, PROMTOOL)");
         return;
     }
     let rules = repository().join("docs/samples/alerts.yml");

@@ -356,14 +356,10 @@ async fn heartbeats_pass_a_stream_at_full_speed() {
             inflow.next().await.unwrap().unwrap();
         }
     });
-    let mut worst = Duration::ZERO;
     for _ in 0..100 {
-        let begun = Instant::now();
         assert_eq!(client.call::<_, u8>(&peer, "/", &5, LONG).await.unwrap(), 5);
-        worst = worst.max(begun.elapsed());
         sleep(Duration::from_millis(5)).await;
     }
     assert!(!reading.is_finished());
     reading.abort();
-    println!("slowest heartbeat beside a stream: {} ms", worst.as_millis());
 }

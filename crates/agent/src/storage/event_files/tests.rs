@@ -111,9 +111,8 @@ fn hung_disk_does_not_block_callers() {
         open_for_events(path)
     });
     let event_store = EventStore::start(folder.path(), open);
-    let begun = std::time::Instant::now();
+    // The disk hangs until `release` is dropped, so a blocking call would never return.
     (1..=2 * QUEUE as u64).for_each(|seq| event_store.event(&event(seq)));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
     assert!(event_store.not_kept().is_some_and(|what| what.contains("too slowly")));
     drop(release);
     until("it goes on", || event_store.not_kept().is_none());
