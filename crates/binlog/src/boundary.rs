@@ -47,6 +47,16 @@ pub(crate) struct Event {
 pub(crate) struct Boundary {
     log: LogKind,
     open: Option<OpenTransaction>,
+    pub(crate) head: Head,
+}
+
+/// The start of a file's transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Head {
+    /// The file starts inside a transaction whose beginning was not read.
+    pub is_partial: bool,
+    /// The first transaction that begins in the file, complete or not.
+    pub first: Option<Gtid>,
 }
 
 /// A transaction that has begun and not ended.
@@ -88,7 +98,7 @@ impl OpenTransaction {
 
 impl Boundary {
     pub(crate) fn new(log: LogKind) -> Self {
-        Self { log, open: None }
+        Self { log, open: None, head: Head::default() }
     }
 
     /// Resumes a transaction that began in the previous file.
@@ -105,6 +115,7 @@ impl Boundary {
     pub(crate) fn step(&mut self, event: &Event) -> Result<Option<Transaction>, Damage> {
         if let EventClass::Gtid(gtid) = event.class {
             self.begin(event, gtid)?;
+            self.head.first = self.head.first.or(gtid.gtid);
             return Ok(None);
         }
         if matches!(event.class, EventClass::FileMetadata | EventClass::Skipped) {

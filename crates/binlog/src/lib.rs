@@ -54,6 +54,7 @@ mod touched;
 mod transaction;
 pub mod xa;
 
+pub use boundary::Head;
 pub use closing_event::{ClosedBy, LAST_BYTES, closed_by};
 pub use end::{End, Tear, TearKind};
 pub use error::{Damage, ScanError};

@@ -88,12 +88,20 @@ impl Listing {
         if self.boundary.open().is_none() && !matches!(class, EventClass::Gtid(_)) {
             // The event belongs to the file, to a transaction that began before the listing, or to a compressed one,
             // whose contents MySQL lists after the payload event.
+            let head = &mut self.boundary.head;
+            head.is_partial |= head.first.is_none() && class != EventClass::FileMetadata;
             return Ok(None);
         }
         let event_bytes = u32::try_from(event.end.saturating_sub(event.start)).unwrap_or(0);
         let header =
             Header { written_s: 0, kind, server_id: event.server_id, event_bytes, end_position: 0, flags: 0 };
         self.boundary.step(&Event { header, start: event.start, class }).map_err(corrupt)
+    }
+
+    /// Returns the start of the listed transactions.
+    #[must_use]
+    pub fn head(&self) -> crate::Head {
+        self.boundary.head
     }
 
     /// Returns the transaction that has begun and not ended.

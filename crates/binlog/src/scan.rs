@@ -70,6 +70,8 @@ enum State {
 /// The result of scanning a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
+    /// The start of its transactions.
+    pub head: crate::Head,
     /// The GTIDs of all earlier files; `None` if a newly created file ends before that event. In a MariaDB relay log,
     /// the event is optional and describes the source's earlier files.
     pub previous: Option<GtidSet>,
@@ -251,6 +253,7 @@ impl Scan {
             State::Header(_) => End::Whole,
         };
         Ok(Summary {
+            head: self.boundary.head,
             mariadb: self.is_mariadb(),
             unfinished: open.copied().map(Unfinished),
             previous: self.previous,
@@ -377,6 +380,7 @@ impl Scan {
         }
         let event = Event { header: frame.header, start: frame.start, class };
         if self.is_of_an_earlier_file(class) {
+            self.boundary.head.is_partial = true;
             self.complete_until = frame.end();
             return Ok(());
         }

@@ -74,7 +74,7 @@ impl Cluster<'_> {
             return Some(lead_with_errant(status));
         }
         let cause = if facts.repair.is_some() {
-            "the data of the most recent node conflicts with its logs and needs a repair"
+            "the data of the most recent node conflicts with its logs and needs a repair, which can skip acknowledged changes"
         } else if facts.incomplete.is_some() {
             "every node with the most recent transactions may lack rows"
         } else if survivors.facts.values().any(|facts| facts.is_in_doubt) {
@@ -113,7 +113,8 @@ impl Cluster<'_> {
         }
         Some(NoPrimary::because(match alive().all(|status| status.warns_of(&[Code::ApplierStopped])) {
             true => {
-                "no primary: no node may lead, because every applier has stopped on an error (see below). Correct its \
+                "no primary: no node may lead, because every applier has stopped on an error (see below) that no command \
+                 can repair. Bring back the old primary, or correct the \
                      cause on one node, with sql_log_bin=0, and do not skip the transaction (\"Repair a stopped applier\" in \
                  docs/node-not-back.md)"
             }

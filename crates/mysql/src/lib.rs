@@ -54,8 +54,8 @@ pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use check_up::{ServerSettings, ServerThread, is_encrypted_at, log_in, rights_at, source_at};
 pub use client::MysqlClient;
 pub use control::{
-    Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RescueFiles, SEMI_SYNC_TIMEOUT_MS,
-    StillWriting, Stopped,
+    Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RepairProgress, RescueFiles,
+    SEMI_SYNC_TIMEOUT_MS, StillWriting, Stopped,
 };
 pub use databases::{Databases, Tables};
 pub use error::FromDriver;

@@ -33,8 +33,30 @@ pub fn relay_log_is_torn(applier_error: &str) -> bool {
     RELAY_LOG_ERRORS.iter().any(|words| applier_error.contains(words))
 }
 
-/// The errors of a duplicate key, a missing row, and a GTID that is out of order on MariaDB.
-const CONFLICTS: [u32; 5] = [1022, 1062, 1586, 1032, 1950];
+/// An applier error that a forced repair resolves (C6).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Conflict {
+    /// A duplicate key or a missing row.
+    Row,
+    /// A missing parent row, or a local child row.
+    ForeignKey,
+    /// A local write on MariaDB has taken the transaction's sequence number.
+    GtidOrder,
+}
+
+impl Conflict {
+    /// Classifies the server's error.
+    pub fn of(errno: u32, error: &str) -> Option<Self> {
+        match errno {
+            1950 => Some(Self::GtidOrder),
+            // A logged statement has no row images, and idempotent mode does not affect it. Only the server's text shows this.
+            _ if error.contains("' on query.") => None,
+            1022 | 1032 | 1062 | 1586 => Some(Self::Row),
+            1216 | 1217 | 1451 | 1452 => Some(Self::ForeignKey),
+            _ => None,
+        }
+    }
+}
 
 /// Watches the applier of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -99,7 +121,7 @@ impl ApplierWatch {
 
     /// Returns whether the applier has stopped because local changes conflict with the relay log.
     pub fn has_conflict(&self) -> bool {
-        self.broken.as_ref().is_some_and(|broken| CONFLICTS.contains(&broken.errno))
+        self.broken.as_ref().is_some_and(|broken| Conflict::of(broken.errno, &broken.error).is_some())
     }
 
     /// Returns the error of a broken applier.

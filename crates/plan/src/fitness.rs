@@ -47,7 +47,7 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     if let Some(why) = seen.faults.cannot_serve() {
         return Some(why);
     }
-    // An interrupted repair can leave MariaDB in idempotent mode. The next attempt resets that before the applier starts.
+    // A repair uses idempotent mode, and resets it before the marker.
     let skips_rows = lacks_rows(server).filter(|_| !seen.may_repair_data);
     if let Some(why) = writes_unlogged(server).filter(|_| !seen.alone).or(skips_rows) {
         return Some(why.to_string());

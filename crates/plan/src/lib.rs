@@ -44,7 +44,7 @@ pub mod takeover;
 mod warning;
 pub mod xa;
 
-pub use applier::{ApplierWatch, HistoryWatch, relay_log_is_torn};
+pub use applier::{ApplierWatch, Conflict, HistoryWatch, relay_log_is_torn};
 pub use blockers::{Blocker, Work, blockers};
 pub use commit_groups::CommitGroupWatch;
 pub use commits::{ACK_LOST_AFTER_MS, Commits, NO_ACKS_TIMEOUT_MS, Standstill, WEDGED_MS, WEDGED_UNSURE_MS};

@@ -113,6 +113,11 @@ impl ServerState {
         }
     }
 
+    /// Returns whether `replica_exec_mode` is `IDEMPOTENT`.
+    pub fn is_idempotent(&self) -> bool {
+        self.passes_over.ends_with("IDEMPOTENT")
+    }
+
     /// Returns the received transactions that are not applied yet.
     pub fn unapplied(&self) -> GtidSet {
         match &self.replication {

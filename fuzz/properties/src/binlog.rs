@@ -1,12 +1,16 @@
 //! Bytes of binary logs and relay logs.
 
-use xenon_binlog::{End, LogKind, Outside, Scan, Summary, Transaction, add_received, scan};
+use xenon_binlog::rows::Rows;
+use xenon_binlog::{
+    End, LogKind, Outside, Scan, Summary, Transaction, add_received, format_description, scan,
+};
 use xenon_gtid::GtidSet;
 
 /// The first byte says how the rest is cut into pieces. Read whole and in pieces, as either kind of log: the same facts,
 /// in order, within the file; and a file cut off where it says is whole and says the same.
 pub fn binlog(data: &[u8]) {
     let Some((piece, bytes)) = data.split_first() else { return };
+    check_rows(bytes);
     for log in [LogKind::Binlog, LogKind::Relay] {
         let whole = read(log, bytes, bytes.len().max(1));
         let in_pieces = read(log, bytes, usize::from(*piece).max(1));
@@ -15,6 +19,28 @@ pub fn binlog(data: &[u8]) {
         let Some((summary, transactions)) = whole else { continue };
         assert_eq!(Some((&summary, &transactions)), in_pieces.as_ref().map(|(s, t)| (s, t)));
         check(log, bytes, &summary, &transactions);
+    }
+}
+
+/// Reads row images from each table map and the event after it. This ignores checksums, so damaged events reach the parser.
+/// Every statement that is built from the rows must be readable, and name one of their tables.
+fn check_rows(bytes: &[u8]) {
+    const TABLE_MAP: u8 = 19;
+    let Some(format) = format_description(bytes) else { return };
+    let mut rest = &bytes[4..];
+    let next_event = || {
+        let length = u32::from_le_bytes(*rest.get(9..)?.first_chunk()?).max(19);
+        rest.split_off(..length as usize)
+    };
+    let events: Vec<&[u8]> = std::iter::from_fn(next_event).collect();
+    for pair in events.windows(2).filter(|pair| pair[0][4] == TABLE_MAP) {
+        let original = [format, pair[0], pair[1]].concat();
+        let Some(rows) = Rows::read(&original) else { continue };
+        let (table, probe) = rows.lock_probes().unwrap().remove(0);
+        for statement in rows.restore_preconditions().unwrap().into_iter().chain([probe]) {
+            let built = [format, &statement].concat();
+            assert_eq!(Rows::read(&built).unwrap().lock_probes().unwrap()[0].0, table);
+        }
     }
 }
 

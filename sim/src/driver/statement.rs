@@ -45,6 +45,7 @@ impl World {
             }
             Step::RepairData => {
                 server.has_stray_row = false;
+                self.nodes[at].skips_errors = false;
                 self.start_applier(at);
                 let set = self.server_state(at).received();
                 return self.statement(at, &Step::WaitApplied { set }, late);

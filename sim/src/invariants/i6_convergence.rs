@@ -78,7 +78,8 @@ impl World {
             let directive = agent.core().directive();
             return Some(format!("{} does not follow {}: it has {directive:?}", node.id, source.id));
         }
-        // A MariaDB replica that is already past a new leader's FLUSH never receives it. That costs no rows.
+        // A MariaDB replica that is already past a new leader's FLUSH never receives it. That costs no rows, and strict mode
+        // rejects the lower number, so only a rebuild could deliver it.
         let passed = source.mysqld.binlog.iter().filter(|tx| tx.is_empty() && server.refuses(&tx.gtid));
         let behind =
             source.mysqld.executed.subtract(&server.executed).subtract(&passed.map(|tx| tx.gtid).collect());

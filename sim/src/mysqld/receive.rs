@@ -210,8 +210,10 @@ impl World {
         if server.hit_stray_row {
             (server.applier, server.applying) = (false, false);
             server.applier_error = "error 1062: Duplicate entry";
-            if self.leader() == Some(at) {
-                // I8: a conflict that appears only after the election needs a decision of its own.
+            let may_repair =
+                self.nodes[at].agent.as_ref().is_some_and(|agent| agent.core().may_repair_data());
+            if self.leader() == Some(at) && self.decisions == 1 && !may_repair {
+                // I8: the first decision could not announce this conflict, so it does not cover overwriting rows.
                 self.hidden_conflict = true;
             }
             self.tell(at, "mysqld", || format!("cannot apply {}: duplicate entry", tx.gtid));

@@ -159,7 +159,7 @@ pub(crate) struct World {
     status_read: Us,
     /// Number of commands with which the operator has chosen a primary.
     pub(crate) decisions: u64,
-    /// An elected leader's applier has stopped on a stray row.
+    /// A leader's applier has stopped on a stray row after a decision that included no repair.
     pub(crate) hidden_conflict: bool,
     /// Everything is as it should be.
     pub(crate) settled: Option<Us>,

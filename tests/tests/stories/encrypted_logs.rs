@@ -67,7 +67,7 @@ pub(crate) fn encrypted_mysql(mut options: Options) -> Result<Option<(LocalClust
 }
 
 /// Creates a cluster with `encrypt_binlog=ON`, and the directory of its key.
-fn encrypted_mariadb() -> Result<(LocalCluster, TempDir)> {
+pub(crate) fn encrypted_mariadb() -> Result<(LocalCluster, TempDir)> {
     let folder = tempfile::tempdir()?;
     let keys = folder.path().join("keys");
     std::fs::write(&keys, format!("1;{}\n", "5a".repeat(32)))?;

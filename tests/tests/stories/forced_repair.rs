@@ -1,5 +1,6 @@
 //! C6, I8: the command that `status` prints opens a primary whose data conflicts with its logs.
 
+use crate::encrypted_logs::{encrypted_mariadb, encrypted_mysql};
 use anyhow::{Result, ensure};
 use std::time::Instant;
 use xenon_testkit::{Family, Fault, LocalCluster, Whom};
@@ -35,7 +36,7 @@ async fn contents(cluster: &LocalCluster, node: usize) -> Result<Vec<Vec<mysql_a
 }
 
 /// Waits until `status` prints the command, checks its dry run, and runs it.
-async fn run_printed_command(story: &Story, node: usize, effect: &str) -> Result<()> {
+pub(crate) async fn run_printed_command(story: &Story, node: usize, effect: &str) -> Result<()> {
     let printed = async || {
         let status = String::from_utf8(story.xenoncli(node, &["status"]).await.ok()?.stdout).ok()?;
         let words: Vec<String> = status.split_whitespace().map(str::to_owned).collect();
@@ -44,7 +45,7 @@ async fn run_printed_command(story: &Story, node: usize, effect: &str) -> Result
     let command = story.cluster.wait_until(HEALS, "status prints a command", printed).await?.value;
     let plan = xenoncli(&story.cluster, node, &["cluster", "force-majority", "--dry-run"])?;
     println!("{plan}");
-    ensure!(plan.contains(effect), "{plan}");
+    ensure!(plan.split_whitespace().collect::<Vec<_>>().join(" ").contains(effect), "{plan}");
     xenoncli(&story.cluster, node, &command.iter().map(String::as_str).collect::<Vec<_>>()).map(drop)
 }
 
@@ -102,6 +103,88 @@ async fn mariadb_with_errant_rows_on_all_replicas() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_with_all_appliers_stopped() -> Result<()> {
     acknowledged_rows_win(Family::MariaDb, "SET sql_log_bin = 0; ", "").await
+}
+
+/// Repairs transactions whose rows the agent cannot restore. `expected` lists the rows that have their acknowledged value.
+async fn skips_only_announced_changes(cluster: LocalCluster, family: Family, expected: &[u32]) -> Result<()> {
+    let (story, primary) = Story::quiet_on(cluster).await?;
+    let (cluster, replicas) = (&story.cluster, [(primary + 1) % 3, (primary + 2) % 3]);
+    let (unlogged, compress) = match family {
+        Family::MariaDb => ("SET sql_log_bin = 0", "SET GLOBAL log_bin_compress = 1"),
+        Family::MySql => {
+            ("SET sql_log_bin = 0; SET GLOBAL super_read_only = 0", "SET binlog_transaction_compression = 1")
+        }
+    };
+    let schema = "USE app; CREATE TABLE dropped (id INT PRIMARY KEY); \
+         CREATE TABLE t (id INT PRIMARY KEY, paid BOOL, parent INT, note TEXT, FOREIGN KEY (parent) REFERENCES t (id)); \
+         INSERT INTO t (id) VALUES (2), (9)";
+    story.run_on(primary, schema).await?;
+    for node in replicas {
+        story.wait_for_count(node, "app.t", 2).await?;
+        let drift =
+            "USE app; DROP TABLE IF EXISTS dropped; DELETE FROM t; INSERT INTO t (id) VALUES (1), (3)";
+        story.write_on_replica(node, &format!("{unlogged}; {drift}")).await?;
+    }
+    // The update of row 2 would be skipped if idempotent mode outlasted the transaction before it.
+    let acknowledged = format!(
+        "USE app; INSERT INTO dropped VALUES (1); SET binlog_row_image = MINIMAL; INSERT INTO t (id, paid) VALUES (1, 1); \
+         SET binlog_row_image = FULL; UPDATE t SET paid = 1 WHERE id = 2; INSERT INTO t VALUES (4, 1, NULL, ''), (5, 1, 9, ''); \
+         {compress}; INSERT INTO t VALUES (3, 1, NULL, REPEAT('a', 9000)); INSERT INTO t VALUES (6, 1, 9, '')"
+    );
+    story.run_on(primary, &acknowledged).await?;
+    cluster.switch_off(primary)?;
+
+    let status = story.wait_for_output(replicas[0], &["status"], "no command can repair").await?;
+    ensure!(!status.contains("--confirm"), "{status}");
+    story.wait_for_output(replicas[0], &["cluster", "force-majority", "--dry-run"], "app.dropped").await?;
+    for node in replicas {
+        story
+            .write_on_replica(node, &format!("{unlogged}; CREATE TABLE app.dropped (id INT PRIMARY KEY)"))
+            .await?;
+    }
+    for node in replicas {
+        story.unfit(node, "Duplicate entry", Instant::now(), HEALS).await?;
+    }
+    run_printed_command(&story, replicas[0], "An acknowledged change is skipped").await?;
+    let chosen = cluster.wait_for_leader(HEALS).await?.value;
+    let mut sql = cluster.admin(chosen).await?;
+    let paid: Vec<u32> = sql.rows("SELECT id FROM app.t WHERE paid ORDER BY id", HEALS).await?;
+    ensure!(paid == expected, "{paid:?}");
+    story.event(chosen, "xenon-saved-", Instant::now(), HEALS).await?;
+    let mut files = std::fs::read_dir(cluster.node(chosen)?.data())?.flatten();
+    ensure!(
+        files.any(|file| file.file_name().to_string_lossy().starts_with("xenon-saved-")),
+        "no relay log is saved"
+    );
+    story.rebuilt(3 - primary - chosen, REBUILT).await?;
+    cluster.wait_for_successor(HEALS).await?;
+    let status = cluster.status(chosen).await?;
+    ensure!(status.unfit.is_none(), "{:?}", status.unfit);
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_with_rows_that_cannot_be_restored() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Family::MySql, 3)?)?;
+    skips_only_announced_changes(cluster, Family::MySql, &[1, 2, 3, 4]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_with_rows_that_cannot_be_restored() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
+    skips_only_announced_changes(cluster, Family::MariaDb, &[1, 2, 3, 4]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mysql_with_encrypted_relay_logs() -> Result<()> {
+    let Some((cluster, _programs)) = encrypted_mysql(options_of(Family::MySql, 3)?)? else { return Ok(()) };
+    skips_only_announced_changes(cluster, Family::MySql, &[1, 3, 4]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_with_encrypted_relay_logs() -> Result<()> {
+    let (cluster, _keys) = encrypted_mariadb()?;
+    skips_only_announced_changes(cluster, Family::MariaDb, &[1, 3, 4]).await
 }
 
 /// Without an error log, the agent has no evidence to decide the branch.

@@ -71,6 +71,7 @@ mod rebuild_faults;
 mod rebuild_phases;
 mod rebuild_streams;
 mod rebuild_turns;
+mod relay_log_gap;
 mod released;
 mod replica_locks;
 mod replication_account;

@@ -9,7 +9,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
-use xenon_mysql::{Applied, Control, Ended, ReadOnlyOutcome, Stopped};
+use xenon_mysql::{Applied, Control, Ended, ReadOnlyOutcome, RepairProgress, Stopped};
 use xenon_node::{
     Done, Freeze, FreezeError, FreezeStep, Input, Op, OperationOutcome, StepOutcome, StepReport, Surroundings,
 };
@@ -246,11 +246,11 @@ async fn run_step(
         }
         Step::ReleaseCommits { gtid } => control.release_commits(gtid, STATEMENT_TIMEOUT).await?,
         Step::ForgetOwn { gtids } => control.forget_own(gtids, STATEMENT_TIMEOUT).await?,
-        Step::RepairData => {
-            if control.repair_data(APPLY_PIECE_TIMEOUT).await? == Applied::TimedOut {
-                return Ok(StepOutcome::NotYet);
-            }
-        }
+        Step::RepairData => match control.repair_data(APPLY_PIECE_TIMEOUT).await? {
+            RepairProgress::Done => {}
+            RepairProgress::Running => return Ok(StepOutcome::NotYet),
+            RepairProgress::Idempotent(report) => return Ok(StepOutcome::Done(Some(report))),
+        },
         Step::WriteEmpties { gtids } => {
             let written = control.write_empties(gtids, STATEMENT_TIMEOUT).await?;
             return Ok(StepOutcome::Done(Some(format!("{written} written"))));

@@ -35,6 +35,7 @@ pub(crate) use channels::PausedChannels;
 pub use handover::StillWriting;
 pub use marker::MarkerWritten;
 pub use read_only::ReadOnlyOutcome;
+pub use repair::RepairProgress;
 pub use replication::{Applied, Frozen, Stopped};
 pub use rescue::RescueFiles;
 pub use semi_sync::SEMI_SYNC_TIMEOUT_MS;

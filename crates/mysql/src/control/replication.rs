@@ -162,7 +162,7 @@ impl Control {
     /// Starts the applier.
     pub async fn start_applier(&mut self, deadline: Duration) -> Result<(), SqlError> {
         if self.dialect()?.is_mariadb() {
-            return self.mariadb_start_applier(deadline).await;
+            return self.mariadb_start_applier(false, deadline).await;
         }
         self.replica_statement("starting the applier", "START", " SQL_THREAD FOR CHANNEL ''", deadline).await
     }
@@ -487,7 +487,7 @@ impl Control {
         done
     }
 
-    async fn replica_statement(
+    pub(super) async fn replica_statement(
         &mut self,
         what: &str,
         verb: &str,

@@ -51,6 +51,10 @@ impl Notes {
         before.clone()
     }
 
+    pub(super) fn last_retrieved(&self) -> GtidSet {
+        self.retrieved.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// The last term of `executed`, when this server has begun it and nobody is known to have it.
     pub(super) fn unacknowledged(&self, executed: &GtidSet, server_id: u32) -> Option<u64> {
         let last = last_of_domains(executed).into_iter().max_by_key(|position| position.number)?;

@@ -8,12 +8,13 @@ use mysql_async::Row;
 use tokio::time::Instant;
 use xenon_gtid::mariadb::{last_of_domains, set_of, term_of, uuid_of};
 use xenon_gtid::{GtidSet, Uuid};
+use xenon_mysqld::is_applied;
 use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 
 use super::forget::noted;
 use super::offline::is_offline;
-use super::relay_logs::{Backlog, ScanFor, backlog};
+use super::relay_logs::{Backlog, GAP_ERROR, ScanFor, backlog};
 use crate::control::XaRecovery;
 use crate::lag;
 use crate::link::{Link, Rows, named, text};
@@ -107,7 +108,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     };
     if let Some(replication) = &mut state.replication {
         let known = replication.auto_position && !replication.source_log_file.is_empty();
-        if !known && replication.receiver == ReceiverState::Stopped {
+        if (!known || link.notes.relay_logs.had_gap()) && replication.receiver == ReceiverState::Stopped {
             // After a restart the server does not say what is in its relay logs.
             let backlog =
                 backlog(link, &state.data_dir, &column(16), &from_source, ScanFor::Observation, until)
@@ -115,6 +116,17 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
             state.relay_log_recovery |= matches!(backlog, Backlog::Unreadable);
             replication.retrieved = match backlog {
                 Backlog::Unapplied(rest) => rest.received,
+                Backlog::Gap(received) if replication.applier_running => received,
+                // The GTID of the purged transaction is unknown, so the node is in doubt instead.
+                Backlog::Gap(received) if is_applied(&received, &from_source) => {
+                    state.relay_log_recovery = true;
+                    received
+                }
+                Backlog::Gap(received) => {
+                    (replication.applier_errno, replication.applier_error) =
+                        (GAP_ERROR.0, GAP_ERROR.1.to_owned());
+                    received
+                }
                 Backlog::Empty | Backlog::Unreadable => GtidSet::new(),
             };
         } else if !known {

@@ -9,8 +9,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 use xenon_gtid::GtidSet;
-use xenon_gtid::mariadb::last_of_domains;
-use xenon_mysqld::{DiskError, DiskLimits, RelayRest, relay_rest};
+use xenon_mysqld::{DiskError, DiskLimits, RelayRest, is_applied, relay_rest};
 use xenon_plan::SqlError;
 
 use crate::MysqlClient;
@@ -20,6 +19,13 @@ const WHAT: &str = "reading the relay logs of a stopped replica";
 const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(6 * 3600) };
 /// The server cannot read the events either (`ER_ERROR_WHEN_EXECUTING_COMMAND`).
 pub(super) const LISTING_FAILED: u16 = 1220;
+/// The applier error that stands for a gap. It has the server's number and words for a damaged relay log, because the remedy
+/// is the same: a follower fetches its relay logs again.
+pub(super) const GAP_ERROR: (u32, &str) = (
+    1594,
+    "Relay log read failure: MariaDB has purged a transaction that it had not applied. Only another node can supply it. \
+     If no node has it, save the relay log files and run STOP SLAVE; RESET SLAVE ALL here, which loses all unapplied transactions",
+);
 
 /// The contents of the relay logs beyond the applied position.
 #[derive(Clone)]
@@ -28,6 +34,8 @@ pub(super) enum Backlog {
     Unapplied(RelayRest),
     /// The contents count as lost. The node records a possible loss before replication deletes the files (S3).
     Unreadable,
+    /// These transactions follow a gap and must not be applied. They still count in a vote, so that no node is elected without them.
+    Gap(GtidSet),
 }
 
 /// The reason for a scan.
@@ -37,11 +45,22 @@ pub(super) enum ScanFor {
     Observation,
     /// The caller needs the exact offset of the first unapplied transaction.
     Replay,
+    /// A replay after an applier error. The files must still hold everything that the node has reported as received.
+    Retry,
 }
 
 /// The result of the latest scan, locked while a scan runs.
 #[derive(Default)]
 pub(super) struct RelayLogs(Arc<Mutex<Option<Scanned>>>);
+
+impl RelayLogs {
+    /// Returns whether the latest scan found a gap.
+    pub(super) fn had_gap(&self) -> bool {
+        self.0
+            .try_lock()
+            .is_ok_and(|latest| matches!(*latest, Some(Scanned { backlog: Backlog::Gap(_), .. })))
+    }
+}
 
 struct Scanned {
     files: Vec<FileStamp>,
@@ -59,6 +78,8 @@ struct Request {
     data_dir: PathBuf,
     index: PathBuf,
     applied: GtidSet,
+    /// The transactions that the node last reported as received.
+    reported: GtidSet,
     purpose: ScanFor,
     server: Option<MysqlClient>,
 }
@@ -78,6 +99,7 @@ pub(super) async fn backlog(
         data_dir: data_dir.into(),
         index: index.into(),
         applied: applied.clone(),
+        reported: link.notes.last_retrieved(),
         purpose,
         server: link.client.upgrade(),
     };
@@ -106,6 +128,10 @@ impl Request {
             LIMITS,
             self.server.as_ref().map(MysqlClient::event_lister),
         ) {
+            Err(DiskError::RelayLogGap { received }) => Backlog::Gap(received.union(&self.reported)),
+            Ok(None) if self.purpose == ScanFor::Retry && !is_applied(&self.reported, &self.applied) => {
+                Backlog::Gap(self.reported)
+            }
             Ok(rest) => rest.map_or(Backlog::Empty, Backlog::Unapplied),
             Err(DiskError::NotListed { source, .. }) if !source.is_code(LISTING_FAILED) => {
                 return Err(*source);
@@ -122,9 +148,11 @@ impl Request {
 
     fn reuse(&self, latest: &Scanned, files: &[FileStamp]) -> Option<Backlog> {
         let is_current = match self.purpose {
+            // A running applier may have purged files after its position was read.
+            _ if matches!(latest.backlog, Backlog::Gap(_)) && latest.applied != self.applied => false,
             // The applier deletes the oldest files as it proceeds.
             ScanFor::Observation => !files.is_empty() && latest.files.ends_with(files),
-            ScanFor::Replay => latest.files == files && latest.applied == self.applied,
+            ScanFor::Replay | ScanFor::Retry => latest.files == files && latest.applied == self.applied,
         };
         is_current.then(|| match &latest.backlog {
             Backlog::Unapplied(rest) if is_applied(&rest.received, &self.applied) => Backlog::Empty,
@@ -151,27 +179,5 @@ impl FileStamp {
     fn of(path: &Path) -> Self {
         let length_and_time = std::fs::metadata(path).ok().map(|meta| (meta.len(), meta.modified().ok()));
         Self { path: path.to_owned(), length_and_time }
-    }
-}
-
-/// Within a domain whoever has a transaction has those before it, whichever server wrote them.
-pub(super) fn is_applied(received: &GtidSet, applied: &GtidSet) -> bool {
-    let applied = last_of_domains(applied);
-    last_of_domains(received)
-        .iter()
-        .all(|last| applied.iter().any(|it| it.domain == last.domain && it.number >= last.number))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use xenon_gtid::mariadb::set_of;
-
-    #[test]
-    fn the_last_one_applied_tells_of_all_before_it() {
-        let set = |text: &str| set_of(text).expect("positions");
-        assert!(is_applied(&set("0-1-20,0-2-21"), &set("0-2-21")));
-        assert!(!is_applied(&set("0-1-20,0-2-22"), &set("0-2-21")));
-        assert!(!is_applied(&set("0-1-20,3-1-1"), &set("0-1-20")));
     }
 }

@@ -15,13 +15,15 @@ use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
 use super::observe::Applied as Position;
-use super::relay_logs::{Backlog, ScanFor, backlog};
+use super::relay_logs::{Backlog, GAP_ERROR, ScanFor, backlog};
 use crate::control::{Applied, Control};
 use crate::link::{Link, named, text, until};
 use crate::literal::{quoted, quoted_line};
 use crate::{PeerTls, Secret, observe};
 
 const LEFT: &str = "received transactions are not applied yet, and would be lost";
+const WOULD_SKIP: &str = "MariaDB would skip the failed transaction, because it spans relay log files. Rebuild this node, or \
+     repair the cause and run STOP SLAVE, after which the agent replays the transaction";
 
 /// The threads that read from a source. Which of several belongs to which source is not said.
 const RECEIVERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Slave_IO' LIMIT 2";
@@ -160,27 +162,48 @@ impl Control {
     }
 
     /// Starts the applier where it has stopped: by the files when nothing else keeps them.
-    pub(crate) async fn mariadb_start_applier(&mut self, deadline: Duration) -> Result<(), SqlError> {
+    /// With `only_first` and a stopped receiver, the applier stops again after one transaction.
+    pub(crate) async fn mariadb_start_applier(
+        &mut self,
+        only_first: bool,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
         let what = "starting the applier";
         let until = until(deadline);
         self.finish_crash_recovery(what, until).await?;
         let mut start = "START SLAVE SQL_THREAD".to_owned();
-        let threads = self.mariadb_settled_threads(what, until).await?;
-        if threads == Some((true, false)) {
-            super::resume::require_no_skip(self.link()?, what, until).await?;
+        let mut threads = self.mariadb_settled_threads(what, until).await?;
+        let link = self.link()?;
+        let row = status(link, what, until).await?;
+        let shows =
+            |column, value| row.as_ref().and_then(|row| named(row, &[column])).is_some_and(|it| it == value);
+        let has_failed = !shows("Last_SQL_Errno", "0");
+        if has_failed
+            && threads == Some((true, false))
+            && super::resume::would_skip(link, what, until).await?
+        {
+            // A replay needs a stopped receiver, but commits may depend on the acknowledgements of a connected one.
+            if shows("Slave_IO_Running", "Yes") {
+                return Err(SqlError::unsupported(what, WOULD_SKIP));
+            }
+            link.run(what, "STOP SLAVE IO_THREAD FOR CHANNEL ''", until).await?;
+            threads = Some((false, false));
         }
         if threads == Some((false, false)) {
-            let link = self.link()?;
+            let purpose = if has_failed { ScanFor::Retry } else { ScanFor::Replay };
             let position = level_with_binlog(link, what, until).await?;
             let Position { data_dir, relay_index, from_source, .. } = &position;
-            let backlog = backlog(link, data_dir, relay_index, from_source, ScanFor::Replay, until).await?;
+            let backlog = backlog(link, data_dir, relay_index, from_source, purpose, until).await?;
+            if matches!(backlog, Backlog::Gap(_)) {
+                return Err(SqlError::unsupported(what, GAP_ERROR.1));
+            }
             if let Backlog::Unapplied(rest) = backlog {
                 if let Some((path, offset)) = &rest.torn_event {
                     remove_torn_event(path, *offset, until).await;
                 }
                 let place = format!("CHANGE MASTER TO {}", replay_options(&rest.file, rest.offset));
                 link.run(what, place, until).await?;
-                if let Some((file, offset)) = rest.until {
+                if let Some((file, offset)) = only_first.then_some(rest.first_end).or(rest.until) {
                     start.push_str(&format!(
                         " UNTIL RELAY_LOG_FILE = {}, RELAY_LOG_POS = {offset}",
                         quoted(&file)

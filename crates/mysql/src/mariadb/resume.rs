@@ -6,11 +6,12 @@
 use mysql_async::Row;
 use tokio::time::Instant;
 use xenon_gtid::GtidSet;
-use xenon_gtid::mariadb::{Position, first_number, last_of_domains, set_of, term_of};
+use xenon_gtid::mariadb::{Position, set_of};
+use xenon_mysqld::{is_applied, last_in_domain};
 use xenon_plan::SqlError;
 
 use super::observe::Applied;
-use super::relay_logs::{LISTING_FAILED, is_applied};
+use super::relay_logs::LISTING_FAILED;
 use super::replication::status;
 use crate::link::{Link, named};
 use crate::literal::quoted;
@@ -20,14 +21,14 @@ const HOUSEKEEPING: [&str; 6] =
     ["Format_desc", "Rotate", "Gtid_list", "Binlog_checkpoint", "Start_encryption", "Stop"];
 const FIRST_EVENT_OFFSET: u64 = 4;
 
-/// Fails if the applier has stopped with an error, and would not resume at the first unapplied transaction.
-pub(super) async fn require_no_skip(link: &mut Link, what: &str, until: Instant) -> Result<(), SqlError> {
+/// Returns whether the applier has stopped with an error, and might not resume at the first unapplied transaction.
+pub(super) async fn would_skip(link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
     let failed = status(link, what, until).await?.and_then(|row| {
         named(&row, &["Last_SQL_Errno"]).filter(|errno| errno != "0")?;
         let received = named(&row, &["Gtid_IO_Pos"]).and_then(|text| set_of(&text)).unwrap_or_default();
         Some((named(&row, &["Relay_Log_File"])?, named(&row, &["Relay_Log_Pos"])?.parse().ok()?, received))
     });
-    let Some((file, offset, received)) = failed else { return Ok(()) };
+    let Some((file, offset, received)) = failed else { return Ok(false) };
     let applied = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?.from_source;
     let is_safe = match next_event(link, what, file, offset, until).await? {
         Some(event) => {
@@ -36,14 +37,7 @@ pub(super) async fn require_no_skip(link: &mut Link, what: &str, until: Instant)
         }
         None => is_applied(&received, &applied),
     };
-    if is_safe {
-        return Ok(());
-    }
-    Err(SqlError::unsupported(
-        what,
-        "MariaDB would skip the failed transaction, because it spans relay log files. Rebuild this node, or repair the \
-         cause and run STOP SLAVE, after which the agent replays the transaction",
-    ))
+    Ok(!is_safe)
 }
 
 /// Returns the first event of any transaction at or after a position, which may be at the end of its file.
@@ -74,13 +68,11 @@ fn next_file(name: &str) -> Option<String> {
     Some(format!("{base}.{:06}", number.parse::<u32>().ok()?.checked_add(1)?))
 }
 
-/// Returns whether no number lies between `applied` and the GTID in an event's description. Only a term's marker jumps.
+/// Returns whether no number lies between `applied` and the GTID in an event's description.
 fn continues(applied: &GtidSet, info: &str) -> bool {
-    info.split(' ').find_map(Position::parse).is_some_and(|next| {
-        let last = last_of_domains(applied).into_iter().find(|last| last.domain == next.domain);
-        last.is_none_or(|last| next.number <= last.number.saturating_add(1))
-            || next.number == first_number(term_of(next.number))
-    })
+    info.split(' ')
+        .find_map(Position::parse)
+        .is_some_and(|next| next.number <= last_in_domain(applied, next.domain).saturating_add(1))
 }
 
 #[cfg(test)]
@@ -88,17 +80,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn resumes_only_at_the_next_number_or_a_marker() {
+    fn resumes_only_at_the_next_number() {
         let applied = set_of("0-1-7,3-1-50").unwrap();
-        for info in [
-            "BEGIN GTID 0-1-8 cid=4",
-            "GTID 0-2-7",
-            "XA START X'78',X'',1 GTID 3-1-51",
-            "GTID 0-2-1099511627776",
-        ] {
+        for info in ["BEGIN GTID 0-1-8 cid=4", "GTID 0-2-7", "XA START X'78',X'',1 GTID 3-1-51"] {
             assert!(continues(&applied, info), "{info}");
         }
-        for info in ["BEGIN GTID 0-1-9", "GTID 0-2-1099511627777", ""] {
+        for info in ["BEGIN GTID 0-1-9", "GTID 0-2-1099511627776", ""] {
             assert!(!continues(&applied, info), "{info}");
         }
         assert_eq!(next_file("db.1-relay.999999").as_deref(), Some("db.1-relay.1000000"));

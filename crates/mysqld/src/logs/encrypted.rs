@@ -72,6 +72,7 @@ pub(super) fn read_relay_log(
     let file = File::open(path).map_err(io)?;
     let file_bytes = file.metadata().map_err(io)?.len();
     let mut listing = Listing::new(LogKind::Relay, unfinished);
+    let mut previous = None;
     let (mut at, mut complete_until, mut complete, mut transactions) =
         (FIRST_EVENT, FIRST_EVENT, GtidSet::new(), 0);
     loop {
@@ -83,6 +84,7 @@ pub(super) fn read_relay_log(
         for end in ends {
             let missing = ScanError::Shrank { promised_bytes: file_bytes, seen_bytes: at };
             let event = events.next().filter(|event| event.start == at).ok_or(missing);
+            previous = previous.or_else(|| event.as_ref().ok()?.previous_gtids());
             let step = event.and_then(|event| listing.step(&ListedEvent { end, ..event }));
             if let Some(transaction) = step.map_err(|source| unreadable(path, source))? {
                 transaction.gtid.into_iter().for_each(|gtid| xenon_binlog::add_received(&mut complete, gtid));
@@ -99,7 +101,8 @@ pub(super) fn read_relay_log(
     Ok(Summary {
         mariadb: true,
         unfinished,
-        previous: None,
+        previous,
+        head: listing.head(),
         complete,
         transactions,
         in_use: false,

@@ -8,6 +8,12 @@ use xenon_binlog::ScanError;
 /// The files give no answer that a vote may rest on. Says which file, what, and what to try.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
+    /// MariaDB has purged a relay log that it had not applied.
+    #[error("the relay logs have a gap after the last applied transaction")]
+    RelayLogGap {
+        /// The complete transactions after the gap, as far as they were read.
+        received: xenon_gtid::GtidSet,
+    },
     /// This server's binary log does not hold all that it has.
     #[error("the files of this mysqld do not show what it has: {why}")]
     NotInTheFiles {

@@ -14,6 +14,7 @@
 //! So only the last file of each is read, or the last two when the server died while it created one.
 
 pub(crate) mod classify;
+pub(crate) mod continuity;
 pub(crate) mod encrypted;
 pub(crate) mod error;
 pub(crate) mod files;

@@ -6,6 +6,7 @@ use xenon_binlog::{LogKind, Summary, Tear, add_received, written_by};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::LogPaths;
 
+use super::continuity::has_gap;
 use super::files::{beginning, listed, read, read_relay_logs};
 use super::{Budget, within};
 use crate::process::not_running::must_be_dead;
@@ -63,7 +64,7 @@ fn position(places: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, Disk
     must_be_the_same(places)?;
     let (logged, summary, binlog) = held(LogKind::Binlog, binlog_index, places, budget)?;
     let relay = match summary.mariadb {
-        true => received_by_mariadb(places, budget),
+        true => received_by_mariadb(places, &logged.union(&places.purged), budget),
         false => held(LogKind::Relay, &places.relay_log_index, places, budget)
             .map(|(retrieved, _, relay_log)| (retrieved, relay_log)),
     };
@@ -121,7 +122,11 @@ fn held(
 
 /// Reads the GTIDs in MariaDB's relay logs. Not every file starts with a GTID list, so the scan extends backwards until
 /// it includes such a list and a complete transaction.
-fn received_by_mariadb(places: &LogPaths, budget: &mut Budget) -> Result<(GtidSet, FileSeen), DiskError> {
+fn received_by_mariadb(
+    places: &LogPaths,
+    executed: &GtidSet,
+    budget: &mut Budget,
+) -> Result<(GtidSet, FileSeen), DiskError> {
     let files = listed(&places.relay_log_index, &places.data_dir)?;
     let (mut back, bytes_left) = (1, budget.bytes_left);
     loop {
@@ -134,6 +139,10 @@ fn received_by_mariadb(places: &LogPaths, budget: &mut Budget) -> Result<(GtidSe
             is_empty = false;
             transaction.gtid.into_iter().for_each(|gtid| add_received(&mut received, gtid));
         })?;
+        // Without a later transaction, the position would omit one that the node has acknowledged.
+        if from == 0 && is_empty && has_gap(last, &summaries, executed) {
+            return Err(DiskError::RelayLogGap { received });
+        }
         let before = summaries.iter().find_map(|summary| summary.previous.as_ref());
         if from == 0 || before.is_some() && !is_empty {
             before.into_iter().for_each(|before| received.union_with(before));

@@ -7,6 +7,7 @@ use xenon_binlog::{End, add_received};
 use xenon_gtid::{Gtid, GtidSet, mariadb};
 
 use super::Budget;
+use super::continuity::{has_gap, last_in_domain};
 use super::encrypted::EventLister;
 use super::files::{Place, listed, read_relay_logs};
 use crate::{DiskError, DiskLimits};
@@ -18,6 +19,8 @@ pub struct RelayRest {
     pub file: String,
     /// Where its first event begins there, bytes from the start of the file: for `RELAY_LOG_POS`.
     pub offset: u64,
+    /// The file and the offset at which that transaction ends.
+    pub first_end: (String, u64),
     /// Where the last whole transaction ends, file and offset, if something torn off follows it. There an applier stops with
     /// an error, unless it was started `UNTIL RELAY_LOG_FILE = …, RELAY_LOG_POS = …`. Where nothing follows, it would wait
     /// for more before it looks at that.
@@ -49,12 +52,10 @@ pub fn relay_rest(
         Err(DiskError::NoIndex { .. }) => return Ok(None),
         files => files?,
     };
-    let applied_until = mariadb::last_of_domains(applied);
+
     // Within a domain the numbers only grow, whoever wrote them; `gtid_slave_pos` names the last alone.
     let is_applied = |gtid: &Gtid| match mariadb::server_of(&gtid.uuid) {
-        Some((domain, _)) => {
-            applied_until.iter().any(|last| last.domain == domain && last.number >= gtid.number)
-        }
+        Some((domain, _)) => gtid.number <= last_in_domain(applied, domain),
         None => applied.contains(gtid),
     };
     let (mut received, mut from_to) = (GtidSet::new(), None);
@@ -64,11 +65,14 @@ pub fn relay_rest(
         if from_to.is_none() && is_applied(&gtid) {
             return;
         }
-        let (from, _) = from_to.unwrap_or((begins, ends));
-        from_to = Some((from, ends));
+        let (from, first_end, _) = from_to.unwrap_or((begins, ends, ends));
+        from_to = Some((from, first_end, ends));
         add_received(&mut received, gtid);
     })?;
-    Ok(from_to.map(|(from, to)| {
+    if has_gap(&files, &summaries, applied) {
+        return Err(DiskError::RelayLogGap { received });
+    }
+    Ok(from_to.map(|(from, first_end, to)| {
         let behind = files.iter().zip(&summaries).skip_while(|(path, _)| *path != to.file);
         let is_torn = behind.into_iter().any(|(_, summary)| matches!(summary.end, End::Torn(_)));
         let has_torn_event = files.iter().zip(&summaries).rev().skip(1).any(|(path, summary)| {
@@ -77,6 +81,7 @@ pub fn relay_rest(
         RelayRest {
             file: name(from),
             offset: from.offset,
+            first_end: (name(first_end), first_end.offset),
             until: is_torn.then(|| (name(to), to.offset)),
             torn_event: has_torn_event.then(|| (to.file.to_owned(), to.offset)),
             received,

@@ -3,13 +3,14 @@
 use std::fs::File;
 use std::io::ErrorKind;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use xenon_binlog::{EventRole, LogKind, Transaction, add_received, event_role};
+use xenon_binlog::{EventRole, LogKind, Summary, Transaction, add_received, event_role};
 use xenon_gtid::{Gtid, GtidSet, mariadb};
 use xenon_plan::LogPaths;
 
+use super::continuity::has_gap;
 use super::files::{Place, listed, previous, read_on, read_relay_logs};
 use super::position::trusted_binlog;
 use super::{Budget, within};
@@ -49,12 +50,18 @@ pub async fn replica_tail(
     let (places, skipped, required) = (places.clone(), skipped.clone(), required.clone());
     within(limits, move |mut budget| {
         let relay_logs = listed(&places.relay_log_index, &places.data_dir)?;
-        let (relayed, is_complete) = search_relay_logs(&relay_logs, &skipped, &required, &mut budget)?;
+        let (relayed, incomplete) = search_relay_logs(&relay_logs, &skipped, &required, &mut budget)?;
         let mut tail = ReplicaTail::default();
-        if !is_complete {
+        if let Some(summaries) = incomplete {
             // The binary log is read second, so it has whatever the applier has purged from the relay log meanwhile.
             let binlogs = listed(trusted_binlog(&places)?, &places.data_dir)?;
             tail.extend(&search_binlogs(&binlogs, &skipped, &mut budget)?, &binlogs)?;
+            // Errant transactions reuse the primary's numbers, so only the servers of required transactions count.
+            let held =
+                required.uuids().fold(tail.gtids.clone(), |held, uuid| held.union(&skipped.only_uuid(&uuid)));
+            if !tail.gtids.contains_set(&required) && has_gap(&relay_logs, &summaries, &held) {
+                return Err(purged());
+            }
         }
         tail.extend(&relayed, &relay_logs)?;
         if tail.gtids.contains_set(&required) { Ok(tail) } else { Err(purged()) }
@@ -63,11 +70,12 @@ pub async fn replica_tail(
 }
 
 /// Returns the format descriptions and the events of the first transaction in the relay log that is not executed.
+/// Returns `None` if they are encrypted or exceed 256 MiB.
 pub async fn first_unapplied(
     places: LogPaths,
     executed: GtidSet,
     limits: DiskLimits,
-) -> Result<Vec<u8>, DiskError> {
+) -> Result<Option<Vec<u8>>, DiskError> {
     const BYTES_MAX: u64 = 256 << 20;
     let refuse = |why: &str| DiskError::NotInTheFiles { why: why.to_owned() };
     within(limits, move |mut budget| {
@@ -75,7 +83,7 @@ pub async fn first_unapplied(
         let (mut first, mut count) = (None, 0);
         while first.is_none() && count < files.len() {
             count = (count * 2 + 1).min(files.len());
-            read_relay_logs(
+            let read = read_relay_logs(
                 files.get(..count).unwrap_or_default(),
                 &mut budget,
                 |start, end, transaction| {
@@ -83,20 +91,48 @@ pub async fn first_unapplied(
                         first.get_or_insert((start, end));
                     }
                 },
-            )?;
+            );
+            if read.as_ref().is_err_and(DiskError::is_encrypted) {
+                return Ok(None);
+            }
+            let summaries = read?;
+            if first.is_some() && has_gap(&files, &summaries, &executed) {
+                return Err(DiskError::RelayLogGap { received: GtidSet::new() });
+            }
         }
         let (start, end) = first.ok_or_else(|| refuse("the relay log has no unapplied transaction"))?;
         let (mut ranges, mut events) = (Vec::new(), Vec::new());
         push_events(&mut ranges, start.file, MAGIC_BYTES..start.offset, EventRole::Description)?;
         push_transaction(&mut ranges, start, end, &files)?;
         if ranges.iter().map(FileRange::bytes).sum::<u64>() > BYTES_MAX {
-            return Err(refuse("the transaction is larger than 256 MiB"));
+            return Ok(None);
         }
         for range in ranges {
             let bytes = super::xa::read_at(&range.path, range.from, range.bytes());
             events.extend(bytes.map_err(|source| DiskError::Io { path: range.path, source })?);
         }
-        Ok(events)
+        Ok(Some(events))
+    })
+    .await
+}
+
+/// Hard-links every relay log under a name that the server does not purge. Returns the pattern of those paths.
+pub async fn save_relay_logs(places: LogPaths, limits: DiskLimits) -> Result<PathBuf, DiskError> {
+    let link = |path: &Path| {
+        // The server reuses file names, but the inode number stays taken while the link exists.
+        let (name, inode) = (path.file_name().unwrap_or_default().display(), path.metadata()?.ino());
+        match std::fs::hard_link(path, path.with_file_name(format!("xenon-saved-{name}-{inode}"))) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+            linked => linked.and_then(|()| File::open(path)?.sync_all()),
+        }
+    };
+    within(limits, move |_| {
+        let mut pattern = PathBuf::new();
+        for path in listed(&places.relay_log_index, &places.data_dir)? {
+            pattern = path.with_file_name("xenon-saved-*");
+            link(&path).map_err(|source| DiskError::Io { path, source })?;
+        }
+        Ok(pattern)
     })
     .await
 }
@@ -107,31 +143,32 @@ fn purged() -> DiskError {
 }
 
 /// Reads the newest relay logs, and older ones only as needed: a stopped applier may have left gigabytes of them.
-/// Also returns whether they reach back far enough.
+/// Also returns the summaries of all files if they do not reach back far enough.
 fn search_relay_logs<'a>(
     files: &'a [PathBuf],
     skipped: &GtidSet,
     required: &GtidSet,
     budget: &mut Budget,
-) -> Result<(Vec<Located<'a>>, bool), DiskError> {
+) -> Result<(Vec<Located<'a>>, Option<Vec<Summary>>), DiskError> {
     let (mut count, bytes_left) = (1, budget.bytes_left);
     loop {
         let first = files.len().saturating_sub(count);
         // A MariaDB GTID stands for all earlier ones, so only an overlap with the candidate rules out a gap.
         let (mut found, mut gtids, mut overlaps) = (Vec::new(), GtidSet::new(), false);
         budget.bytes_left = bytes_left;
-        read_relay_logs(files.get(first..).unwrap_or_default(), budget, |start, end, transaction| {
-            let Some(gtid) = transaction.gtid else { return };
-            if skipped.contains(&gtid) {
-                overlaps |= found.is_empty();
-            } else {
-                add_received(&mut gtids, gtid);
-                found.push(Located { gtid, start, end });
-            }
-        })?;
+        let summaries =
+            read_relay_logs(files.get(first..).unwrap_or_default(), budget, |start, end, transaction| {
+                let Some(gtid) = transaction.gtid else { return };
+                if skipped.contains(&gtid) {
+                    overlaps |= found.is_empty();
+                } else {
+                    add_received(&mut gtids, gtid);
+                    found.push(Located { gtid, start, end });
+                }
+            })?;
         let is_complete = gtids.contains_set(required) && (overlaps || !is_mariadb(required));
         if is_complete || first == 0 {
-            return Ok((found, is_complete));
+            return Ok((found, (!is_complete).then_some(summaries)));
         }
         count *= 2;
     }

@@ -246,17 +246,18 @@ impl Server {
     }
 
     /// Updates the history from an observation.
-    pub(super) fn note_run(&mut self, state: &ServerState) {
+    pub(super) fn note_run(&mut self, state: &ServerState, may_repair_data: bool) {
         let history = &mut self.history.note.history;
         history.synced = state.synced;
         history.commits = Some(state.commits);
         history.server_uuid = Some(state.server_uuid);
         history.binlog_file.clone_from(&state.binlog_file);
         self.history.note.kept_closed |= state.super_read_only;
-        // An unsafe setting loses rows only if transactions were applied under it.
+        // An unsafe setting loses rows only if transactions were applied under it. The operator has accepted that for a repair.
         let before = self.local.server.as_deref().filter(|before| before.server_uuid == state.server_uuid);
         let applies = |server: &ServerState| server.replication.as_ref().is_some_and(|it| it.applier_running);
-        let danger = |server: &ServerState| lacks_rows(server).filter(|_| applies(server));
+        let danger =
+            |server: &ServerState| lacks_rows(server).filter(|_| applies(server) && !may_repair_data);
         if let Some(danger) = danger(state).or_else(|| danger(before?))
             && before.is_none_or(|before| before.executed != state.executed)
         {

@@ -143,7 +143,7 @@ impl Server {
         }
         self.watch_state(cx, out, state);
         self.non_members.on_observation(cx, &self.local, out, state);
-        self.note_run(state);
+        self.note_run(state, cx.core.may_repair_data());
     }
 
     /// Stores an examined observation. Returns the term in which it shows the server as promoted.

@@ -18,7 +18,10 @@ impl Server {
                 list_xids(&server.undecided_xa)
             )
         } else if has_conflict || self.own_write_blocks_relay_log() {
-            "local changes that conflict with the relay log are overwritten, and all other local changes stay"
+            "local changes that conflict with the relay log are overwritten, and all other local changes stay. \
+             An acknowledged change is skipped if it violates a foreign key, or if it still conflicts and its transaction is \
+             encrypted, compressed, too large or without full row images. The events then name the transaction and the \
+             saved relay logs"
                 .to_owned()
         } else if precedes_replicated(&cx.core.record().errant, &server.executed) {
             "its errant rows stay, and replication cannot deliver them".to_owned()

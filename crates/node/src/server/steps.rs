@@ -195,6 +195,10 @@ impl Server {
 
     fn on_step_failed(&mut self, cx: &ServerContext, out: &mut Out, step: &Step, why: &str) -> Option<Event> {
         self.local.failures += 1;
+        if matches!(step, Step::StartApplier) && self.watch.applier.error().is_some() {
+            // A refused restart counts as an attempt, or the node would never treat the applier as broken.
+            self.local.threads_retry = Some(cx.now + THREAD_RETRY_INTERVAL);
+        }
         let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failures.min(10)).min(RETRY_DELAY_MAX);
         self.local.retry_at = Some(cx.now + pause);
         out.log(
