@@ -3,7 +3,7 @@
 use crate::fixture::{LONG, OwnCa, client, echo, free_addr, identity, serve, serve_within};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
