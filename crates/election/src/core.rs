@@ -3,7 +3,7 @@
 use crate::candidate::Candidate;
 use crate::effect::{Delay, Directive, Effect, KnownLeader, Note, Refused};
 use crate::event::{Event, LocalView, Request, State, Timer};
-use crate::group::{GroupConfig, Standing};
+use crate::group::Standing;
 use crate::ids::{NodeId, Term, Ticket};
 use crate::leader::Leader;
 use crate::message::{FinalSet, Message, Refusal};
@@ -517,10 +517,6 @@ impl Election {
     pub(crate) fn ticket(&mut self) -> Ticket {
         self.last_ticket += 1;
         Ticket(self.last_ticket)
-    }
-
-    pub(crate) fn config(&self) -> Option<&GroupConfig> {
-        self.record.config.as_ref()
     }
 
     pub(crate) fn is_voter(&self) -> bool {

@@ -3,11 +3,12 @@
 use crate::core::{Election, Role};
 use crate::effect::Directive;
 use crate::event::State;
+use crate::group::GroupConfig;
 use crate::handover::HandoverStage;
 use crate::ids::NodeId;
 use crate::message::{LeaderInfo, Report};
 use crate::record::Record;
-use xenon_gtid::GtidSet;
+use xenon_gtid::{GtidSet, Uuid};
 
 impl Election {
     /// This node.
@@ -18,6 +19,21 @@ impl Election {
     /// The durable state as it stands in memory.
     pub fn record(&self) -> &Record {
         &self.record
+    }
+
+    /// Returns the member list, if this node belongs to a cluster.
+    pub fn config(&self) -> Option<&GroupConfig> {
+        self.record.config.as_ref()
+    }
+
+    /// Returns the cluster's UUID, which is also the UUID of its term markers.
+    pub fn cluster(&self) -> Option<Uuid> {
+        self.config().map(|config| config.cluster)
+    }
+
+    /// Returns whether the member list contains this node.
+    pub fn has_member(&self, id: &NodeId) -> bool {
+        self.config().is_some_and(|config| config.members.contains_key(id))
     }
 
     /// The state that tables show.

@@ -1,7 +1,7 @@
 //! Read-only views of the node for its components. A component changes only its own state and emits actions for the
 //! rest.
 
-use crate::clock::Clock;
+use crate::clock::{Clock, millis};
 use crate::members::peers::Peers;
 use crate::server::Server;
 use std::time::Instant;
@@ -40,11 +40,27 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     /// Milliseconds since the node started.
     pub(crate) fn now_ms(&self) -> u64 {
-        ms_between(self.agent.began, self.now)
+        millis(self.now - self.agent.began)
     }
 
     pub(crate) fn leads(&self) -> bool {
         leads(self.core)
+    }
+
+    /// Returns a refusal, with the matching hint, unless this Unix time is within the next `days_max` days.
+    pub(crate) fn refuse_time(
+        &self,
+        unix_ms: u64,
+        days_max: u64,
+        if_past: &str,
+        if_far: &str,
+    ) -> Option<Reply> {
+        let (at, now) = ((self.agent.calendar)(unix_ms), (self.agent.calendar)(self.unix_ms));
+        if unix_ms <= self.unix_ms {
+            return Some(Reply::refused(format!("{at} has passed: it is {now} here"), if_past));
+        }
+        let is_far = unix_ms - self.unix_ms > days_max * 24 * 3600 * 1000;
+        is_far.then(|| Reply::refused(format!("{at} is more than {days_max} days away"), if_far))
     }
 
     /// Returns a refusal unless this node is the leader.
@@ -120,7 +136,7 @@ pub(crate) struct ServerContext<'a> {
 impl ServerContext<'_> {
     /// Milliseconds since the node started.
     pub(crate) fn now_ms(&self) -> u64 {
-        ms_between(self.agent.began, self.now)
+        millis(self.now - self.agent.began)
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -144,14 +160,16 @@ macro_rules! server_context {
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
             rebuild_holds_role: $node.rebuild.holds_role(),
             served_copy_bytes: $node.rebuild.gives($node.now).map(|copy| copy.bytes_done),
-            replicas_without_agent: $node.members.agents_down().iter().filter(|it| it.replicating).count(),
+            replicas_without_agent: $node
+                .members
+                .absent
+                .agents_down()
+                .iter()
+                .filter(|it| it.replicating)
+                .count(),
             is_recovered: $node.recovery.is_cleared(),
             is_cutting: $node.recovery.is_cutting(),
         }
     };
 }
 pub(crate) use server_context;
-
-pub(crate) fn ms_between(from: Instant, to: Instant) -> u64 {
-    u64::try_from(to.duration_since(from).as_millis()).unwrap_or(u64::MAX)
-}

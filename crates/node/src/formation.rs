@@ -75,7 +75,7 @@ impl Formation {
 }
 
 fn known_cluster(cx: &Context) -> KnownCluster {
-    let config = cx.core.record().config.as_ref();
+    let config = cx.core.config();
     let members: Vec<NodeId> =
         config.map(|config| config.members.keys().cloned().collect()).unwrap_or_default();
     let never_led = cx.core.has_never_had_a_leader();

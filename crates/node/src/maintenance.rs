@@ -5,7 +5,6 @@
 //! chosen as a successor. Without a leader it is eligible with the lowest priority, so transactions that only it has
 //! survive and the cluster can still elect a primary.
 
-use crate::action::{self};
 use crate::out::done;
 use crate::{Action, Asker, Caller, Context, CoreRequest, NoteFile, Out};
 use serde::{Deserialize, Serialize};
@@ -15,7 +14,6 @@ use xenon_api::{EventKind, Maintenance, Reply, Request};
 use xenon_election::{NodeId, Request as Ask};
 use xenon_plan::rebuild::Phase;
 
-const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Notifications are repeated because a restarted peer forgets them.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(30);
 /// The interval between handover attempts, each of which briefly stops writes.
@@ -33,6 +31,7 @@ struct Note {
 }
 
 /// This node's own maintenance, and what other members have said of theirs.
+#[derive(Default)]
 pub(crate) struct MaintenanceWatch {
     note: Option<Note>,
     others: BTreeMap<NodeId, Maintenance>,
@@ -47,10 +46,7 @@ impl MaintenanceWatch {
     pub(crate) fn new(noted: Option<Vec<u8>>) -> MaintenanceWatch {
         MaintenanceWatch {
             note: noted.and_then(|text| serde_json::from_slice(&text).ok()),
-            others: BTreeMap::new(),
-            next_notification: None,
-            next_handover: None,
-            gives_way: false,
+            ..Self::default()
         }
     }
 
@@ -215,8 +211,7 @@ impl MaintenanceWatch {
 
     /// Records that another member has entered or left maintenance.
     pub(crate) fn on_notification(&mut self, cx: &Context, maintenance: Maintenance) -> Reply {
-        let members = cx.core.record().config.as_ref().map(|config| &config.members);
-        let is_member = members.is_some_and(|members| members.contains_key(&maintenance.node));
+        let is_member = cx.core.has_member(&maintenance.node);
         if maintenance.until_unix_ms > cx.unix_ms && is_member && maintenance.node != *cx.core.id() {
             self.others.insert(maintenance.node.clone(), maintenance);
         } else {
@@ -227,20 +222,15 @@ impl MaintenanceWatch {
 }
 
 fn cannot_be_maintained(cx: &Context, until_unix_ms: u64, rebuild: Option<Phase>) -> Option<Reply> {
-    let (at, now) = ((cx.agent.calendar)(until_unix_ms), cx.unix_ms);
     if cx.core.record().config.is_none() {
         return Some(Reply::refused(
             "this node belongs to no cluster",
             "this node needs no maintenance window: work on it directly",
         ));
     }
-    if until_unix_ms <= now {
-        let what = format!("{at} has passed: it is {} here", (cx.agent.calendar)(now));
-        return Some(Reply::refused(what, "give a later time"));
-    }
-    if until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS {
-        let what = format!("{at} is more than {} days away", Maintenance::DAYS_MAX);
-        return Some(Reply::refused(what, "for a longer absence, remove the node: xenoncli cluster remove"));
+    let if_far = "for a longer absence, remove the node: xenoncli cluster remove";
+    if let Some(refused) = cx.refuse_time(until_unix_ms, Maintenance::DAYS_MAX, "give a later time", if_far) {
+        return Some(refused);
     }
     if cx.leads() {
         return Some(Reply::refused("this node leads", "switch over first: xenoncli switchover"));

@@ -3,10 +3,12 @@
 //! Each node decides for its own server (`xenon_plan::purge`). Purging runs in the background on its own connection, so
 //! it delays neither failovers nor observations.
 
+use crate::clock::millis;
+use crate::out::done;
 use crate::{Action, Context, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Response, Warning};
+use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Warning};
 use xenon_config::Config;
 use xenon_election::{GroupConfig, NodeId, State};
 use xenon_plan::disk::Disk;
@@ -124,7 +126,7 @@ impl Purge {
         answers: BTreeMap<String, PurgeAnswer>,
         own_hold: Option<String>,
     ) {
-        let (Some(config), Some(server)) = (&cx.core.record().config, cx.server.observed()) else {
+        let (Some(config), Some(server)) = (cx.core.config(), cx.server.observed()) else {
             self.running = false;
             return;
         };
@@ -208,7 +210,7 @@ impl Purge {
         }
         let holders = self.watch.holders(now_ms, purged.blocked.as_ref());
         // Being one round behind is normal and is not logged.
-        let lasts = u64::try_from(self.interval.as_millis()).unwrap_or(u64::MAX).saturating_mul(3);
+        let lasts = millis(self.interval).saturating_mul(3);
         let lasting = holders.iter().filter(|holder| holder.for_ms >= lasts);
         let told = std::mem::take(&mut self.told_holders);
         for holder in lasting {
@@ -250,7 +252,7 @@ impl Purge {
         } else {
             "this node's configuration already disables binlog purging"
         };
-        Reply::Ok(Response::Done { message: message.to_owned() })
+        done(message)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Plans what a new primary inherits besides writes: scheduled events, external channels and binlog readers.
 
+use crate::brief_list;
 use crate::readers::{LogSession, Reader, switchover_warning};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -175,12 +176,7 @@ fn name_fits_charset(event: &ScheduledEvent) -> bool {
 }
 
 fn names(events: &[ScheduledEvent]) -> String {
-    let named: Vec<String> =
-        events.iter().take(LISTED_MAX).map(|event| format!("{}.{}", event.schema, event.name)).collect();
-    match events.len().saturating_sub(LISTED_MAX) {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
+    brief_list(events.iter().map(|event| format!("{}.{}", event.schema, event.name)), LISTED_MAX)
 }
 
 #[cfg(test)]

@@ -72,7 +72,7 @@ pub use role::{
 pub use sql_error::SqlError;
 pub use start_command::{AfterFailure, StartCommand};
 pub use startup::{ToPersist, is_switched, startup_names, startup_value, to_persist};
-pub use step::{Plan, Planned, Step, brief, named};
+pub use step::{Plan, Planned, Step, brief, brief_list, named};
 pub use warning::{Code, Command, Severity, Warning};
 
 /// The next steps towards `role`, given what was observed.

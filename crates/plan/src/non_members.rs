@@ -3,6 +3,7 @@
 //! MySQL cannot refuse their acknowledgements, so commits wait for one more per such replica. Their sessions are killed
 //! only if they delay commits that the voters have, because most reconnect within a minute.
 
+use crate::brief_list;
 use crate::observation::ServerState;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::mariadb::server_of;
@@ -159,21 +160,10 @@ impl NonMembers {
     fn named(&self) -> Option<String> {
         let found: Vec<_> =
             self.found.iter().filter(|it| !self.replaced.contains_key(&it.server_uuid)).collect();
-        if found.is_empty() {
-            return None;
-        }
-        let named: Vec<String> = found
-            .iter()
-            .take(LISTED_MAX)
-            .map(|it| match server_of(&it.server_uuid) {
-                Some((_, server_id)) => format!("{} (server_id {server_id})", it.host),
-                None => format!("{} (server_uuid {})", it.host, it.server_uuid),
-            })
-            .collect();
-        let more = match found.len().saturating_sub(LISTED_MAX) {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
-        Some(format!("{}{more}", named.join(", ")))
+        let names = found.iter().map(|it| match server_of(&it.server_uuid) {
+            Some((_, server_id)) => format!("{} (server_id {server_id})", it.host),
+            None => format!("{} (server_uuid {})", it.host, it.server_uuid),
+        });
+        (!found.is_empty()).then(|| brief_list(names, LISTED_MAX))
     }
 }

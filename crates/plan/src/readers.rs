@@ -1,12 +1,12 @@
 //! Tracks binlog readers that are not members: change data capture (Debezium), external replicas and log archivers. The
 //! agent cannot point them at a new primary, so it reports them.
 
+use crate::brief_list;
+use crate::step::brief;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
-
-use crate::step::brief;
 
 /// The time for readers that use the service address to reconnect by themselves.
 const RECONNECT_GRACE_MS: u64 = 20_000;
@@ -107,7 +107,7 @@ impl Readers {
         Some(format!(
             "{} read the binary log of the former primary, but not of this one: repoint any external replicas and \
              change data capture that you still need, using their own GTID sets",
-            named(missing)
+            brief_list(missing, LISTED_MAX)
         ))
     }
 }
@@ -129,24 +129,18 @@ pub fn switchover_warning(readers: &[Reader], successor: &str, lacks: &GtidSet) 
     Some(format!(
         "{} read(s) this primary's binary log and is not a member: afterwards it must read that of \
          {successor}{history}",
-        named(readers)
+        brief_list(readers, LISTED_MAX)
     ))
 }
 
 /// Returns the note for a failover report.
 pub fn failover_note(readers: &[Reader]) -> Option<String> {
     (!readers.is_empty()).then(|| {
-        format!("{} read the binary log of the former primary, and must find the new one", named(readers))
+        format!(
+            "{} read the binary log of the former primary, and must find the new one",
+            brief_list(readers, LISTED_MAX)
+        )
     })
-}
-
-fn named<'a>(readers: impl IntoIterator<Item = &'a Reader>) -> String {
-    let all: Vec<String> = readers.into_iter().map(ToString::to_string).collect();
-    let first = all.iter().take(LISTED_MAX).cloned().collect::<Vec<_>>().join(", ");
-    match all.len().saturating_sub(LISTED_MAX) {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,20 @@
 
 use std::collections::VecDeque;
 
+/// The uptime that resets the backoff, in milliseconds.
+const STABLE_UPTIME_MS: u64 = 60_000;
+/// The second delay (the first is none), milliseconds; doubles from there.
+const FIRST_DELAY_MS: u64 = 1_000;
+/// The longest delay before the verdict, milliseconds.
+const DELAY_MAX_MS: u64 = 30_000;
+/// How many exits within the window are a crash loop.
+const CRASH_LOOP_EXITS: usize = 6;
+/// The window, milliseconds.
+const CRASH_LOOP_WINDOW_MS: u64 = 600_000;
+/// The crash-loop retry interval for a server that never answers, in milliseconds. A server that answers for a
+/// while is retried sooner, because the cluster's commits may depend on it.
+const NEVER_ANSWERED_DELAY_MS: u64 = 300_000;
+
 /// The response to one exit of mysqld.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestartDecision {
@@ -18,22 +32,9 @@ pub enum RestartDecision {
     },
 }
 
-/// The backoff settings and state. The caller supplies the uptimes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The backoff state. The caller supplies the uptimes.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RestartPolicy {
-    /// The uptime that resets the backoff, in milliseconds.
-    pub well_after_ms: u64,
-    /// The second delay (the first is none), milliseconds; doubles from there.
-    pub first_delay_ms: u64,
-    /// The longest delay before the verdict, milliseconds.
-    pub longest_delay_ms: u64,
-    /// How many exits within the window are a crash loop.
-    pub exits: usize,
-    /// The window, milliseconds.
-    pub window_ms: u64,
-    /// The crash-loop retry interval for a server that never answers, in milliseconds. A server that answers for a
-    /// while is retried sooner, because the cluster's commits may depend on it.
-    pub rarely_ms: u64,
     /// Delay that the last decision gave, milliseconds.
     delay_ms: u64,
     /// Exits in a row without a good uptime in between.
@@ -42,46 +43,30 @@ pub struct RestartPolicy {
     gaps_ms: VecDeque<u64>,
 }
 
-impl Default for RestartPolicy {
-    fn default() -> Self {
-        Self {
-            well_after_ms: 60_000,
-            first_delay_ms: 1_000,
-            longest_delay_ms: 30_000,
-            exits: 6,
-            window_ms: 600_000,
-            rarely_ms: 300_000,
-            delay_ms: 0,
-            in_a_row: 0,
-            gaps_ms: VecDeque::new(),
-        }
-    }
-}
-
 impl RestartPolicy {
     /// Records an exit after `uptime_ms`. `answered` says whether the server ever responded.
     pub fn next(&mut self, uptime_ms: u64, answered: bool) -> RestartDecision {
-        let retry_after_ms = if answered { self.longest_delay_ms } else { self.rarely_ms };
-        if uptime_ms >= self.well_after_ms {
+        let retry_after_ms = if answered { DELAY_MAX_MS } else { NEVER_ANSWERED_DELAY_MS };
+        if uptime_ms >= STABLE_UPTIME_MS {
             self.in_a_row = 0;
         }
         self.in_a_row += 1;
         self.gaps_ms.push_front(self.delay_ms.saturating_add(uptime_ms));
-        self.gaps_ms.truncate(self.exits);
+        self.gaps_ms.truncate(CRASH_LOOP_EXITS);
         self.delay_ms = self.back_off_ms();
         // The gap of the oldest exit lies before it: n exits span n - 1 gaps.
         let within_ms = self
             .gaps_ms
             .iter()
-            .take(self.exits.saturating_sub(1))
+            .take(CRASH_LOOP_EXITS.saturating_sub(1))
             .fold(0_u64, |sum, gap| sum.saturating_add(*gap));
         let in_a_row = usize::try_from(self.in_a_row).unwrap_or(usize::MAX);
-        if self.gaps_ms.len() >= self.exits && within_ms <= self.window_ms {
+        if self.gaps_ms.len() >= CRASH_LOOP_EXITS && within_ms <= CRASH_LOOP_WINDOW_MS {
             self.delay_ms = retry_after_ms;
-            return RestartDecision::CrashLoop { exits: self.exits, within_ms, retry_after_ms };
+            return RestartDecision::CrashLoop { exits: CRASH_LOOP_EXITS, within_ms, retry_after_ms };
         }
         // A crash after a delayed retry continues the loop, although the exits are now far apart.
-        if in_a_row > self.exits {
+        if in_a_row > CRASH_LOOP_EXITS {
             self.delay_ms = retry_after_ms;
             return RestartDecision::CrashLoop { exits: in_a_row, within_ms, retry_after_ms };
         }
@@ -98,10 +83,9 @@ impl RestartPolicy {
     fn back_off_ms(&self) -> u64 {
         match self.in_a_row {
             0 | 1 => 0,
-            n => self
-                .first_delay_ms
-                .saturating_mul(1_u64.checked_shl(n - 2).unwrap_or(u64::MAX))
-                .min(self.longest_delay_ms),
+            n => {
+                FIRST_DELAY_MS.saturating_mul(1_u64.checked_shl(n - 2).unwrap_or(u64::MAX)).min(DELAY_MAX_MS)
+            }
         }
     }
 }

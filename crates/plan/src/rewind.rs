@@ -147,7 +147,7 @@ pub fn next(waiting: &Waiting) -> Next {
 }
 
 /// The end of a dead server's binary log, as far as the leader lacks it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Tail {
     /// The GTIDs of the tail.
     pub gtids: GtidSet,

@@ -267,3 +267,13 @@ impl Plan {
         self.steps.is_empty()
     }
 }
+
+/// Joins the first `max` items with commas, and counts the rest: `a, b and 3 more`.
+pub fn brief_list(items: impl IntoIterator<Item = impl fmt::Display>, max: usize) -> String {
+    let mut items = items.into_iter();
+    let listed: Vec<String> = items.by_ref().take(max).map(|item| item.to_string()).collect();
+    match items.count() {
+        0 => listed.join(", "),
+        more => format!("{} and {more} more", listed.join(", ")),
+    }
+}

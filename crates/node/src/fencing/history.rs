@@ -56,7 +56,7 @@ impl LeaderHistory {
 
     /// Records this node's own leadership, and forgets nodes that are no longer members.
     pub(super) fn update(&mut self, cx: &Context) {
-        let (config, term) = (cx.core.record().config.as_ref(), cx.core.record().term);
+        let (config, term) = (cx.core.config(), cx.core.record().term);
         let cluster = config.map(|config| config.cluster);
         if self.cluster != cluster {
             *self = Self { cluster, ..Self::default() };

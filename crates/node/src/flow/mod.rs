@@ -20,6 +20,7 @@ const MEASUREMENT_MAX_AGE: Duration = Duration::from_secs(3);
 /// Throttling that resumes within this time causes no new event.
 const EVENT_INTERVAL: Duration = Duration::from_secs(300);
 
+#[derive(Default)]
 pub(crate) struct Flow {
     meter: Meter,
     observe_at: Option<Instant>,
@@ -46,13 +47,7 @@ struct Leading {
 impl Flow {
     /// Takes the change of variables that an earlier agent has saved.
     pub(crate) fn new(saved: Option<Vec<u8>>) -> Flow {
-        Flow {
-            meter: Meter::default(),
-            observe_at: None,
-            announced_headroom: None,
-            leading: None,
-            throttle: Throttle::new(saved),
-        }
+        Flow { throttle: Throttle::new(saved), ..Flow::default() }
     }
 
     pub(crate) fn wake_at(&self) -> Option<Instant> {

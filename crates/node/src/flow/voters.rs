@@ -27,7 +27,7 @@ impl Voters {
     pub(super) fn on_report(&mut self, cx: &Context, id: &NodeId, report: &Report, backlog: Option<Backlog>) {
         let before = self.0.remove(id);
         let (Some(config), Some(position), Some(server)) =
-            (&cx.core.record().config, &report.position, cx.server.observed())
+            (cx.core.config(), &report.position, cx.server.observed())
         else {
             return;
         };

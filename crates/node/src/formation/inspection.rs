@@ -1,8 +1,9 @@
 //! Asks the nodes that are to join a cluster, and determines how they may join, or why not.
 
 use super::messages::{around, choose};
-use super::seen::{Seen, misfits, refusal};
+use super::seen::{Seen, misfits};
 use crate::host::{CallError, Host};
+use crate::out::done;
 use crate::{Entry, Input, KnownCluster, Newcomers};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -86,7 +87,7 @@ impl<H: Host> Inspection<'_, H> {
         if self.known.leader.as_ref() == Some(keep) {
             return Ok(());
         }
-        Err(refusal(
+        Err(Refusal::new(
             format!(
                 "joining nodes receive the cluster's existing data, so the data of {keep} cannot be kept. Nothing \
                  was changed"
@@ -143,7 +144,7 @@ impl<H: Host> Inspection<'_, H> {
         let others = nodes.iter().filter(|id| **id != keep).cloned().collect();
         let request = Request::FormAround { nodes: others, keep: keep.clone() };
         Err(self.host.call(&keep, request, DONE).await.unwrap_or_else(|error| {
-            Reply::Refused(refusal(
+            Reply::Refused(Refusal::new(
                 format!("{keep} has the data and must form the cluster, but it did not answer: {error}"),
                 "see xenoncli status there, and repeat the command",
             ))
@@ -156,7 +157,7 @@ impl<H: Host> Inspection<'_, H> {
         for id in members.iter().flat_map(|node| &node.status.members).map(|member| &member.id) {
             let own = asked.names.get(id).unwrap_or(id);
             if !asked.seen.iter().any(|node| node.status.id == *own) {
-                return Err(refusal(
+                return Err(Refusal::new(
                     format!("{id} belongs to the cluster that is to be formed again, and does not answer"),
                     "start its agent, name it in the command, and repeat it",
                 ));
@@ -169,7 +170,7 @@ impl<H: Host> Inspection<'_, H> {
                 Ok(Reply::Refused(no)) => no.what,
                 Err(error) => error.to_string(),
             };
-            return Err(refusal(
+            return Err(Refusal::new(
                 format!("{id} does not leave the cluster that is to be formed again: {why}"),
                 "see xenoncli status, and repeat the command",
             ));
@@ -204,7 +205,7 @@ impl<H: Host> Inspection<'_, H> {
             id = presented.clone();
             answer = self.host.call(&id, Request::Status, ANSWER).await;
             if let Err(error) = &answer {
-                return Err(refusal(
+                return Err(Refusal::new(
                     format!(
                         "the agent at {named} is named {id}, and cannot be reached from here by that name: {error}"
                     ),
@@ -219,7 +220,7 @@ impl<H: Host> Inspection<'_, H> {
             }
             // It could never be a member.
             Err(error) => {
-                return Err(refusal(
+                return Err(Refusal::new(
                     error.to_string(),
                     "check that node's server.endpoint, and that both agents have the same cluster secret or CA",
                 ));
@@ -243,7 +244,7 @@ impl<H: Host> Inspection<'_, H> {
         let (id, me) = (&node.status.id, &self.known.me);
         if node.is_member() && !node.is_free() {
             let ask = node.status.leader.as_ref().unwrap_or(id);
-            return Err(refusal(
+            return Err(Refusal::new(
                 format!("{id} belongs to a cluster already, and this node, {me}, to none"),
                 format!("ask {ask} to add {me}"),
             ));
@@ -257,7 +258,7 @@ impl<H: Host> Inspection<'_, H> {
         for node in &newcomers {
             let id = &node.status.id;
             if node.is_member() && node.status.cluster != self.known.joins {
-                return Err(refusal(
+                return Err(Refusal::new(
                     format!("{id} belongs to another cluster"),
                     format!("remove it from that cluster first: xenoncli cluster remove {id}"),
                 ));
@@ -286,7 +287,7 @@ impl<H: Host> Inspection<'_, H> {
             return Ok(());
         }
         self.host.write_empty_transactions(own).await.map_err(|error| {
-            refusal(
+            Refusal::new(
                 format!(
                     "its replicas have {} transaction(s) of their own, and {} cannot take them over as empty ones: \
                      {error}",
@@ -305,7 +306,7 @@ fn wait_for_leader(asked: &Asked) -> Reply {
         |id: &NodeId| asked.seen.iter().any(|node| node.status.members.iter().any(|member| member.id == *id));
     if asked.nodes.iter().all(is_member) {
         let message = "already members; a majority of them elects a leader".to_owned();
-        return Reply::Ok(Response::Done { message });
+        return done(message);
     }
     Reply::retry_later("the nodes cannot be added until a leader is elected")
 }

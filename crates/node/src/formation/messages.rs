@@ -1,6 +1,6 @@
 //! Sentences about the data that a new cluster begins with.
 
-use super::seen::{Seen, refusal};
+use super::seen::Seen;
 use xenon_api::Refusal;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
@@ -66,7 +66,7 @@ pub(super) fn choose(undecided: &Undecided, me: &NodeId, seen: &[Seen]) -> Refus
         }
         Undecided::CannotBeKept(_) => ("one of them".to_owned(), String::new()),
     };
-    refusal(
+    Refusal::new(
         format!("{undecided}{detail}. Nothing was changed"),
         format!(
             "{first}choose whose data is kept, {nodes}: xenoncli cluster add {} --keep NODE; the others are rebuilt from it, \

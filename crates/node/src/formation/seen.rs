@@ -12,10 +12,6 @@ pub(super) struct Seen {
     pub(super) facts: Option<FormationFacts>,
 }
 
-pub(super) fn refusal(what: impl Into<String>, hint: impl Into<String>) -> Refusal {
-    Refusal { what: what.into(), hint: hint.into(), ask: None, transient: false }
-}
-
 impl Seen {
     /// A node that was let go still knows of its old cluster.
     pub(super) fn is_member(&self) -> bool {
@@ -40,7 +36,7 @@ impl Seen {
             None => facts.never_follows.as_ref().map(|why| ("follow", why)),
         };
         never.map_or(Ok(()), |(what, why)| {
-            Err(refusal(
+            Err(Refusal::new(
                 format!("the server of {} could never {what}: {why}. Nothing was changed", self.status.id),
                 "run xenoncli doctor on that node, change the settings that it names, and repeat the command",
             ))
@@ -95,5 +91,5 @@ pub(super) fn misfits(seen: &[Seen]) -> Option<Refusal> {
     let found = compare_nodes(&answers)
         .into_iter()
         .find(|finding| finding.level == Level::Error && MISFITS.contains(&finding.check.as_str()))?;
-    Some(refusal(format!("{}. Nothing was changed", found.text), found.hint))
+    Some(Refusal::new(format!("{}. Nothing was changed", found.text), found.hint))
 }

@@ -25,12 +25,12 @@ pub(crate) struct Absent {
 
 impl Absent {
     /// Members whose agents are down.
-    pub(super) fn found(&self) -> &[AgentDown] {
+    pub(crate) fn agents_down(&self) -> &[AgentDown] {
         &self.found
     }
 
     /// Called every turn.
-    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let (Context { now, core, .. }, heard) = (*cx, cx.peers.heard());
         if self.asking || self.next.is_some_and(|next| next > now) {
             return;
@@ -42,7 +42,7 @@ impl Absent {
             self.servers.insert(leader.clone(), (host.to_owned(), port));
         }
         let own = cx.server.observed().map(|server| server.server_uuid);
-        let (Some(config), Some(own), true) = (&core.record().config, own, core.is_open_leader()) else {
+        let (Some(config), Some(own), true) = (core.config(), own, core.is_open_leader()) else {
             return self.found.clear();
         };
         self.servers.retain(|id, _| config.members.contains_key(id));
@@ -67,7 +67,7 @@ impl Absent {
     }
 
     /// Records the source UUID of each server that answered. `own` is the local `server_uuid`.
-    pub(super) fn on_sources(&mut self, cx: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
+    pub(crate) fn on_sources(&mut self, cx: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
         let (now, heard) = (cx.now, cx.peers.heard());
         self.asking = false;
         self.found = servers

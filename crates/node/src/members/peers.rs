@@ -44,7 +44,7 @@ impl Peers {
     ) -> bool {
         self.cluster = Some(envelope.cluster);
         let id = &envelope.from;
-        if !core.record().config.as_ref().is_some_and(|config| config.members.contains_key(id)) {
+        if !core.has_member(id) {
             return false;
         }
         self.heard.insert(id.clone(), now);
@@ -73,7 +73,7 @@ impl Peers {
 
     /// Forgets nodes that are no members any more.
     pub(crate) fn forget_non_members(&mut self, core: &Election) {
-        let Some(config) = &core.record().config else { return };
+        let Some(config) = core.config() else { return };
         if self.heard.len() > config.members.len() {
             self.heard.retain(|id, _| config.members.contains_key(id));
             self.of.retain(|id, _| config.members.contains_key(id));
@@ -126,7 +126,7 @@ impl Peers {
 
     /// Refreshes the host list when members or addresses change. It is cached because most turns need it.
     pub(crate) fn note_account_hosts(&mut self, core: &Election, settings: &Config) {
-        let config = core.record().config.as_ref();
+        let config = core.config();
         let now = (config.map(|config| (config.cluster, config.id)), self.changes);
         if self.account_hosts.0 == now {
             return;

@@ -13,8 +13,8 @@ pub(crate) struct Roster {
 
 impl Roster {
     /// Writes the file if the member list has changed. Runs in every turn.
-    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
-        let Some(config) = &cx.core.record().config else { return };
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+        let Some(config) = cx.core.config() else { return };
         if self.noted == Some(config.id) {
             return;
         }

@@ -37,7 +37,7 @@ impl Node {
     }
 
     fn snapshot(&self) -> Snapshot {
-        let config = self.core.record().config.as_ref();
+        let config = self.core.config();
         let others = config.into_iter().flat_map(|config| config.members.keys());
         let others = others.filter(|id| *id != self.core.id());
         // An idle node never leads, so its replication filters are no danger.

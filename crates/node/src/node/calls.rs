@@ -15,6 +15,9 @@ impl Node {
     pub(super) fn on_call(&mut self, call: Call, reply: Caller) {
         self.out.audit(&call, reply);
         let (cx, server_cx, out) = (&context!(self), &server_context!(self), &mut self.out);
+        if let Some(refused) = cx.must_lead().filter(|_| requires_leader(&call.request)) {
+            return out.answer(reply, refused);
+        }
         let by = printable(&call.who);
         let answer = match call.request {
             Request::FollowUp { node, what, quarantined, decide } => {
@@ -62,25 +65,18 @@ impl Node {
                 return force_majority(cx, out, lost, dry_run, by, reply);
             }
             Request::SurvivorFacts => Reply::Ok(Response::Survivor(Box::new(self.survivor_facts()))),
-            Request::HandOver { target } => match cx.must_lead() {
-                Some(refused) => refused,
-                None => return self.ask_core(Ask::HandOver { target }, Asker::Caller(reply)),
-            },
-            Request::Switchover { target, dry_run, wait_ms } => match cx.must_lead() {
-                Some(refused) => refused,
-                None => {
-                    let wanted = Wanted::new(cx, target, dry_run, wait_ms, reply);
-                    return self.switchover.begin(cx, out, self.duties.known(), wanted);
-                }
-            },
-            Request::PlanSwitchover { target, at_unix_ms, wait_ms } => match cx.must_lead() {
-                Some(refused) => refused,
-                None => {
-                    let at = (self.agent.calendar)(at_unix_ms);
-                    let planned = PlannedSwitchover { at_unix_ms, at, target, wait_ms, by, begun: false };
-                    return self.switchover.plan_switchover(cx, out, planned, reply);
-                }
-            },
+            Request::HandOver { target } => {
+                return self.ask_core(Ask::HandOver { target }, Asker::Caller(reply));
+            }
+            Request::Switchover { target, dry_run, wait_ms } => {
+                let wanted = Wanted::new(cx, target, dry_run, wait_ms, reply);
+                return self.switchover.begin(cx, out, self.duties.known(), wanted);
+            }
+            Request::PlanSwitchover { target, at_unix_ms, wait_ms } => {
+                let at = (self.agent.calendar)(at_unix_ms);
+                let planned = PlannedSwitchover { at_unix_ms, at, target, wait_ms, by, begun: false };
+                return self.switchover.plan_switchover(cx, out, planned, reply);
+            }
             Request::DrainClients { drain, timeout_ms } => {
                 return self.drain.hold(cx, out, drain, timeout_ms, reply);
             }
@@ -92,20 +88,12 @@ impl Node {
                 return out.act(Action::DescribeSession { caller: reply, question });
             }
             Request::PinnedSessions => return out.act(Action::ListPinned { caller: reply }),
-            Request::CancelSwitchover => match cx.must_lead() {
+            Request::CancelSwitchover => return self.switchover.cancel_switchover(cx, out, reply),
+            Request::Pause => return self.ask_core(Ask::Pause, Asker::Pause(reply, None)),
+            Request::PauseUntil { until_unix_ms } => match cannot_end_then(cx, until_unix_ms) {
                 Some(refused) => refused,
-                None => return self.switchover.cancel_switchover(cx, out, reply),
+                None => return self.ask_core(Ask::Pause, Asker::Pause(reply, Some(until_unix_ms))),
             },
-            Request::Pause => match cx.must_lead() {
-                Some(refused) => refused,
-                None => return self.ask_core(Ask::Pause, Asker::Pause(reply, None)),
-            },
-            Request::PauseUntil { until_unix_ms } => {
-                match cx.must_lead().or_else(|| cannot_end_then(cx, until_unix_ms)) {
-                    Some(refused) => refused,
-                    None => return self.ask_core(Ask::Pause, Asker::Pause(reply, Some(until_unix_ms))),
-                }
-            }
             Request::Maintenance { until_unix_ms: Some(until) } => {
                 return self.maintenance.begin(cx, out, until, self.rebuild.phase(), by, reply);
             }
@@ -116,13 +104,12 @@ impl Node {
                 Some(refused) => refused,
                 None => return self.ask_core(Ask::Resume, Asker::Caller(reply)),
             },
-            Request::SetPriority { node, priority } => match cx.must_lead() {
-                Some(refused) => refused,
-                None if priority.is_some_and(|priority| priority > 100) => {
-                    Reply::refused("a priority is at most 100", "give a number from 0 (last resort) to 100")
-                }
-                None => return self.ask_core(Ask::Prefer { node, priority }, Asker::Caller(reply)),
-            },
+            Request::SetPriority { priority: Some(101..), .. } => {
+                Reply::refused("a priority is at most 100", "give a number from 0 (last resort) to 100")
+            }
+            Request::SetPriority { node, priority } => {
+                return self.ask_core(Ask::Prefer { node, priority }, Asker::Caller(reply));
+            }
             Request::RaftDisable if self.core.state() == State::Leader => {
                 return self.switchover.hand_over_and_disable(cx, out, reply);
             }
@@ -131,10 +118,7 @@ impl Node {
             Request::RaftEnable => return self.ask_core(Ask::Enable, Asker::Caller(reply)),
             Request::LeadWithErrant => return self.ask_core(Ask::LeadWithErrant, Asker::Caller(reply)),
             Request::PurgeBinlog { on } => self.purge.set(self.now, on),
-            Request::SetRejoin { rejoin } => match cx.must_lead() {
-                Some(refused) => refused,
-                None => return self.ask_core(Ask::Rejoin(rejoin), Asker::Caller(reply)),
-            },
+            Request::SetRejoin { rejoin } => return self.ask_core(Ask::Rejoin(rejoin), Asker::Caller(reply)),
             Request::Rebuild(options) => {
                 return self.rebuild.on_rebuild_call(cx, out, self.maintenance.own(cx), options, &by, reply);
             }
@@ -182,7 +166,7 @@ fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
     if let Some(bad) = nodes.iter().find(|id| id.as_str().parse::<xenon_config::Endpoint>().is_err()) {
         return Some(Reply::refused(format!("{bad:?} is not an endpoint"), "give each node as host:port"));
     }
-    let config = cx.core.record().config.as_ref()?;
+    let config = cx.core.config()?;
     if cx.core.has_never_had_a_leader() {
         return None;
     }
@@ -194,11 +178,25 @@ fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
 
 /// Returns whether any of these nodes may be a member, including one that only the leader knows yet.
 fn knows_one_of(cx: &Context, nodes: &[NodeId]) -> bool {
-    let Some(config) = cx.core.record().config.as_ref() else { return true };
+    let Some(config) = cx.core.config() else { return true };
     cx.core.leader().is_some() || nodes.iter().any(|id| config.members.contains_key(id))
 }
 
 /// Sanitizes a caller-supplied name for use in log lines.
 pub fn printable(who: &str) -> String {
     who.chars().filter(|c| !c.is_control()).take(140).collect()
+}
+
+fn requires_leader(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::HandOver { .. }
+            | Request::Switchover { .. }
+            | Request::PlanSwitchover { .. }
+            | Request::CancelSwitchover
+            | Request::Pause
+            | Request::PauseUntil { .. }
+            | Request::SetPriority { .. }
+            | Request::SetRejoin { .. }
+    )
 }

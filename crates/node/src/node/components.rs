@@ -48,7 +48,7 @@ impl Node {
             SurvivorAnswer::Facts(facts) => Some((id.clone(), facts.members.clone()?)),
             _ => None,
         });
-        let known = self.core.record().config.as_ref();
+        let known = self.core.config();
         let newer = configs
             .filter(|(_, it)| known.is_some_and(|known| known.cluster == it.cluster && known.id < it.id));
         if let Some((from, config)) = newer.max_by_key(|(_, config)| config.id) {
@@ -173,7 +173,7 @@ impl Node {
                 if self.rebuild.may_follow(&context!(self), &mut self.out, is_saving) {
                     // The clone's replication source was reset, so a new observation is needed.
                     self.server.on_change(&server_context!(self));
-                    self.recovery.on_rebuilt();
+                    self.recovery.comparisons.forget();
                 }
             }
         }

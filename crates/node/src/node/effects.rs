@@ -137,7 +137,7 @@ impl Node {
         self.server.hold_for_asker(&server_context!(self), &message);
         self.server.judge_what_is_lacked(to, &message);
         self.reports.count_sent(&message);
-        let cluster = self.core.record().config.as_ref().map(|config| config.cluster);
+        let cluster = self.core.cluster();
         let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
         let metadata =
             self.reports.metadata_for(&context!(self), &self.out, &message, self.switchover.is_stopping());

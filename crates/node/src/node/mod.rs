@@ -126,7 +126,7 @@ const CHECKS: &[fn(&mut Node)] = &[
         let (target, exits) = (node.switchover.catching_up(), node.switchover.must_stop(node.now));
         node.flow.check(&context!(node), &mut node.out, target, exits);
     },
-    |node| node.recovery.compare_tables(&context!(node), &mut node.out),
+    |node| node.recovery.comparisons.check(&context!(node), &mut node.out),
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.duties.check(&context!(node), &mut node.out),
     |node| node.server.ask_what_is_due(&server_context!(node), &mut node.out),
@@ -138,10 +138,10 @@ const CHECKS: &[fn(&mut Node)] = &[
     },
     |node| node.formation.mend(&context!(node), &mut node.out),
     |node| node.members.check(&context!(node), &mut node.out),
-    |node| node.rebuild.check_gaps(&context!(node), &mut node.out),
+    |node| node.rebuild.gaps.check(&context!(node), &mut node.out),
     |node| node.server.tell_warnings(&server_context!(node), &mut node.out),
     |node| node.reports.go_on_recording(&context!(node), &mut node.out),
-    |node| node.members.write_roster(&context!(node), &mut node.out),
+    |node| node.members.roster.check(&context!(node), &mut node.out),
     |node| node.server.shut_down_after_handover(&server_context!(node), &mut node.out),
     |node| node.reports.count_turn(&context!(node), node.rebuild.outcomes()),
     |node| node.server.observe_if_wanted(&mut node.out),
@@ -347,7 +347,7 @@ impl Node {
                 let request = on_newcomers(cx, out, &mut self.chance, newcomers, entry);
                 self.ask_core_if(request);
             }
-            Input::Lacked(found) => self.rebuild.on_lacked(self.now, out, found),
+            Input::Lacked(found) => self.rebuild.gaps.on_compared(self.now, out, found),
             Input::PortsDrained { drain, late } => {
                 if let Some(ticket) = self.drain.on_drained(cx, out, drain, &late) {
                     self.operate(Op::Quiesce(ticket));
@@ -365,7 +365,7 @@ impl Node {
             }
             Input::Tail(found) => self.recovery.on_tail_found(found),
             Input::Numbers(news) => self.on_numbers(news),
-            Input::Compared(result) => self.recovery.on_compared(cx, out, result),
+            Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
             Input::PurgeAnswers(answers) => {
                 let own_hold = self.rebuild.holds_binlogs();
                 self.purge.on_answers(cx, out, answers, own_hold);
@@ -383,7 +383,7 @@ impl Node {
             Input::Done(done) => self.on_done(*done),
             Input::Served(result) => self.server.on_served(server_cx, out, result),
             Input::Given { to, result } => self.rebuild.on_copy_served(out, &to, result),
-            Input::ChecksumsServed => self.recovery.on_checksums_served(),
+            Input::ChecksumsServed => self.recovery.comparisons.on_served(),
             Input::Rebuild(news) => {
                 let wanted = self.rebuild.on_phase_event(cx, out, *news);
                 self.do_for_rebuild(wanted);
@@ -394,7 +394,7 @@ impl Node {
             Input::Address(news) => self.address.on_event(cx, out, *news),
             Input::Duties(news) => self.duties.on_outcome(cx, out, self.reports.away(), *news),
             Input::Throttled(outcome) => self.flow.on_throttled(self.now, outcome),
-            Input::Sources { own, servers } => self.members.on_sources(cx, own, servers),
+            Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
             Input::Stop => self.switchover.on_stop(cx, out),
         }

@@ -56,13 +56,13 @@ impl Node {
 
     pub(super) fn is_unfit_only_by_maintenance(&self) -> bool {
         self.maintenance.lets_others_lead(&context!(self)).is_some()
-            && self.rebuild.gaps().need().is_none()
+            && self.rebuild.gaps.need().is_none()
             && self.server.view(&server_context!(self)).unfit.is_none()
     }
 
     fn local_view(&self) -> LocalView {
         let view = self.server.view(&server_context!(self));
-        let unfit = view.unfit.or_else(|| self.rebuild.gaps().need().map(|need| need.to_string()));
+        let unfit = view.unfit.or_else(|| self.rebuild.gaps.need().map(|need| need.to_string()));
         LocalView { unfit: unfit.or_else(|| self.maintenance.lets_others_lead(&context!(self))), ..view }
     }
 
@@ -80,7 +80,7 @@ impl Node {
                 self.recovery.not_rewound(&context!(self)).map(|text| Code::RewindRefused.warning(text)),
                 self.outside.not_kept.as_ref().map(|text| Code::EventsNotSaved.warning(text)),
                 self.outside.state_not_saved.as_ref().map(|text| Code::StateNotSaved.warning(text)),
-                self.rebuild.gaps().warning().map(|text| Code::UnloggedData.warning(text)),
+                self.rebuild.gaps.warning().map(|text| Code::UnloggedData.warning(text)),
             ];
             self.server.replan(&server_context!(self), &mut self.out, others.into_iter().flatten());
         }

@@ -1,6 +1,7 @@
 //! Assembles the node's status, warnings and election explanation.
 
 use super::Node;
+use crate::clock::millis;
 use crate::context::{context, server_context};
 use std::fmt::Display;
 use std::path::Path;
@@ -48,11 +49,11 @@ impl Node {
             job: self.rebuild.job_status(&context!(self)),
             gives: self.rebuild.gives(self.now),
             flow_control: self.flow.status(&context!(self)),
-            agents_down: self.members.agents_down().to_vec(),
+            agents_down: self.members.absent.agents_down().to_vec(),
             planned_switchover: self.switchover.scheduled().planned().cloned(),
             maintenance: self.maintenance.all(&context!(self)),
             kept_back: kept_back.into_iter().map(|warning| warning.message).collect(),
-            possible_loss: record.possible_loss.as_ref().map(|possible_loss| possible_loss.reason.clone()),
+            possible_loss: record.possible_loss.as_ref().map(|loss| loss.reason.clone()),
             rejoin: config.map(|config| config.rejoin).unwrap_or_default(),
             counters: self.reports.counters(),
             unfit: self.core.unfit(),
@@ -86,7 +87,7 @@ impl Node {
     /// Why each node leads, may lead, or may not.
     pub(super) fn explanation(&self) -> Explanation {
         let Explained { nodes, mut cluster, next } = self.core.explain();
-        if let Some(config) = &self.core.record().config {
+        if let Some(config) = self.core.config() {
             let word = config.rejoin.word();
             cluster.push(match config.rejoin {
                 Rejoin::Auto => {
@@ -101,12 +102,7 @@ impl Node {
         }
         cluster.extend(self.formation.warning().cloned());
         cluster.extend(self.members.missing_majority(&context!(self)));
-        let heard = |id: &NodeId| {
-            self.peers
-                .heard()
-                .get(id)
-                .map(|at| u64::try_from(self.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX))
-        };
+        let heard = |id: &NodeId| self.peers.heard().get(id).map(|at| millis(self.now.duration_since(*at)));
         let nodes = nodes.into_iter().map(|ExplainedNode { node, leads, mut may_lead, mut why }| {
             if node == *self.core.id() && self.core.leader().is_none() {
                 for voter in self.peers.voters_ahead() {
@@ -117,7 +113,7 @@ impl Node {
                     );
                 }
             }
-            let down = self.members.agents_down().iter().find(|down| down.node == node);
+            let down = self.members.absent.agents_down().iter().find(|down| down.node == node);
             why.extend(down.map(|down| down.words().to_owned()));
             let repair = if node == *self.core.id() { self.rebuild.repair(&context!(self)) } else { None };
             let vote_restriction = self.core.vote_restriction().filter(|_| node == *self.core.id());
@@ -167,7 +163,7 @@ impl Node {
         all.extend(coded(Code::HttpUnavailable, self.outside.http.clone()));
         let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
-        all.extend(coded(Code::TablesDiffer, self.recovery.warning(self.core.id())));
+        all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(self.core.id())));
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
         all.extend(self.fencing.warnings());
         all.extend(self.members.majority_warnings(&cx));
@@ -184,7 +180,7 @@ impl Node {
 
     fn endpoint_changed(&self) -> Option<Warning> {
         let (former, id) = (self.outside.former_endpoint.as_ref()?, self.core.id());
-        let members = &self.core.record().config.as_ref()?.members;
+        let members = &self.core.config()?.members;
         let message = format!(
             "server.endpoint is {id}, but the record lists this node as {former}. If that is a mistake, correct it and \
              restart the agent. If the cluster still has a primary, run there: xenoncli cluster remove {former}, then: \
@@ -246,7 +242,7 @@ impl Node {
         let Some(server) = self.server.observed() else {
             return MysqlStatus { address, last_error, ..MysqlStatus::default() };
         };
-        let cluster = self.core.record().config.as_ref().map(|config| config.cluster);
+        let cluster = self.core.cluster();
         MysqlStatus {
             alive: last_error.is_empty() && self.server.health().cannot_serve().is_none(),
             writable: self.server.takes_writes(server),
@@ -279,10 +275,8 @@ impl Node {
     pub fn survivor_facts(&self) -> SurvivorFacts {
         // The saved duties survive an agent restart, but provide only the primary's name.
         let primary = self.reports.primary().or_else(|| self.duties.primary());
-        let repair = self
-            .server
-            .needed_repair(&server_context!(self))
-            .filter(|_| self.rebuild.gaps().need().is_none());
+        let repair =
+            self.server.needed_repair(&server_context!(self)).filter(|_| self.rebuild.gaps.need().is_none());
         self.members.survivor_facts(&context!(self), primary, repair)
     }
 }

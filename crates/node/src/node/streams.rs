@@ -15,8 +15,7 @@ impl Node {
 
     fn stream(&mut self, request: StreamRequest) -> Result<ServedStream, String> {
         let StreamRequest { from, cluster, what, .. } = request;
-        let config = self.core.record().config.as_ref();
-        if !config.is_some_and(|config| config.cluster == cluster && config.members.contains_key(&from)) {
+        if self.core.cluster() != Some(cluster) || !self.core.has_member(&from) {
             return Err(format!("{from} is not a member of this node's cluster"));
         }
         match what {
@@ -27,7 +26,7 @@ impl Node {
                 Ok(ServedStream::Tail(Box::new(order)))
             }
             Wanted::Checksums { tables } => {
-                self.recovery.serve_checksums(&self.core)?;
+                self.recovery.comparisons.serve(&self.core)?;
                 Ok(ServedStream::Checksums { tables })
             }
             Wanted::Copy { method, throttle_mib_s } => {

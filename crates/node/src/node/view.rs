@@ -60,7 +60,7 @@ pub struct Measures {
 impl Node {
     /// Returns the health snapshot. Call this at the end of a turn.
     pub fn checks(&self) -> Checks {
-        let replication = self.server.observed().and_then(|server| server.replication.as_ref());
+        let replication = self.server.replication();
         let receives = replication.filter(|it| it.receiver == ReceiverState::Running);
         // Lag is meaningful only while the replica receives from a live leader.
         let lag = receives.filter(|_| self.core.followed().is_some()).and_then(|it| {
@@ -82,12 +82,7 @@ impl Node {
 
     /// Returns the metrics snapshot, without querying the server or peers.
     pub fn measures(&self) -> Measures {
-        let members = self.core.record().config.as_ref().map(|config| &config.members);
-        let heard = self
-            .peers
-            .heard()
-            .iter()
-            .filter(|(id, _)| members.is_some_and(|members| members.contains_key(id)));
+        let heard = self.peers.heard().iter().filter(|(id, _)| self.core.has_member(id));
         let lease = self.clock.lease_until().filter(|_| self.core.state() == State::Leader);
         Measures {
             status: self.status(),

@@ -50,7 +50,7 @@ impl Rebuild {
     pub(super) fn announced_rebuild(&self, cx: &Context) -> Option<String> {
         let auto = &self.auto;
         let (need, since, _) = auto.need.as_ref().filter(|_| auto.obstacle.current().is_none())?;
-        let policy = cx.core.record().config.as_ref()?.rejoin;
+        let policy = cx.core.config()?.rejoin;
         let left = Duration::from_secs(need.grace_period_s())
             .saturating_sub(cx.now.duration_since(*since))
             .as_secs();
@@ -70,7 +70,7 @@ impl Rebuild {
             let blocked = BlockedRepair::new(BlockCause::Maintenance, format!("it is {maintenance}"), "");
             return self.auto.refused(now, out, blocked);
         }
-        let Some(config) = cx.core.record().config.as_ref() else { return };
+        let Some(config) = cx.core.config() else { return };
         let takes_part = !cx.leads() && !matches!(cx.core.state(), State::Stopped | State::Candidate);
         let policy = config.rejoin;
         let Some(need) = self.need_of_rebuild(cx).filter(|_| takes_part) else {
@@ -116,11 +116,8 @@ impl Rebuild {
     /// Returns why this node cannot rejoin with its current data.
     pub(super) fn need_of_rebuild(&self, cx: &Context) -> Option<Need> {
         let record = cx.core.record();
-        let lost_rows = record
-            .possible_loss
-            .as_ref()
-            .filter(|possible_loss| possible_loss.rows)
-            .map(|possible_loss| possible_loss.reason.as_str());
+        let lost_rows =
+            record.possible_loss.as_ref().filter(|loss| loss.rows).map(|loss| loss.reason.as_str());
         let lost_rows = lost_rows.or(cx
             .server
             .is_data_corrupt()

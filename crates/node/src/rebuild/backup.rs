@@ -3,10 +3,11 @@
 //! The agent persists the destination, so that it can remove a partial backup after a crash.
 
 use super::{Progress, Rebuild, bytes};
+use crate::out::done;
 use crate::{Action, BackupEvent, BackupOutcome, BackupRequest, Caller, Context, Out};
 use std::path::PathBuf;
 use std::time::Instant;
-use xenon_api::{BackupOptions, EventKind, JobKind, JobPhase, JobState, JobStatus, Reply, Response};
+use xenon_api::{BackupOptions, EventKind, JobKind, JobPhase, JobState, JobStatus, Reply};
 use xenon_election::NodeId;
 
 /// The running or most recent backup.
@@ -119,8 +120,7 @@ impl Rebuild {
             self.other_job()
         };
         if let Some(refused) = refused {
-            out.answer(reply, refused);
-            return;
+            return out.answer(reply, refused);
         }
         let possible_loss = doubtful_data(cx);
         let mut line = format!("backup to {} requested by {who}", options.to);
@@ -138,14 +138,14 @@ impl Rebuild {
             to,
             throttle_mib_per_s: options.throttle_mib_s.unwrap_or(cx.config.backup.throttle_mib_s),
             data_dir: cx.server.data_dir(),
-            cluster: cx.core.record().config.as_ref().map(|config| config.cluster),
+            cluster: cx.core.cluster(),
             possible_loss,
         }));
     }
 
     /// Cancels a backup, or a restore that has not changed anything yet.
     pub(crate) fn cancel_backup(&mut self, cx: &Context, out: &mut Out) -> Reply {
-        if self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.backup.is_some()) {
+        if self.active_job().is_some_and(|job| job.journal.backup.is_some()) {
             return self.cancel_rebuild(cx, out);
         }
         let Some(job) = self.backups.job.as_ref().filter(|job| job.status.is_active()) else {
@@ -153,16 +153,12 @@ impl Rebuild {
         };
         out.act(Action::CancelBackup);
         let message = format!("the backup to {} is being cancelled, and its files removed", job.to);
-        Reply::Ok(Response::Done { message })
+        done(message)
     }
 
     /// Cancels the running job only if it is of this kind, because each kind has its own HTTP path.
     pub(crate) fn cancel_job(&mut self, cx: &Context, out: &mut Out, kind: JobKind) -> Reply {
-        let rebuild = self.job.as_ref().filter(|job| job.is_active());
-        let rebuild = rebuild.map(|job| match job.journal.backup {
-            Some(_) => JobKind::Restore,
-            None => JobKind::Rebuild,
-        });
+        let rebuild = self.active_job().map(|job| job.kind());
         let running = rebuild.or_else(|| self.backups.is_active().then_some(JobKind::Backup));
         if let Some(refused) = is_another(kind, running, cx.core.id()) {
             return refused;
@@ -182,7 +178,7 @@ impl Rebuild {
             BackupOutcome::Checked(Ok(data_bytes)) => {
                 job.status.bytes_total = data_bytes;
                 let text = format!("a backup to {} begins: about {}", job.to, bytes(data_bytes));
-                answer = Some(Reply::Ok(Response::Done { message: text.clone() }));
+                answer = Some(done(text.clone()));
                 (EventKind::Job, text)
             }
             BackupOutcome::Checked(Err(why)) => {
@@ -236,7 +232,7 @@ impl Rebuild {
 
     /// Returns a refusal if another long-running job is active.
     pub(super) fn other_job(&self) -> Option<Reply> {
-        if let Some(job) = self.job.as_ref().filter(|job| job.is_active()) {
+        if let Some(job) = self.active_job() {
             let (word, phase) = (job.journal.word(), job.journal.phase);
             return Some(Reply::refused(
                 format!("a {word} is running here (phase {phase})"),
@@ -258,8 +254,7 @@ fn doubtful_data(cx: &Context) -> Option<String> {
         let errant = xenon_plan::brief(&record.errant);
         return Some(format!("this node has errant transactions: {errant}"));
     }
-    let possible_loss =
-        record.possible_loss.as_ref().filter(|possible_loss| possible_loss.holes || possible_loss.rows)?;
+    let possible_loss = record.possible_loss.as_ref().filter(|loss| loss.holes || loss.rows)?;
     Some(format!("this node has possibly lost transactions ({})", possible_loss.reason))
 }
 

@@ -1,11 +1,13 @@
 //! Starts and cancels rebuilds, and runs their admission checks.
 
+use super::restore::refuse_unknown_process;
 use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
+use crate::out::done;
 use crate::rebuild::follow::follows_well;
 use crate::rebuild::restore::is_counted_on;
 use crate::{Action, Caller, CheckRequest, Context, Dropped, Out, PhaseRequest, Work};
 use std::time::Duration;
-use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOptions, Reply, Response};
+use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOptions, Reply};
 use xenon_election::{LeaderInfo, State};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
@@ -33,8 +35,7 @@ impl Rebuild {
     ) {
         let replaces = self.is_rechecking() || options.force && self.only_waits();
         if let Some(refusal) = self.cannot_rebuild(cx, maintenance, replaces) {
-            out.answer(reply, refusal);
-            return;
+            return out.answer(reply, refusal);
         }
         if options.dry_run {
             let order = CheckRequest {
@@ -55,14 +56,12 @@ impl Rebuild {
         journal.wanted = options.method;
         journal.throttle_mib_s = options.throttle_mib_s;
         journal.force = options.force;
-        let mut job = Job::new(cx.now, journal, None);
-        job.reply = Some(reply);
-        self.begin(job);
+        self.begin(Job { reply: Some(reply), ..Job::new(cx.now, journal, None) });
     }
 
     /// Returns whether a rebuild is waiting for admission or for its next attempt.
     fn only_waits(&self) -> bool {
-        let rebuild = self.job.as_ref().filter(|job| job.is_active() && job.journal.backup.is_none());
+        let rebuild = self.active_job().filter(|job| job.journal.backup.is_none());
         rebuild.is_some_and(|job| job.journal.phase == Phase::Check || job.obstacle.current().is_some())
     }
 
@@ -99,16 +98,7 @@ impl Rebuild {
                 format!("end the maintenance first: xenoncli maintenance {} --end", cx.core.id()),
             ));
         }
-        if let Some(refused) = self.other_job().filter(|_| !replaces) {
-            return Some(refused);
-        }
-        if cx.server.mysqld().is_none() && cx.server.observed().is_some() {
-            return Some(Reply::refused(
-                "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
-                "run the agent on mysqld's host, as mysqld's user or root",
-            ));
-        }
-        None
+        self.other_job().filter(|_| !replaces).or_else(|| refuse_unknown_process(cx))
     }
 
     pub(crate) fn cancel_rebuild(&mut self, cx: &Context, out: &mut Out) -> Reply {
@@ -152,7 +142,7 @@ impl Rebuild {
         out.log(EventKind::Job, text.clone());
         self.release_lock_if_over(cx, out);
         self.end_copy(cx, out);
-        Reply::Ok(Response::Done { message: text })
+        done(text)
     }
 
     /// Cancels the copy in the server, and removes its files.
@@ -330,7 +320,7 @@ impl Rebuild {
             let forgotten = forgotten_by_leader(cx, &received);
             received.subtract(&forgotten)
         });
-        let keeps_failing = self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.tries >= 2);
+        let keeps_failing = self.active_job().is_some_and(|job| job.journal.tries >= 2);
         // Another replica may lack the same databases or tables.
         let primary = || cx.core.leader().filter(|_| self.gaps.lacks_something()).map(ToString::to_string);
         CheckRequest {
@@ -350,7 +340,7 @@ impl Rebuild {
             from: from.or_else(primary),
             force,
             dry_run,
-            automatic: self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.automatic),
+            automatic: self.active_job().is_some_and(|job| job.journal.automatic),
             wanted: self.job.as_ref().and_then(|job| job.journal.wanted),
             data_dir: cx.server.data_dir(),
         }
@@ -359,7 +349,7 @@ impl Rebuild {
     /// Returns whether this node's position is known, and cannot grow before the node is repaired.
     fn cannot_receive(&self, cx: &Context) -> bool {
         // A backup is older than the data that it replaces.
-        if self.job.as_ref().is_some_and(|job| job.is_active() && job.journal.backup.is_some()) {
+        if self.active_job().is_some_and(|job| job.journal.backup.is_some()) {
             return false;
         }
         let Some(server) = cx.server.observed() else { return cx.server.faults().folder.is_lost() };
@@ -375,7 +365,7 @@ impl Rebuild {
         let journal = self.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
         PhaseRequest {
             data_dir: cx.server.data_dir(),
-            cluster: cx.core.record().config.as_ref().map(|config| config.cluster),
+            cluster: cx.core.cluster(),
             dropped: self.dropped_by(cx, &journal),
             journal,
         }
@@ -411,8 +401,7 @@ impl Rebuild {
 /// I4: returns the GTIDs that the leader's server assigned and then lost. No donor may have them, so they are
 /// quarantined.
 fn forgotten_by_leader(cx: &Context, received: &GtidSet) -> GtidSet {
-    let has_lost_rows =
-        cx.core.record().possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.rows);
+    let has_lost_rows = cx.core.record().possible_loss.as_ref().is_some_and(|loss| loss.rows);
     let leader = cx.core.followed().filter(|_| has_lost_rows);
     let forgotten = |info: &LeaderInfo| Some(received.only_uuid(&info.server_uuid?).subtract(&info.received));
     leader.and_then(|(_, info)| forgotten(info)).unwrap_or_default()

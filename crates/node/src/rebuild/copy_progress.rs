@@ -2,9 +2,10 @@
 //! CLONE, and for a stream the donor knows only the bytes sent.
 
 use super::{Job, Rebuild};
+use crate::out::done;
 use crate::{Action, Context, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{CopyMethod, GivenCopy, Reply, Request, Response};
+use xenon_api::{CopyMethod, GivenCopy, Reply, Request};
 use xenon_election::NodeId;
 use xenon_plan::rebuild::Phase;
 
@@ -55,12 +56,11 @@ impl Rebuild {
 
     /// Takes the progress of a copy, as its donor.
     pub(crate) fn on_copied_from(&mut self, cx: &Context, copy: GivenCopy, over: bool) -> Reply {
-        let config = cx.core.record().config.as_ref();
-        if !config.is_some_and(|config| config.members.contains_key(&copy.to)) {
+        if !cx.core.has_member(&copy.to) {
             let what = format!("{} is not a member of this node's cluster", copy.to);
             return Reply::refused(what, "add it first: xenoncli cluster add");
         }
         self.given = (!over).then(|| (copy, cx.now + REPORT_TIMEOUT));
-        Reply::Ok(Response::Done { message: "seen".to_owned() })
+        done("seen")
     }
 }

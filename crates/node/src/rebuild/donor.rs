@@ -4,7 +4,6 @@ use super::{Rebuild, bytes};
 use crate::{Context, Out};
 use xenon_api::{CopyMethod, EventKind};
 use xenon_election::NodeId;
-use xenon_plan::health::Verdict;
 
 impl Rebuild {
     /// Whether a copy may be served: one at a time, since each reads all data from the disk that clients wait for.
@@ -24,7 +23,7 @@ impl Rebuild {
         if self.backups.is_active() {
             return Err("the donor is making a backup; wait for it".to_owned());
         }
-        if cx.server.observed().is_none() || cx.server.health().verdict() != Verdict::Serving {
+        if !cx.server.is_serving() {
             return Err("mysqld of the donor does not serve".to_owned());
         }
         if std::mem::replace(&mut self.serves_copy, true) {

@@ -76,10 +76,9 @@ impl Rebuild {
 
 /// Returns whether this node replicates and has neither errant nor possibly lost transactions.
 pub(super) fn follows_well(cx: &Context) -> bool {
-    let follows =
-        cx.server.observed().and_then(|server| server.replication.as_ref()).is_some_and(|replication| {
-            replication.receiver == ReceiverState::Running && replication.applier_running
-        });
+    let follows = cx.server.replication().is_some_and(|replication| {
+        replication.receiver == ReceiverState::Running && replication.applier_running
+    });
     let state = cx.core.state();
     // F2: the state of a leaving or idle member does not reveal errant transactions.
     let settled =

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::State;
 use xenon_gtid::Uuid;
+use xenon_plan::brief_list;
 use xenon_plan::rebuild::Need;
 
 /// The interval between comparisons. A table created during one comparison has replicated by the next.
@@ -83,16 +84,11 @@ impl Gaps {
 
     /// Formats the missing names, if there are any.
     fn names(&self) -> Option<String> {
-        let count = self.lacked().count();
-        let mut names = self.lacked().take(NAMES_SHOWN).collect::<Vec<_>>().join(", ");
-        if count > NAMES_SHOWN {
-            names.push_str(&format!(" and {} more", count - NAMES_SHOWN));
-        }
-        (count > 0).then_some(names)
+        self.lacks_something().then(|| brief_list(self.lacked(), NAMES_SHOWN))
     }
 
     /// Called at the end of every turn.
-    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(server) = cx.server.observed() else { return };
         if self.server != Some(server.server_uuid) {
             let (due, is_newcomer) = (self.lacks_something(), self.is_newcomer);
@@ -133,7 +129,7 @@ impl Gaps {
     }
 
     /// Handles a comparison result. `None` means that one of the servers did not answer.
-    pub(super) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
+    pub(crate) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
         self.asking = false;
         if let Some(found) = found.as_ref().filter(|found| !found.purged.is_empty()) {
             self.next = Some(now + CHECK_INTERVAL);

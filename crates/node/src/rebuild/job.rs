@@ -1,6 +1,7 @@
 //! One rebuild: its journal, the work under way, and its progress.
 
 use super::blocked::Obstacle;
+use crate::clock::millis;
 use crate::{Caller, Told};
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -46,7 +47,7 @@ impl Progress {
         let (Some((from, before)), Some((to, after))) = (self.seen.front(), self.seen.back()) else {
             return 0;
         };
-        let ms = u64::try_from((*to - *from).as_millis()).unwrap_or(u64::MAX);
+        let ms = millis(*to - *from);
         after.saturating_sub(*before).saturating_mul(1000).checked_div(ms).unwrap_or(0)
     }
 }
@@ -62,8 +63,8 @@ pub(crate) struct Job {
     /// The answer to that operator, given when the journal is on disk.
     pub(super) promise: Option<String>,
     pub(super) progress: Progress,
-    lines: VecDeque<String>,
-    lines_before: u64,
+    pub(super) lines: VecDeque<String>,
+    pub(super) lines_before: u64,
     /// The job is paused until this time.
     pub(super) again: Option<Instant>,
     /// The time to retry a failed journal write.
@@ -130,6 +131,10 @@ impl Job {
             applied: None,
             stuck: None,
         }
+    }
+
+    pub(super) fn kind(&self) -> JobKind {
+        if self.journal.backup.is_some() { JobKind::Restore } else { JobKind::Rebuild }
     }
 
     pub(super) fn is_active(&self) -> bool {
@@ -212,7 +217,7 @@ impl Job {
             None => JobState::Running,
         };
         JobStatus {
-            kind: if self.journal.backup.is_some() { JobKind::Restore } else { JobKind::Rebuild },
+            kind: self.kind(),
             state,
             phase: self.journal.phase.into(),
             by: self.journal.by.clone(),

@@ -1,9 +1,10 @@
 //! The rebuild lock: the leader allows one rebuild at a time in a cluster.
 
 use super::Rebuild;
+use crate::out::done;
 use crate::{Action, Context, Out};
 use std::time::Duration;
-use xenon_api::{Reply, Request, Response};
+use xenon_api::{Reply, Request};
 use xenon_election::NodeId;
 use xenon_plan::rebuild::Phase;
 
@@ -25,7 +26,7 @@ impl Rebuild {
             return Reply::retry_later(what);
         }
         self.turn = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
-        Reply::Ok(Response::Done { message: "noted".to_owned() })
+        done("noted")
     }
 
     /// Renews the lock while a rebuild needs it.

@@ -25,7 +25,7 @@ pub use job::bytes;
 pub(crate) use job::{Job, Progress};
 
 use crate::rebuild::restore::is_counted_on;
-use crate::{Action, Context, Lacked, Out, Work};
+use crate::{Action, Context, Out, Work};
 use backup::Backups;
 use gaps::Gaps;
 use job::{Attempt, START_TIMEOUT};
@@ -33,7 +33,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, GivenCopy, Maintenance};
 use xenon_election::{Event, NodeId, Replaced, State};
-use xenon_plan::health::Verdict;
 use xenon_plan::rebuild::{Ended, Journal, OnDisk, Phase, Resume};
 
 /// A failing receiver is restarted every five seconds, which briefly clears its error.
@@ -59,7 +58,7 @@ pub(crate) struct Rebuild {
     backups: Backups,
     /// W4: a copy is being streamed to another node, one at a time.
     serves_copy: bool,
-    gaps: Gaps,
+    pub(crate) gaps: Gaps,
 }
 
 /// A request from the rebuild to the server component or the election core.
@@ -98,22 +97,13 @@ impl Rebuild {
         self.held_at = phases;
     }
 
-    pub(crate) fn gaps(&self) -> &Gaps {
-        &self.gaps
+    fn active_job(&self) -> Option<&Job> {
+        self.job.as_ref().filter(|job| job.is_active())
     }
 
-    /// Called in every turn.
-    pub(crate) fn check_gaps(&mut self, cx: &Context, out: &mut Out) {
-        self.gaps.check(cx, out);
-    }
-
-    pub(crate) fn on_lacked(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
-        self.gaps.on_compared(now, out, found);
-    }
-
-    /// The phase under way.
+    /// Returns the current phase.
     pub(crate) fn phase(&self) -> Option<Phase> {
-        self.job.as_ref().filter(|job| job.is_active()).map(|job| job.journal.phase)
+        self.active_job().map(|job| job.journal.phase)
     }
 
     /// Begins a job. It waits for the previous job's cleanup, which uses the same directory.
@@ -143,13 +133,6 @@ impl Rebuild {
         let resume = xenon_plan::rebuild::resume(&journal, on_disk);
         let phase = journal.phase;
         let what = match resume {
-            Resume::Nothing if journal.ended.is_none() => {
-                journal.ended = Some(Ended::Cancelled);
-                format!(
-                    "the {} that was interrupted at \"{phase}\" is over: the data folder holds other data now",
-                    journal.word()
-                )
-            }
             Resume::Nothing => {
                 let is_done = journal.ended == Some(Ended::Done);
                 self.job = Some(Job::new(cx.now, journal, old_data));
@@ -206,18 +189,12 @@ impl Rebuild {
         match job.journal.phase {
             Phase::Check => self.check_for_rebuild(cx, out),
             Phase::Copy => self.copy_for_rebuild(cx, out),
-            Phase::Verify => {
-                self.work(cx, out, Work::Verify);
-            }
+            Phase::Verify => self.work(cx, out, Work::Verify),
             Phase::Stop => return self.stop_for_rebuild(cx, out, is_cutting),
-            Phase::Swap => {
-                self.work(cx, out, Work::Swap);
-            }
+            Phase::Swap => self.work(cx, out, Work::Swap),
             Phase::Start => return self.start_for_rebuild(cx, out),
             Phase::Follow => self.check_whether_it_follows(cx, out),
-            Phase::Clean => {
-                self.work(cx, out, Work::Clean);
-            }
+            Phase::Clean => self.work(cx, out, Work::Clean),
             Phase::PutBack if is_mysqld_there(cx) => return self.end_mysqld_for_rebuild(cx, out),
             Phase::PutBack => return Some(ForRebuild::PutBack),
         }
@@ -225,7 +202,7 @@ impl Rebuild {
     }
 
     fn copy_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
-        let own = cx.server.observed().is_some() && cx.server.health().verdict() == Verdict::Serving;
+        let own = cx.server.is_serving();
         // A server whose files were deleted cannot be trusted to read its own plugins, and is about to end.
         let own = own && !cx.server.faults().folder.is_lost();
         self.work(cx, out, Work::Copy { own });
@@ -292,12 +269,8 @@ impl Rebuild {
         let told = record.possible_loss.is_some() || record.term == 0 || record.config.is_none();
         let may_swap = cx.core.is_saved() && told;
         if !may_swap {
-            self.attempt_failed(
-                cx,
-                out,
-                "the agent's record could not be saved, so the data stays as it is",
-                true,
-            );
+            let why = "the agent's record could not be saved, so the data stays as it is";
+            self.attempt_failed(cx, out, why, true);
         }
         may_swap
     }
@@ -305,12 +278,9 @@ impl Rebuild {
     /// Begins the swap. The caller has stopped mysqld and forgotten its log paths.
     pub(crate) fn swap(&mut self, cx: &Context, out: &mut Out) {
         let donor = self.donor_name();
-        self.enter(
-            cx,
-            out,
-            Phase::Swap,
-            format!("S8  mysqld is down: the old data is moved aside, the copy of {donor} takes its place"),
-        );
+        let line =
+            format!("S8  mysqld is down: the old data is moved aside, the copy of {donor} takes its place");
+        self.enter(cx, out, Phase::Swap, line);
     }
 
     /// Has mysqld killed for a rebuild.
@@ -322,12 +292,9 @@ impl Rebuild {
                 return Some(ForRebuild::KillMysqld);
             }
         } else if cx.server.observed().is_some() {
-            self.attempt_failed(
-                cx,
-                out,
-                "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
-                true,
-            );
+            let why =
+                "mysqld answers, but its process is not known to the agent, so the agent cannot stop it";
+            self.attempt_failed(cx, out, why, true);
         }
         None
     }
@@ -347,9 +314,7 @@ impl Rebuild {
                 self.enter_put_back(cx, out, &why);
             }
             Attempt::Begun(at) => {
-                let serves =
-                    cx.server.observed().is_some() && cx.server.health().verdict() == Verdict::Serving;
-                if serves {
+                if cx.server.is_serving() {
                     self.work(cx, out, Work::Settle);
                     return None;
                 }

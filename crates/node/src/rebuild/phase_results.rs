@@ -1,10 +1,11 @@
 //! Handles the progress and result of each rebuild phase, and chooses the next phase.
 
 use super::{ForRebuild, Rebuild, job};
+use crate::out::done;
 use crate::rebuild::lock::report_lock;
 use crate::{Checked, Context, FollowUp, Out, PhaseEvent, PhaseOutcome};
 use std::time::{Duration, Instant};
-use xenon_api::{BlockedRepair, EventKind, Reply, Response};
+use xenon_api::{BlockedRepair, EventKind, Reply};
 use xenon_election::Event;
 use xenon_plan::rebuild::{Ended, Permit, Phase};
 
@@ -35,7 +36,7 @@ impl Rebuild {
                 if let Some(message) = job.promise.take()
                     && let Some(reply) = job.reply.take()
                 {
-                    out.answer(reply, Reply::Ok(Response::Done { message }));
+                    out.answer(reply, done(message));
                 }
             }
             PhaseOutcome::Noted(Err(why)) => {
@@ -62,12 +63,8 @@ impl Rebuild {
             PhaseOutcome::Copied(Ok(())) => {
                 // Until now the total was the donor's estimate.
                 job.progress.total = job.progress.done;
-                self.enter(
-                    cx,
-                    out,
-                    Phase::Verify,
-                    "S10  the copy is there, and is being verified".to_owned(),
-                );
+                let line = "S10  the copy is there, and is being verified".to_owned();
+                self.enter(cx, out, Phase::Verify, line);
             }
             PhaseOutcome::Verified(Ok(old_data)) => {
                 job.old_data = old_data;
@@ -98,12 +95,8 @@ impl Rebuild {
                 self.release_lock_if_over(cx, out);
             }
             PhaseOutcome::Swapped(Ok(())) => {
-                self.enter(
-                    cx,
-                    out,
-                    Phase::Start,
-                    "S11  the copy is in place, the old data beside it; mysqld starts".to_owned(),
-                );
+                let line = "S11  the copy is in place, the old data beside it; mysqld starts".to_owned();
+                self.enter(cx, out, Phase::Start, line);
                 return Some(ForRebuild::DataIsBack);
             }
             PhaseOutcome::Settled(Ok(())) => {
@@ -171,12 +164,9 @@ impl Rebuild {
             }
             return false;
         }
-        self.enter(
-            cx,
-            out,
-            Phase::Follow,
-            "S12-S15  mysqld serves with the donor's data and GTID set; it follows the leader".to_owned(),
-        );
+        let line =
+            "S12-S15  mysqld serves with the donor's data and GTID set; it follows the leader".to_owned();
+        self.enter(cx, out, Phase::Follow, line);
         true
     }
 

@@ -17,16 +17,13 @@ impl Rebuild {
         reply: Caller,
     ) {
         if let Some(refusal) = self.cannot_restore(cx) {
-            out.answer(reply, refusal);
-            return;
+            return out.answer(reply, refusal);
         }
         let mut journal =
             journal_of(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
         journal.backup = Some(options.from);
         journal.force = options.force;
-        let mut job = Job::new(cx.now, journal, None);
-        job.reply = Some(reply);
-        self.begin(job);
+        self.begin(Job { reply: Some(reply), ..Job::new(cx.now, journal, None) });
     }
 
     fn cannot_restore(&self, cx: &Context) -> Option<Reply> {
@@ -39,16 +36,7 @@ impl Rebuild {
                 "restore on a fresh node; or hand over first, on another node: xenoncli raft trytoleader",
             ));
         }
-        if let Some(refused) = self.other_job() {
-            return Some(refused);
-        }
-        if cx.server.mysqld().is_none() && cx.server.observed().is_some() {
-            return Some(Reply::refused(
-                "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
-                "run the agent on mysqld's host, as mysqld's user or root",
-            ));
-        }
-        None
+        self.other_job().or_else(|| refuse_unknown_process(cx))
     }
 }
 
@@ -57,4 +45,13 @@ pub(super) fn is_counted_on(cx: &Context, journal: &Journal) -> bool {
     let fresh = cx.server.observed().is_some_and(|server| server.executed.is_empty());
     let takes_part = cx.core.record().config.is_some() && cx.core.state() != State::Stopped;
     journal.force && !fresh && takes_part
+}
+
+pub(super) fn refuse_unknown_process(cx: &Context) -> Option<Reply> {
+    (cx.server.mysqld().is_none() && cx.server.observed().is_some()).then(|| {
+        Reply::refused(
+            "mysqld answers, but its process is not known to the agent, so the agent cannot stop it",
+            "run the agent on mysqld's host, as mysqld's user or root",
+        )
+    })
 }

@@ -18,7 +18,7 @@ impl Rebuild {
     pub(crate) fn outcomes(&self) -> [Option<JobOutcome>; 2] {
         let rebuild = self.job.as_ref().map(|job| JobOutcome {
             began_unix_ms: job.journal.started_unix_ms,
-            kind: if job.journal.backup.is_some() { JobKind::Restore } else { JobKind::Rebuild },
+            kind: job.kind(),
             ended: job.journal.ended.map(|ended| match ended {
                 Ended::Done => "done",
                 Ended::Failed => "failed",
@@ -34,24 +34,21 @@ impl Rebuild {
 
     /// Describes the running or imminent repair, so that operators do not start one manually.
     pub(crate) fn repair(&self, cx: &Context) -> Option<String> {
-        let job = self
-            .job
-            .as_ref()
-            .filter(|job| job.is_active() && !self.is_rechecking())
-            .map(|job| job.status(cx.now).sentence());
+        let job =
+            self.active_job().filter(|job| !self.is_rechecking()).map(|job| job.status(cx.now).sentence());
         job.or_else(|| self.announced_rebuild(cx))
     }
 
     /// Returns whether the job only repeats a check that has refused an automatic rebuild. It is not shown as a rebuild.
     pub(super) fn is_rechecking(&self) -> bool {
-        let job = self.job.as_ref().filter(|job| job.is_active());
+        let job = self.active_job();
         job.is_some_and(|job| job.journal.automatic && job.journal.tries == 0)
             && self.auto.obstacle.current().is_some()
     }
 
     /// Returns the reason why a rebuild does not begin or continue.
     pub(crate) fn blocked(&self) -> Option<BlockedRepair> {
-        let Some(job) = self.job.as_ref().filter(|job| job.is_active() && !self.is_rechecking()) else {
+        let Some(job) = self.active_job().filter(|job| !self.is_rechecking()) else {
             return self.auto.obstacle.current().cloned();
         };
         let error = &job.journal.last_error;

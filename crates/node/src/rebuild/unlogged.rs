@@ -25,7 +25,7 @@ pub(super) struct Unlogged {
 impl Unlogged {
     /// Takes the latest observation. Returns whether the leader should be asked for its `gtid_purged`.
     pub(super) fn observe(&mut self, cx: &Context) -> bool {
-        let (Some(server), Some(config)) = (cx.server.observed(), &cx.core.record().config) else {
+        let (Some(server), Some(config)) = (cx.server.observed(), cx.core.config()) else {
             return false;
         };
         // Data without a marker was never part of this cluster: the operator who added the node chose to replace it.

@@ -6,12 +6,12 @@ mod relay_logs;
 pub(crate) mod rewind;
 pub(crate) mod table_comparison;
 
-use crate::{Comparison, Context, Out, Rescue};
+use crate::{Context, Rescue};
 use relay_logs::RelayLogs;
 use rewind::CrashRecovery;
 use table_comparison::Comparisons;
 use xenon_api::{PROTOCOL_VERSION, StreamRequest, Wanted};
-use xenon_election::{Election, Event, NodeId};
+use xenon_election::{Event, NodeId};
 use xenon_gtid::{GtidSet, Uuid};
 
 /// W2: the size limit of a rescue. A node that lacks more is rebuilt instead.
@@ -21,7 +21,7 @@ const RESCUE_BYTES_MAX: u64 = 256 << 20;
 pub(crate) struct Recovery {
     crash: CrashRecovery,
     relay_logs: RelayLogs,
-    comparisons: Comparisons,
+    pub(crate) comparisons: Comparisons,
 }
 
 /// A request from recovery to the server component or the election core.
@@ -36,40 +36,10 @@ pub(crate) enum ForRecovery {
     Renamed(Uuid),
 }
 
-impl Recovery {
-    /// Compares tables with the leader's when that is due. Called in every turn.
-    pub(crate) fn compare_tables(&mut self, cx: &Context, out: &mut Out) {
-        self.comparisons.check(cx, out);
-    }
-
-    pub(crate) fn on_compared(&mut self, cx: &Context, out: &mut Out, result: Result<Comparison, String>) {
-        self.comparisons.on_compared(cx, out, result);
-    }
-
-    /// Whether checksums may be computed for another node, as the leader.
-    pub(crate) fn serve_checksums(&mut self, core: &Election) -> Result<(), String> {
-        self.comparisons.serve(core)
-    }
-
-    pub(crate) fn on_checksums_served(&mut self) {
-        self.comparisons.on_served();
-    }
-
-    /// Drops the table comparisons, because the data was replaced.
-    pub(crate) fn on_rebuilt(&mut self) {
-        self.comparisons.forget();
-    }
-
-    /// The warning about tables that differ.
-    pub(crate) fn warning(&self, me: &NodeId) -> Option<String> {
-        self.comparisons.warning(me)
-    }
-}
-
 impl Rescue {
     pub(crate) fn new(cx: &Context, from: NodeId, lacks: GtidSet) -> Result<Rescue, String> {
         let server = cx.server.observed().ok_or("mysqld of this node does not answer")?;
-        let cluster = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
+        let cluster = cx.core.cluster().unwrap_or_default();
         let received = server.received();
         let what = Wanted::BinlogTail { received: received.clone(), bytes_max: RESCUE_BYTES_MAX };
         let me = cx.core.id().clone();

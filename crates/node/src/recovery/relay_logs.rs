@@ -89,7 +89,7 @@ fn torn_relay_log(cx: &Context, server: &ServerState) -> Option<String> {
 
 /// Returns whether the leader has every transaction that would be discarded.
 fn leader_has_all(cx: &Context, server: &ServerState) -> bool {
-    let (Some((_, leader)), Some(config)) = (cx.core.followed(), &cx.core.record().config) else {
+    let (Some((_, leader)), Some(config)) = (cx.core.followed(), cx.core.config()) else {
         return false;
     };
     let Some(leader_uuid) = &leader.server_uuid else { return false };

@@ -5,16 +5,17 @@
 
 use super::gtid_reuse::Numbers;
 use super::{ForRecovery, Recovery};
+use crate::clock::millis;
 use crate::rng::Chance;
 use crate::server::history::SHUT_DOWN;
 use crate::{Action, Context, Out, Rewind, RewindOutcome, TailFound};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{NodeId, Reserves, State};
-use xenon_gtid::{GtidSet, Uuid};
+use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::rewind::{Compared, Decision, Facts, HINT, NewLeader, Next, Tail, Waiting, decide, next};
+use xenon_plan::rewind::{Compared, Decision, Facts, HINT, NewLeader, Next, Waiting, decide, next};
 
 /// After this long, losing a leader no longer extends the wait.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
@@ -127,8 +128,7 @@ impl Recovery {
             return self.go_on_cutting(cx);
         }
         self.hear_leader(cx, now);
-        let (Some(places), Some(_)) = (cx.server.log_paths().cloned(), cx.core.record().config.as_ref())
-        else {
+        let (Some(places), Some(_)) = (cx.server.log_paths().cloned(), cx.core.config()) else {
             self.clear(out, None);
             return None;
         };
@@ -249,7 +249,7 @@ impl Recovery {
         places: LogPaths,
     ) -> Option<ForRecovery> {
         let Some((_, comparison)) = &self.crash.compared else { return None };
-        let (Some(server_uuid), Some(config)) = (places.server_uuid, cx.core.record().config.as_ref()) else {
+        let (Some(server_uuid), Some(config)) = (places.server_uuid, cx.core.config()) else {
             self.refuse(out, "the server_uuid of the data folder is unknown", HINT);
             return None;
         };
@@ -259,7 +259,7 @@ impl Recovery {
         }
         let found = &comparison.found.tail;
         let facts = Facts {
-            tail: found.clone().map(|tail| tail.unwrap_or_else(no_tail)),
+            tail: found.clone().map(Option::unwrap_or_default),
             server_uuid,
             markers: config.cluster,
             leader_uuid: comparison.leader_uuid,
@@ -289,7 +289,7 @@ impl Recovery {
     /// Returns why an INVALID node was not rewound. The reason is cleared once the node replicates, because later
     /// errant transactions have another cause.
     pub(crate) fn not_rewound(&mut self, cx: &Context) -> Option<String> {
-        let replication = cx.server.observed().and_then(|server| server.replication.as_ref());
+        let replication = cx.server.replication();
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
         match cx.core.state() {
             State::Invalid => self.crash.refused.clone(),
@@ -305,7 +305,7 @@ impl Recovery {
 /// Returns whether the cluster needs this server to elect a leader or acknowledge commits. A newly started agent first
 /// allows time for its peers' messages.
 fn is_needed(cx: &Context, now: Instant) -> bool {
-    let Some(config) = cx.core.record().config.as_ref() else { return true };
+    let Some(config) = cx.core.config() else { return true };
     if let Some((_, info)) = cx.core.followed() {
         // T5: a leader with a backlog yields as soon as this server is back.
         return info.reserves == Reserves::All || info.applying.is_some();
@@ -325,22 +325,5 @@ impl Heard {
             observed: matches!((self.open_observation, observation), (Some(first), Some(last)) if last != first),
             heard_ms: millis(now - self.since),
         }
-    }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn no_tail() -> Tail {
-    Tail {
-        gtids: GtidSet::new(),
-        empty: GtidSet::new(),
-        count: 0,
-        inside_after: None,
-        in_use: true,
-        in_earlier_file: None,
-        not_undone: None,
-        unverified: None,
     }
 }

@@ -45,25 +45,25 @@ pub(crate) struct Comparisons {
 
 impl Comparisons {
     /// The warning about tables that differ.
-    pub(super) fn warning(&self, me: &NodeId) -> Option<String> {
+    pub(crate) fn warning(&self, me: &NodeId) -> Option<String> {
         let tables: Vec<_> = self.differing.iter().map(String::as_str).collect();
         (!tables.is_empty()).then(|| differ(me, &tables))
     }
 
     /// Clears all state after a rebuild has replaced the data.
-    pub(super) fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.waiting.clear();
         self.differing.clear();
         self.next_one();
     }
 
     /// Asks for a comparison, after a successful rewind.
-    pub(super) fn want(&mut self, quarantine: PathBuf) {
+    pub(crate) fn want(&mut self, quarantine: PathBuf) {
         self.waiting.truncate(WAITING_MAX - 1);
         self.waiting.push_back(quarantine);
     }
 
-    pub(super) fn on_served(&mut self) {
+    pub(crate) fn on_served(&mut self) {
         self.serves = false;
     }
 
@@ -101,12 +101,12 @@ impl Comparisons {
     }
 
     /// Called at the end of every turn.
-    pub(super) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(quarantine) = self.waiting.front() else { return };
-        let replication = cx.server.observed().and_then(|server| server.replication.as_ref());
+        let replication = cx.server.replication();
         let caught_up = replication.and_then(|it| it.lag_us).is_some_and(|lag| lag < LAG_MAX_US);
         let open = cx.core.followed().filter(|(_, leader)| leader.open);
-        let (Some((leader, _)), Some(config)) = (open, cx.core.record().config.as_ref()) else { return };
+        let (Some((leader, _)), Some(config)) = (open, cx.core.config()) else { return };
         let follows = cx.core.state() == State::Follower && caught_up && cx.server.is_running();
         let now = cx.now;
         if !follows || self.running {
@@ -126,7 +126,7 @@ impl Comparisons {
         self.running = true;
     }
 
-    pub(super) fn on_compared(
+    pub(crate) fn on_compared(
         &mut self,
         cx: &Context,
         out: &mut Out,
@@ -177,7 +177,7 @@ impl Comparisons {
     }
 
     /// Whether checksums may be computed for another node, as the leader.
-    pub(super) fn serve(&mut self, core: &Election) -> Result<(), String> {
+    pub(crate) fn serve(&mut self, core: &Election) -> Result<(), String> {
         if !core.is_open_leader() {
             return Err("this node does not serve as the primary".to_owned());
         }

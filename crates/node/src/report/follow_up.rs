@@ -1,8 +1,9 @@
 //! Adds later information about a former primary to the leader's failover report.
 
 use super::Reports;
+use crate::out::done;
 use crate::{Action, Context, FollowUp, Out};
-use xenon_api::{Reply, Report, ReportHead, ReportOutcome, Response, TaskCode};
+use xenon_api::{Reply, Report, ReportHead, ReportOutcome, TaskCode};
 use xenon_election::NodeId;
 
 /// The limit on follow-ups that wait for a leader or a report.
@@ -73,8 +74,7 @@ impl Reports {
         node: NodeId,
         mut follow_up: FollowUp,
     ) -> Reply {
-        let member = |config: &xenon_election::GroupConfig| config.members.contains_key(&node);
-        if !cx.core.record().config.as_ref().is_some_and(member) {
+        if !cx.core.has_member(&node) {
             return Reply::refused("the sender is not a member of this node's cluster", "nothing to do");
         }
         follow_up.what = follow_up.what.chars().filter(|c| !c.is_control()).take(1000).collect();
@@ -83,19 +83,15 @@ impl Reports {
         // The agent finds reports from before its restart on disk.
         if is_reported || cx.core.is_open_leader() {
             out.act(follow_up.amend(&node, self.away()));
-            return noted();
+            return done("noted");
         }
         self.trace_context.early.truncate(WAITING_MAX - 1);
         self.trace_context.early.push_back((cx.now, node, follow_up));
-        noted()
+        done("noted")
     }
 
     /// The old primary that the last report says is away.
     pub(crate) fn away(&self) -> Option<&NodeId> {
         self.trace_context.away.as_ref()
     }
-}
-
-fn noted() -> Reply {
-    Reply::Ok(Response::Done { message: "noted".to_owned() })
 }

@@ -216,42 +216,42 @@ mod tests {
 
     #[test]
     fn elections_are_won_or_lost() {
-        let mut metric_counters = MetricCounters::default();
-        metric_counters.on_note(&Note::AskingPreVotes { term: 3, why: String::new() });
-        metric_counters.on_note(&standing());
-        metric_counters.on_state(State::Candidate, false);
-        metric_counters.on_note(&standing());
-        metric_counters.on_note(&Note::Leading { term: 4, resumed: false });
-        metric_counters.on_state(State::Leader, false);
-        metric_counters.on_state(State::Follower, false);
+        let mut counters = MetricCounters::default();
+        counters.on_note(&Note::AskingPreVotes { term: 3, why: String::new() });
+        counters.on_note(&standing());
+        counters.on_state(State::Candidate, false);
+        counters.on_note(&standing());
+        counters.on_note(&Note::Leading { term: 4, resumed: false });
+        counters.on_state(State::Leader, false);
+        counters.on_state(State::Follower, false);
         let counts = (
-            metric_counters.pre_votes_asked,
-            metric_counters.elections_begun,
-            metric_counters.elections_won,
-            metric_counters.elections_lost,
+            counters.pre_votes_asked,
+            counters.elections_begun,
+            counters.elections_won,
+            counters.elections_lost,
         );
         assert_eq!(counts, (1, 2, 1, 1));
-        metric_counters.on_note(&standing());
-        metric_counters.on_state(State::Follower, false);
-        metric_counters.on_state(State::Follower, false);
-        assert_eq!(metric_counters.elections_lost, 2, "once");
+        counters.on_note(&standing());
+        counters.on_state(State::Follower, false);
+        counters.on_state(State::Follower, false);
+        assert_eq!(counters.elections_lost, 2, "once");
     }
 
     #[test]
     fn a_leadership_taken_up_again_is_no_promotion() {
-        let mut metric_counters = MetricCounters::default();
-        metric_counters.on_note(&Note::Leading { term: 7, resumed: true });
-        metric_counters.on_promoted(Some(7));
-        assert_eq!((metric_counters.leaderships_resumed, metric_counters.promotions), (1, 0));
-        metric_counters.on_promoted(None);
-        metric_counters.on_promoted(Some(9));
-        metric_counters.on_promoted(Some(9));
-        assert_eq!((metric_counters.demotions, metric_counters.promotions), (1, 1));
+        let mut counters = MetricCounters::default();
+        counters.on_note(&Note::Leading { term: 7, resumed: true });
+        counters.on_promoted(Some(7));
+        assert_eq!((counters.leaderships_resumed, counters.promotions), (1, 0));
+        counters.on_promoted(None);
+        counters.on_promoted(Some(9));
+        counters.on_promoted(Some(9));
+        assert_eq!((counters.demotions, counters.promotions), (1, 1));
     }
 
     #[test]
     fn handovers_that_are_undone_are_begun_only() {
-        let mut metric_counters = MetricCounters::default();
+        let mut counters = MetricCounters::default();
         for (state, handing_over) in [
             (State::Leader, true),
             (State::Leader, false),
@@ -259,37 +259,34 @@ mod tests {
             (State::Follower, false),
             (State::Follower, false),
         ] {
-            metric_counters.on_state(state, handing_over);
+            counters.on_state(state, handing_over);
         }
-        assert_eq!((metric_counters.handovers_begun, metric_counters.handovers_done), (2, 1));
+        assert_eq!((counters.handovers_begun, counters.handovers_done), (2, 1));
     }
 
     #[test]
     fn refusals_by_reason_in_both_directions() {
-        let mut metric_counters = MetricCounters::default();
+        let mut counters = MetricCounters::default();
         let refusal = Some(Refusal::LeaderAlive { leader: NodeId::new("a:1") });
-        metric_counters.on_sent(&Message::PreVoteReply { term: 1, asked: 2, refusal });
-        metric_counters.on_received(&Message::VoteReply { term: 1, refusal: Some(Refusal::NotVoter) });
-        metric_counters.on_received(&Message::VoteReply { term: 1, refusal: None });
-        assert_eq!(metric_counters.votes_refused, By::from([("leader-alive", 1)]));
-        assert_eq!(metric_counters.refusals_received, By::from([("not-voter", 1)]));
+        counters.on_sent(&Message::PreVoteReply { term: 1, asked: 2, refusal });
+        counters.on_received(&Message::VoteReply { term: 1, refusal: Some(Refusal::NotVoter) });
+        counters.on_received(&Message::VoteReply { term: 1, refusal: None });
+        assert_eq!(counters.votes_refused, By::from([("leader-alive", 1)]));
+        assert_eq!(counters.refusals_received, By::from([("not-voter", 1)]));
     }
 
     #[test]
     fn jobs_are_counted_when_they_end_and_old_ones_are_not() {
-        let mut metric_counters = MetricCounters::default();
+        let mut counters = MetricCounters::default();
         // Ended before the agent started.
-        metric_counters.on_job(0, 100, JobKind::Rebuild, Some("done"));
-        metric_counters.on_no_job(1);
-        assert!(metric_counters.jobs.is_empty());
-        metric_counters.on_job(0, 200, JobKind::Rebuild, None);
-        metric_counters.on_job(0, 200, JobKind::Rebuild, Some("failed"));
-        metric_counters.on_job(0, 200, JobKind::Rebuild, Some("failed"));
+        counters.on_job(0, 100, JobKind::Rebuild, Some("done"));
+        counters.on_no_job(1);
+        assert!(counters.jobs.is_empty());
+        counters.on_job(0, 200, JobKind::Rebuild, None);
+        counters.on_job(0, 200, JobKind::Rebuild, Some("failed"));
+        counters.on_job(0, 200, JobKind::Rebuild, Some("failed"));
         // Refused within one turn.
-        metric_counters.on_job(1, 300, JobKind::Backup, Some("failed"));
-        assert_eq!(
-            metric_counters.jobs,
-            BTreeMap::from([(("rebuild", "failed"), 1), (("backup", "failed"), 1)])
-        );
+        counters.on_job(1, 300, JobKind::Backup, Some("failed"));
+        assert_eq!(counters.jobs, BTreeMap::from([(("rebuild", "failed"), 1), (("backup", "failed"), 1)]));
     }
 }

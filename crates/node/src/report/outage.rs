@@ -2,7 +2,7 @@
 
 use super::Reports;
 use crate::Context;
-use crate::context::ms_between;
+use crate::clock::millis;
 use std::time::{Duration, Instant};
 use xenon_api::Outage;
 use xenon_election::State;
@@ -48,7 +48,7 @@ impl Reports {
             began: cx.agent.began,
         };
         let (since, at_least) = last.over_since(cx.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
-        let for_ms = ms_between(since, cx.now);
+        let for_ms = millis(cx.now - since);
         Some(Outage {
             since_unix_ms: cx.unix_ms.saturating_sub(for_ms),
             for_ms,
@@ -78,7 +78,7 @@ mod tests {
         let at = |ms| began + Duration::from_millis(ms);
         let over = |here: Option<u64>, elsewhere: Option<u64>, now| {
             let last = LastWrites { here: here.map(at), elsewhere: elsewhere.map(at), began };
-            last.over_since(at(now), PATIENCE).map(|(since, least)| (ms_between(began, since), least))
+            last.over_since(at(now), PATIENCE).map(|(since, least)| (millis(since - began), least))
         };
         // A primary's own agent knows at once that its server is dead, another one when heartbeats are missing.
         assert_eq!(over(Some(5_000), Some(1_000), 5_001), Some((5_000, false)));

@@ -2,6 +2,7 @@
 
 use super::Reports;
 use super::trace::{Ending, FailoverTrace, HandedOver, Told, timing_of};
+use crate::clock::millis;
 use crate::members::majority::Decision;
 use crate::{Action, Context, FollowUp, Out};
 use std::collections::VecDeque;
@@ -83,17 +84,14 @@ impl Reports {
                 TraceMetadata {
                     why: asked.map(|asked| asked.what.clone()).or(stops).or_else(own),
                     by: asked.map(|asked| asked.by.clone()),
-                    served_ms_ago: cx.server.handing_over_since().map(|at| ago_ms(cx, at)),
+                    served_ms_ago: cx.server.handing_over_since().map(|at| millis(cx.now - at)),
                     primary: self.trace_context.primary.clone(),
                     ..TraceMetadata::default()
                 }
             }
             Message::TimeoutNow { after: None, .. } => {
-                let why = self
-                    .trace_context
-                    .cannot_serve
-                    .as_ref()
-                    .filter(|(_, at)| cx.now.duration_since(*at) < RECENT_WINDOW);
+                let why =
+                    self.trace_context.cannot_serve.as_ref().filter(|(_, at)| cx.now - *at < RECENT_WINDOW);
                 if let Some((at, told)) = self
                     .trace_context
                     .told
@@ -101,7 +99,8 @@ impl Reports {
                     .filter(|(at, _)| cx.now.duration_since(*at) < RECENT_WINDOW)
                     && why.is_none()
                 {
-                    let served_ms_ago = told.served_ms_ago.map(|ago| ago.saturating_add(ago_ms(cx, *at)));
+                    let served_ms_ago =
+                        told.served_ms_ago.map(|ago| ago.saturating_add(millis(cx.now - *at)));
                     return Some(Box::new(TraceMetadata { served_ms_ago, ..told.clone() }));
                 }
                 let asked = out.asked_within(KILL_WINDOW).filter(|_| why.is_some());
@@ -113,7 +112,11 @@ impl Reports {
                         None => why.clone(),
                     }),
                     by: asked.map(|asked| asked.by.clone()),
-                    served_ms_ago: cx.server.served_at().filter(|_| why.is_some()).map(|at| ago_ms(cx, at)),
+                    served_ms_ago: cx
+                        .server
+                        .served_at()
+                        .filter(|_| why.is_some())
+                        .map(|at| millis(cx.now - at)),
                     primary: self.trace_context.primary.clone().filter(|_| why.is_some()),
                     ..TraceMetadata::default()
                 }
@@ -242,15 +245,17 @@ impl Reports {
     }
 
     fn gather_evidence(&self, cx: &Context, out: &mut Out) {
-        let heard =
-            self.trace_context.heard_open.map(|at| ago_ms(cx, at)).zip(self.trace_context.primary.clone());
+        let heard = self
+            .trace_context
+            .heard_open
+            .map(|at| millis(cx.now - at))
+            .zip(self.trace_context.primary.clone());
         let receiver = cx
             .server
-            .observed()
-            .and_then(|server| server.replication.as_ref())
+            .replication()
             .map(|replication| replication.receiver_error.clone())
             .filter(|error| !error.is_empty());
-        let is_paused = cx.core.record().config.as_ref().is_some_and(|config| config.paused);
+        let is_paused = cx.core.config().is_some_and(|config| config.paused);
         out.trace(|trace| {
             if !trace.evidence.is_empty() {
                 return;
@@ -273,7 +278,7 @@ impl Reports {
     fn last_good(&self, cx: &Context, old: Option<&NodeId>) -> Option<u64> {
         let at =
             if old == Some(cx.core.id()) { cx.server.served_at() } else { self.trace_context.heard_open };
-        at.map(|at| cx.unix_ms.saturating_sub(ago_ms(cx, at)))
+        at.map(|at| cx.unix_ms.saturating_sub(millis(cx.now - at)))
     }
 
     /// Turns the trace into a report after a promotion. Resuming from a suspension also gets one, because clients had
@@ -294,7 +299,7 @@ impl Reports {
         let Some(mut trace) = trace else { return };
         let old = before.or_else(|| trace.primary_by_others.clone());
         let last_good_unix_ms = self.last_good(cx, old.as_ref());
-        if let Some(config) = cx.core.record().config.as_ref().filter(|_| !trace.votes.is_empty()) {
+        if let Some(config) = cx.core.config().filter(|_| !trace.votes.is_empty()) {
             let silent: Vec<_> = config
                 .voters()
                 .filter(|id| !trace.votes.iter().any(|vote| vote.term == term && vote.node == **id))
@@ -312,10 +317,7 @@ impl Reports {
             trace.rescue_failed.clear();
         }
         // C6: a forcibly removed node is not expected back.
-        let is_member = |id: &NodeId| {
-            cx.core.record().config.as_ref().is_some_and(|config| config.members.contains_key(id))
-        };
-        let away = old.clone().filter(|old| *old != me && !planned && is_member(old));
+        let away = old.clone().filter(|old| *old != me && !planned && cx.core.has_member(old));
         let todo = std::mem::take(&mut trace.todo);
         let ending =
             Ending { outcome: ReportOutcome::Promoted, term, old_primary: old, last_good_unix_ms, todo };
@@ -442,10 +444,6 @@ if lost.is_empty() { return; }
     pub(crate) fn on_cannot_serve(&mut self, reason: &str, now: Instant) {
         self.trace_context.cannot_serve = Some((reason.to_owned(), now));
     }
-}
-
-fn ago_ms(cx: &Context, at: Instant) -> u64 {
-    u64::try_from(cx.now.duration_since(at).as_millis()).unwrap_or(u64::MAX)
 }
 
 fn hear_timeout_now(

@@ -1,6 +1,7 @@
 //! T5: watches a promotion that waits for the applier, for the election core and for the status.
 
 use super::Server;
+use crate::clock::millis;
 use crate::{Action, Out, Question, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::PromotionProgress;
@@ -68,7 +69,7 @@ impl Server {
 
     pub(crate) fn promotion_progress(&self, now: Instant) -> Option<PromotionProgress> {
         self.applier_wait.as_ref().map(|wait| PromotionProgress {
-            waited_ms: u64::try_from(now.duration_since(wait.since).as_millis()).unwrap_or(u64::MAX),
+            waited_ms: millis(now.duration_since(wait.since)),
             applied: wait.total.saturating_sub(wait.remaining),
             remaining: wait.remaining,
             tables: wait.tables.clone(),

@@ -42,8 +42,7 @@ impl Server {
         self.connections.asking = false;
         // The next check retries.
         let Ok(now) = result else { return };
-        let others =
-            cx.core.record().config.as_ref().map_or(0, |config| config.members.len().saturating_sub(1));
+        let others = cx.core.config().map_or(0, |config| config.members.len().saturating_sub(1));
         let room = Room::of(self.history.room(), now, kept_out(cx), others);
         // Save first, so that a restarted agent knows the original limit.
         self.history.set_room(Some(room).filter(|room| !room.is_over()));

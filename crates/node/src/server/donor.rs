@@ -10,7 +10,6 @@ use super::local::Local;
 use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, Warning};
-use xenon_plan::health::Verdict;
 use xenon_plan::{DesiredRole, Planned, Step, lost_rows};
 
 /// How long waiting commits must block a copy before mysqld is restarted.
@@ -68,9 +67,8 @@ impl Server {
                 DonorState::Idle
             }
             DonorState::Restarting { pid, starts, since } => {
-                let serves = local.server.is_some() && local.health.verdict() == Verdict::Serving;
                 let has_failed = local.starts > starts + 1 || cx.now - since > RESTART_TIMEOUT;
-                if serves && current_pid != Some(pid) || has_failed {
+                if self.is_serving() && current_pid != Some(pid) || has_failed {
                     DonorState::ReadOnly
                 } else {
                     self.donor

@@ -174,7 +174,7 @@ impl Server {
             Some(source) if source.waiting_sessions > 0 => cx.core.held_by_enough(),
             _ => GtidSet::new(),
         };
-        let markers = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
+        let markers = cx.core.cluster().unwrap_or_default();
         let now_ms = cx.now_ms();
         if !self.watch.paths_known {
             // Retry the query that failed when the server began to answer.
@@ -320,7 +320,7 @@ impl Server {
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
         // Restart the applier before judging it, because the cause of its error may be fixed.
         let was_tried = self.local.threads_retry.is_some_and(|at| at > cx.now);
-        let replication = self.local.server().and_then(|server| server.replication.as_ref());
+        let replication = self.replication();
         let stands = was_tried && replication.is_some_and(|replication| !replication.applier_running);
         let broken =
             self.watch.faults.applier.as_ref().filter(|_| {

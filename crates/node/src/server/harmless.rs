@@ -4,11 +4,12 @@
 //! node classifies new transactions from the binary log before it reports them to the election core.
 
 use super::Server;
+use super::repair::own_writes_since;
 use crate::{Action, Out, Reading, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
-use xenon_gtid::{GtidSet, NUMBER_MAX, Uuid, mariadb};
+use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::observation::ServerState;
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
 use xenon_plan::{BinlogPosition, Judged, Search, brief};
@@ -166,14 +167,9 @@ impl Server {
     /// leader writes in a term, so the server wrote these as a replica.
     fn written_as_replica(&self) -> GtidSet {
         let server = self.local.server().filter(|server| server.takes_in_order);
-        let Some((server, term)) =
-            server.and_then(|server| Some((server, mariadb::last_term(&server.unapplied())?)))
-        else {
-            return GtidSet::new();
-        };
-        let mut since = GtidSet::new();
-        since.insert_range(server.server_uuid, None, mariadb::first_number(term).max(1), NUMBER_MAX);
-        server.executed.intersect(&since)
+        let writes =
+            |server: &ServerState| Some(own_writes_since(server, mariadb::last_term(&server.unapplied())?));
+        server.and_then(writes).unwrap_or_default()
     }
 
     /// MariaDB: returns whether a row written here will stop the applier, which may not have run since a restart.
@@ -183,7 +179,7 @@ impl Server {
 
     /// Notes from whom the server replicates before its cluster has a leader.
     pub(crate) fn note_source(&mut self, cx: &ServerContext, state: &ServerState) {
-        if cx.core.record().config.as_ref().is_none_or(|config| config.id.term == 0) {
+        if cx.core.config().is_none_or(|config| config.id.term == 0) {
             self.harmless.taken_over.source = source(state).or(self.harmless.taken_over.source);
             self.harmless.taken_over.own = state.executed.only_uuid(&state.server_uuid);
         }
@@ -246,7 +242,7 @@ impl Server {
     pub(super) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
         let is_early =
             cx.now.duration_since(cx.agent.began) < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
-        self.local.server.as_deref().filter(|_| is_early).and_then(lets_its_source_lead)
+        self.local.server().filter(|_| is_early).and_then(lets_its_source_lead)
     }
 
     /// F2: accepts local transactions that predate the cluster and that the original primary never had. This works

@@ -5,7 +5,6 @@
 //! can become true. A fact that permits one may be saved late.
 
 use super::Server;
-use crate::action::{self};
 use crate::{Action, NoteFile, Out, Question};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
@@ -254,7 +253,7 @@ impl Server {
         history.binlog_file.clone_from(&state.binlog_file);
         self.history.note.kept_closed |= state.super_read_only;
         // An unsafe setting loses rows only if transactions were applied under it. The operator has accepted that for a repair.
-        let before = self.local.server.as_deref().filter(|before| before.server_uuid == state.server_uuid);
+        let before = self.local.server().filter(|before| before.server_uuid == state.server_uuid);
         let applies = |server: &ServerState| server.replication.as_ref().is_some_and(|it| it.applier_running);
         let danger =
             |server: &ServerState| lacks_rows(server).filter(|_| applies(server) && !may_repair_data);

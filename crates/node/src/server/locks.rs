@@ -61,7 +61,7 @@ impl LockWatch {
         // The query fails without the performance schema.
         let waits = result.unwrap_or_default();
         if !self.delays_promotion {
-            let executed = local.server.as_deref().map(|server| server.executed.clone());
+            let executed = local.server().map(|server| server.executed.clone());
             self.all_writes = executed.zip(holds_all_writes(&waits));
             return;
         }
@@ -80,7 +80,7 @@ impl LockWatch {
     /// Returns a warning if a session blocks all writes on the primary.
     pub(super) fn warning(&self, local: &Local) -> Option<Warning> {
         let (then, told) = self.all_writes.as_ref()?;
-        let stands_still = local.server.as_deref().is_some_and(|server| server.executed == *then);
+        let stands_still = local.server().is_some_and(|server| server.executed == *then);
         (stands_still && local.promoted.is_some()).then(|| told.clone())
     }
 }
@@ -89,7 +89,7 @@ impl LockWatch {
 fn must_apply_before_acknowledging(cx: &ServerContext, local: &Local) -> bool {
     matches!(local.role, DesiredRole::Replica { acknowledge: true, .. })
         && cx.core.followed().is_some_and(|(_, leader)| !leader.open)
-        && local.server.as_deref().is_some_and(|server| {
+        && local.server().is_some_and(|server| {
             server.relay_logs_end_with_source
                 && server
                     .replication

@@ -26,12 +26,6 @@ impl Logs {
         Logs { places: noted.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
     }
 
-    /// Forgets the paths: they are about other data.
-    fn forget(&mut self) {
-        self.places = None;
-        self.asked = None;
-    }
-
     /// The paths may have changed: they are asked for soon.
     pub(super) fn expire(&mut self) {
         self.asked = None;
@@ -51,7 +45,7 @@ impl Server {
     /// W4: forgets the paths when the data directory is replaced. If the file survives an agent crash, its outdated
     /// `server_uuid` invalidates it.
     pub(crate) fn forget_logs(&mut self, out: &mut Out) {
-        self.logs.forget();
+        self.logs = Logs::new(None);
         out.act(Action::Note(Note::removed(NoteFile::Logs)));
     }
 

@@ -38,8 +38,8 @@ use std::time::Instant;
 use xenon_api::Warning;
 use xenon_config::Config;
 use xenon_gtid::GtidSet;
-use xenon_plan::health::Health;
-use xenon_plan::observation::ServerState;
+use xenon_plan::health::{Health, Verdict};
+use xenon_plan::observation::{Replication, ServerState};
 use xenon_plan::{AcknowledgingList, Danger, DesiredRole, Faults, LockWait, LogPaths, SqlError, ToPersist};
 
 /// The local server.
@@ -127,7 +127,16 @@ impl Server {
 impl Server {
     /// The server as it was observed last, if it answers.
     pub(crate) fn observed(&self) -> Option<&ServerState> {
-        self.local.server.as_deref()
+        self.local.server()
+    }
+
+    pub(crate) fn replication(&self) -> Option<&Replication> {
+        self.observed()?.replication.as_ref()
+    }
+
+    /// Returns whether mysqld answers both observations and probes.
+    pub(crate) fn is_serving(&self) -> bool {
+        self.observed().is_some() && self.health().verdict() == Verdict::Serving
     }
 
     pub(crate) fn role(&self) -> &DesiredRole {

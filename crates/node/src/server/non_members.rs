@@ -71,7 +71,7 @@ impl NonMemberWatch {
         }
         list.now_ms = cx.now_ms();
         let (known, unknown) = cx.core.acknowledgers();
-        let clients = local.server.as_deref().and_then(|server| server.semi_sync_source);
+        let clients = local.server().and_then(|server| server.semi_sync_source);
         let clients = clients.map_or(0, |source| source.clients);
         if self.waits_for_one {
             // MariaDB lists all replicas but only counts the semi-sync ones. Members are assumed to be among those.

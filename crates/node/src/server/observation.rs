@@ -24,17 +24,14 @@ const LAGGING_LEADER_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Extracts the fields that elections use.
 pub(crate) fn server_view(state: &ServerState) -> ServerView {
+    let replication = state.replication.as_ref();
     ServerView {
         server_uuid: state.server_uuid,
         folder: state.folder,
         received: state.received(),
         purged: state.purged.clone(),
         unapplied: state.unapplied().count(),
-        behind_ms: state
-            .replication
-            .as_ref()
-            .and_then(|replication| replication.lag_us)
-            .map_or(0, |us| us / 1000),
+        behind_ms: replication.and_then(|replication| replication.lag_us).map_or(0, |us| us / 1000),
         // `Server::view` sets these two, which one observation does not show.
         cannot_apply: false,
         history_pending: true,
@@ -52,17 +49,13 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         drops_relay_logs: state.relay_log_recovery,
         // `Server::view` sets this from the run history.
         synced: false,
-        lost_rows: state
-            .replication
-            .as_ref()
+        lost_rows: replication
             .and_then(|replication| reused_gtids_reason(&replication.receiver_error))
             .map(str::to_owned),
-        receives_from: state
-            .replication
-            .as_ref()
+        receives_from: replication
             .filter(|replication| replication.receiver == ReceiverState::Running)
             .and_then(|replication| replication.source_uuid),
-        receiver_errno: state.replication.as_ref().map_or(0, |replication| replication.receiver_errno),
+        receiver_errno: replication.map_or(0, |replication| replication.receiver_errno),
         series: Series::of(&state.version),
     }
 }
@@ -129,7 +122,7 @@ impl Server {
     /// Completes an observation and passes it to the monitors while the previous one is still available.
     pub(crate) fn examine(&mut self, cx: &ServerContext, out: &mut Out, state: &mut ServerState) {
         self.find_harmless(cx, out, state);
-        if let Some(before) = self.local.server.as_deref().filter(|_| state.binlog_file.is_empty()) {
+        if let Some(before) = self.local.server().filter(|_| state.binlog_file.is_empty()) {
             // A short observation has no position.
             state.binlog_file.clone_from(&before.binlog_file);
             state.binlog_position = before.binlog_position;
@@ -168,7 +161,7 @@ impl Server {
             self.local.closing_since = None;
             self.local.drain_timed_out = false;
         }
-        let before = self.local.server.as_deref().map(|server| server.unapplied().count());
+        let before = self.local.server().map(|server| server.unapplied().count());
         if before != Some(state.unapplied().count()) {
             self.local.stuck_since = cx.now;
         }
@@ -230,7 +223,7 @@ impl Server {
 
     /// Builds the election core's view of the server.
     pub(crate) fn view(&self, cx: &ServerContext) -> LocalView {
-        let mut server = self.local.server.as_deref().map(server_view);
+        let mut server = self.local.server().map(server_view);
         let seen = self.seen(cx);
         if let Some(server) = &mut server {
             server.cannot_apply = cannot_apply(&seen);
@@ -243,7 +236,7 @@ impl Server {
             server.acknowledging_clients = server.acknowledging_clients.saturating_sub(non_members);
             server.waits_for = server.waits_for.map(|count| count.saturating_sub(non_members));
             let (synced, lost_rows) = self.history.what_the_end_took(server.server_uuid);
-            let holes = self.local.server.as_deref().and_then(|state| self.history.holes(state));
+            let holes = self.local.server().and_then(|state| self.history.holes(state));
             (server.synced, server.lost_rows) = (synced, lost_rows.or(server.lost_rows.take()).or(holes));
         }
         LocalView {

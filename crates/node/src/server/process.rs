@@ -3,6 +3,7 @@
 use super::Server;
 use super::faults::ask_paths;
 use super::local::ProcessState;
+use crate::clock::millis;
 use crate::server::tail;
 use crate::{Action, FollowUp, Mysqld, Out, ServerContext};
 use std::path::PathBuf;
@@ -72,8 +73,7 @@ impl Server {
         // An earlier agent may have exited after a handover, before it killed the sessions or saved that this server
         // was the primary. Only a primary has the semi-sync source enabled.
         let waits = |server: &ServerState| server.semi_sync_source.is_some_and(|source| source.enabled);
-        local.sessions_killed =
-            self.history.primary_in().is_none() && !local.server.as_deref().is_some_and(waits);
+        local.sessions_killed = self.history.primary_in().is_none() && !local.server().is_some_and(waits);
         local.drain_timed_out = false;
         out.log(EventKind::Mysqld, format!("mysqld runs as process {pid}"));
         self.reset_watch(cx, out);
@@ -168,7 +168,7 @@ impl Server {
         }
         self.local.mysqld_error = text;
         self.local.hold_until = Some(cx.now + tail::HOLD_WINDOW);
-        self.schedule_start(cx, u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX));
+        self.schedule_start(cx, millis(uptime));
     }
 
     /// Returns whether mysqld cannot start because InnoDB finds its files corrupt.
@@ -280,7 +280,7 @@ impl Server {
         self.local.health.on_probe(probe);
         self.local.has_answered |= probe == Probe::Answered;
         // A primary that is read-only for a handover is not serving.
-        let is_open = self.local.server.as_deref().is_none_or(|server| self.takes_writes(server));
+        let is_open = self.local.server().is_none_or(|server| self.takes_writes(server));
         if probe == Probe::Answered && self.local.promoted.is_some() && is_open {
             self.local.served = Some(began);
         }

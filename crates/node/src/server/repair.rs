@@ -4,6 +4,7 @@ use super::Server;
 use super::observation::configured_unfit;
 use crate::ServerContext;
 use xenon_gtid::{GtidSet, NUMBER_MAX, mariadb};
+use xenon_plan::observation::ServerState;
 use xenon_plan::xa::list_xids;
 use xenon_plan::{Seen, lacks_rows, unfit};
 
@@ -44,9 +45,7 @@ impl Server {
         let server = self.local.server()?;
         let own = server.executed.only_uuid(&server.server_uuid);
         let term = mariadb::last_term(&server.executed.subtract(&own))?;
-        let mut since = GtidSet::new();
-        since.insert_range(server.server_uuid, None, mariadb::first_number(term).max(1), NUMBER_MAX);
-        (mariadb::last_term(&own)? == term).then(|| own.intersect(&since))
+        (mariadb::last_term(&own)? == term).then(|| own_writes_since(server, term))
     }
 }
 
@@ -54,4 +53,11 @@ impl Server {
 fn precedes_replicated(errant: &GtidSet, executed: &GtidSet) -> bool {
     let last = |set: &GtidSet| mariadb::last_of_domains(set).iter().map(|last| last.number).max();
     last(errant).is_some() && last(errant) < last(executed)
+}
+
+/// MariaDB: returns the transactions that the server has written itself in `term` or later.
+pub(super) fn own_writes_since(server: &ServerState, term: u64) -> GtidSet {
+    let mut since = GtidSet::new();
+    since.insert_range(server.server_uuid, None, mariadb::first_number(term).max(1), NUMBER_MAX);
+    server.executed.intersect(&since)
 }

@@ -64,8 +64,7 @@ impl Server {
             },
             kept_closed: self.history.was_kept_closed(),
             term_stands: self.history.primary_in() == Some(cx.core.record().term)
-                || cx.core.leader().is_none()
-                    && cx.core.record().config.as_ref().is_some_and(|config| config.id.term == 0),
+                || cx.core.leader().is_none() && cx.core.config().is_some_and(|config| config.id.term == 0),
             other_leader: match cx.core.followed() {
                 None => OtherLeader::None,
                 Some((_, leader)) if leader.applying.is_some() => OtherLeader::Applying,
@@ -98,7 +97,7 @@ impl Server {
 
     /// Takes the core's directive as the role that plans work towards.
     pub(crate) fn take_role(&mut self, cx: &ServerContext, out: &mut Out, directive: Directive) {
-        let markers = cx.core.record().config.as_ref().map(|config| config.cluster).unwrap_or_default();
+        let markers = cx.core.cluster().unwrap_or_default();
         let role = role_of(directive, markers);
         let local = &mut self.local;
         // Decide whether the running steps are still valid for the new role.
@@ -140,8 +139,6 @@ impl Server {
             let local = &mut self.local;
             local.failures = 0;
             local.retry_at = None;
-        }
-        if !same_work {
             self.watch.closed.on_role();
         }
         let local = &mut self.local;
@@ -280,7 +277,7 @@ impl Server {
     /// S3: returns whether the server can follow its leader only by discarding relay logs that it cannot apply.
     pub(crate) fn relay_logs_block_following(&self, cx: &ServerContext) -> bool {
         let DesiredRole::Replica { source, .. } = &self.local.role else { return false };
-        let Some(replication) = self.local.server().and_then(|it| it.replication.as_ref()) else {
+        let Some(replication) = self.replication() else {
             return false;
         };
         // The cause of an error may be gone if this agent has yet to start the applier.

@@ -277,7 +277,7 @@ fn server_to_follow(cx: &Context, target: Option<&NodeId>) -> Option<(String, u1
 
 /// Returns whether a blocker can clear by itself, unlike an invalid target or a pause.
 fn may_pass(cx: &Context, target: Option<&NodeId>) -> bool {
-    let config = cx.core.record().config.as_ref();
+    let config = cx.core.config();
     let is_another = |target: &NodeId| target != cx.core.id() && config.is_some_and(|c| c.is_voter(target));
     cx.core.state() == State::Leader && !cx.core.is_paused() && target.is_none_or(is_another)
 }

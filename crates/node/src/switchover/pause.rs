@@ -7,7 +7,6 @@
 //! during a pause, and no timeout tells them that it has stopped.
 
 use super::Switchover;
-use crate::action::{self};
 use crate::maintenance::until;
 use crate::{Action, Asker, Caller, Context, CoreRequest, NoteFile, Out};
 use serde::{Deserialize, Serialize};
@@ -19,7 +18,6 @@ use xenon_election::{Request as Ask, State, Term};
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The retry interval for resuming, which a pending membership change can delay.
 const RESUME_RETRY_INTERVAL: Duration = Duration::from_secs(1);
-const DAY_MS: u64 = 24 * 3600 * 1000;
 
 /// A caller who waits for a quorum to confirm the pause.
 pub(crate) struct Pausing {
@@ -147,17 +145,5 @@ impl Switchover {
 
 /// Why a pause cannot end at this time.
 pub(crate) fn cannot_end_then(cx: &Context, until_unix_ms: u64) -> Option<Reply> {
-    let now = cx.unix_ms;
-    let at = (cx.agent.calendar)(until_unix_ms);
-    if until_unix_ms <= now {
-        let what = format!("{at} has passed: it is {} here", (cx.agent.calendar)(now));
-        return Some(Reply::refused(what, "give a later time"));
-    }
-    let is_far = until_unix_ms - now > Maintenance::DAYS_MAX * DAY_MS;
-    is_far.then(|| {
-        Reply::refused(
-            format!("{at} is more than {} days away", Maintenance::DAYS_MAX),
-            "choose a shorter pause",
-        )
-    })
+    cx.refuse_time(until_unix_ms, Maintenance::DAYS_MAX, "give a later time", "choose a shorter pause")
 }

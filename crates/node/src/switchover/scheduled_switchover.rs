@@ -3,17 +3,17 @@
 //! The schedule survives an agent restart but not an election, because the new primary may already be the desired one.
 
 use super::{Switchover, WAIT_MAX, Wanted};
-use crate::action::{self};
+use crate::clock::millis;
+use crate::out::done;
 use crate::{Action, Caller, Context, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
-use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Refusal, Reply, Request, Response};
+use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Refusal, Reply, Request};
 use xenon_election::{State, Term};
 use xenon_plan::duties::Duties;
 
 /// A switchover that is later than this is skipped, because operators no longer expect the primary to move.
 const LATENESS_MAX_MS: u64 = 60_000;
-const DAY_MS: u64 = 24 * 3600 * 1000;
 /// The minimum wait for transient blockers, because no operator is present to retry.
 const WAIT_MIN_MS: u64 = 3_000;
 /// How long a failure stays in the status, so that operators see it on the next day.
@@ -147,13 +147,12 @@ impl Switchover {
         mut planned: PlannedSwitchover,
         reply: Caller,
     ) {
-        planned.wait_ms = planned.wait_ms.min(u64::try_from(WAIT_MAX.as_millis()).unwrap_or(u64::MAX));
+        planned.wait_ms = planned.wait_ms.min(millis(WAIT_MAX));
         let at = planned.at.clone();
         let behind = match self.may_plan(cx, &planned) {
             Ok(behind) => behind,
             Err(no) => {
-                out.answer(reply, no);
-                return;
+                return out.answer(reply, no);
             }
         };
         let whom = planned.target.as_ref().map_or("the best node".to_owned(), ToString::to_string);
@@ -178,24 +177,9 @@ impl Switchover {
                 "cancel that one first: xenoncli cluster switchover --cancel",
             ));
         }
-        let now = cx.unix_ms;
-        if wanted.at_unix_ms <= now {
-            return Err(Reply::refused(
-                format!(
-                    "{} has passed: it is {} here",
-                    (cx.agent.calendar)(wanted.at_unix_ms),
-                    (cx.agent.calendar)(now)
-                ),
-                "give a later time, or none to do it now",
-            ));
-        }
-        if wanted.at_unix_ms - now > PlannedSwitchover::DAYS_MAX * DAY_MS {
-            let what = format!(
-                "{} is more than {} days away",
-                (cx.agent.calendar)(wanted.at_unix_ms),
-                PlannedSwitchover::DAYS_MAX
-            );
-            return Err(Reply::refused(what, "choose an earlier time"));
+        let (if_past, if_far) = ("give a later time, or none to do it now", "choose an earlier time");
+        if let Some(no) = cx.refuse_time(wanted.at_unix_ms, PlannedSwitchover::DAYS_MAX, if_past, if_far) {
+            return Err(no);
         }
         match cx.core.plan_handover(wanted.target.as_ref()) {
             // An outdated server may be upgraded in time. If not, the switchover is refused then.
@@ -208,11 +192,10 @@ impl Switchover {
         let failed = self.scheduled.failed.take();
         let Some(planned) = self.scheduled.planned().cloned() else {
             let answer = match failed {
-                Some((why, _)) => Reply::Ok(Response::Done { message: format!("dismissed: {why}") }),
+                Some((why, _)) => done(format!("dismissed: {why}")),
                 None => Reply::refused("no switchover is scheduled", "check the cluster: xenoncli status"),
             };
-            out.answer(reply, answer);
-            return;
+            return out.answer(reply, answer);
         };
         if self.scheduled.under_way.is_some() && cx.core.is_handing_over() {
             let hint = "wait until it has ended; to have the old primary back, switch over once more";
@@ -391,7 +374,7 @@ mod tests {
     fn what_has_begun_does_not_begin_again_wherever_the_clock_is_set() {
         let note = note(true);
         let planned = note.planned.as_ref().expect("planned");
-        for now_ms in [0, AT - DAY_MS, AT, AT + 1, AT + DAY_MS] {
+        for now_ms in [0, AT - 86_400_000, AT, AT + 1, AT + 86_400_000] {
             assert_eq!(due(&note, planned, now_ms, Standing::Serves, 7), Due::CutShort);
             assert_eq!(due(&note, planned, now_ms, Standing::Gone, 8), Due::Over);
         }

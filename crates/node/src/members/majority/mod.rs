@@ -3,6 +3,7 @@
 
 mod plan;
 
+use crate::clock::millis;
 use crate::members::Members;
 use crate::{Action, Asker, Caller, Context, CoreRequest, Out, SurvivorAnswer, SurvivorQuestion};
 use plan::Left;
@@ -78,7 +79,7 @@ impl Members {
         let config = record.config.as_ref();
         let me = cx.core.id();
         let loss = record.possible_loss.as_ref();
-        let ago_ms = |at: &Instant| u64::try_from(cx.now.duration_since(*at).as_millis()).unwrap_or(u64::MAX);
+        let ago_ms = |at: &Instant| millis(cx.now.duration_since(*at));
         let position = cx.core.position_hint();
         let was_replica = position.as_ref().is_some_and(|it| cx.server.history().was_replica_in(it.marker));
         SurvivorFacts {
@@ -117,7 +118,7 @@ impl Members {
     pub(crate) fn on_message(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
         self.majority.on_message(envelope);
         let from = &envelope.from;
-        let config = cx.core.record().config.as_ref();
+        let config = cx.core.config();
         if !config.is_some_and(|config| config.given_up().any(|id| id == from)) {
             return;
         }
@@ -129,7 +130,7 @@ impl Members {
 
     /// Lost members that run again, and members that are missing for long.
     pub(crate) fn majority_warnings(&self, cx: &Context) -> Vec<Warning> {
-        let config = cx.core.record().config.as_ref();
+        let config = cx.core.config();
         let runs = move |(id, at): &(&NodeId, &Instant)| {
             cx.now.duration_since(**at) < RETURNED_WINDOW
                 && config.is_some_and(|config| config.given_up().any(|lost| lost == *id))
@@ -143,7 +144,7 @@ impl Members {
 
     /// Only a node that asks for votes would hear the others if they were there.
     pub(crate) fn missing_majority(&self, cx: &Context) -> Option<String> {
-        let config = cx.core.record().config.as_ref()?;
+        let config = cx.core.config()?;
         // Before that followers heard nobody but the leader.
         let leaderless = self.majority.leaderless.filter(|_| cx.core.unfit().is_none())?;
         let silent = |id: &NodeId| {
@@ -174,7 +175,7 @@ pub(crate) fn force_majority(
     by: String,
     caller: Caller,
 ) {
-    let config = cx.core.record().config.as_ref();
+    let config = cx.core.config();
     let Some(config) = config.filter(|config| config.members.contains_key(cx.core.id())) else {
         let what = "this node belongs to no cluster";
         return out.answer(caller, Reply::refused(what, "run the command on a surviving member"));
