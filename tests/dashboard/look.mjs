@@ -101,8 +101,6 @@ const only = process.argv[3];
 const all = {
   ...Object.fromEntries(night),
   ...Object.fromEntries(whole),
-  // The manual's picture: docs/dashboard.png.
-  manual: () => shoot('manual', named(recovered()), { width: 1400, height: 1010, full: false }),
   light: () => shoot('light', healthy()),
   dark: () => shoot('dark', healthy(), { dark: true }),
   troubled: () => shoot('troubled', troubled()),
