@@ -1,4 +1,4 @@
-//! The agents: one event through one core, and its effects carried out in order.
+//! The model's agent: passes events to the real election core and executes its effects in order.
 
 use crate::cluster::{Cluster, Elections};
 use crate::duties::Duty;
@@ -14,7 +14,7 @@ use xenon_election::{
 use xenon_gtid::{GtidSet, Uuid};
 
 impl Cluster {
-    /// An agent that starts, and the first effects.
+    /// Starts an agent, and returns it with its first effects.
     pub(crate) fn start(
         &self,
         at: usize,
@@ -79,7 +79,7 @@ impl Cluster {
         Some(())
     }
 
-    /// One event through one core, and all that comes of it at once.
+    /// Passes one event to a core, and applies all immediate consequences.
     pub(crate) fn step(&self, state: &mut State, at: usize, event: Event) {
         let Some(node) = state.node(at) else { return };
         let ruled = node.rules();
@@ -156,8 +156,8 @@ impl Cluster {
         }
     }
 
-    /// T1: the target of a handover may stand in this step, and must have this then; and all that the old primary
-    /// has, as long as that hands over.
+    /// T1: like `step`, but checks a handover's target if it campaigns. It must have `set`, and all transactions of an
+    /// old primary that is still handing over.
     pub(crate) fn step_of_target(&self, state: &mut State, at: usize, event: Event, set: &GtidSet) {
         let Some(node) = state.nodes.get(at) else { return };
         let (term, old) = (node.term(), node.core.leader().and_then(index));
@@ -172,7 +172,7 @@ impl Cluster {
         }
     }
 
-    /// What an observation of this server shows, and what its agent has found in its log.
+    /// Returns an observation of the server, with the agent's findings from its binlog.
     fn view(&self, state: &State, at: usize) -> LocalView {
         let mut view = state.view(at);
         view.server.iter_mut().for_each(|server| server.waits_for_one = self.waits_for_one);
@@ -207,13 +207,13 @@ impl Cluster {
         }
     }
 
-    /// Effects in their order; what a server answers at once is left for afterwards.
+    /// Executes effects in order, and collects the server's immediate results in `answers`.
     fn carry_out(&self, state: &mut State, at: usize, effects: Vec<Effect>, answers: &mut Vec<Event>) {
         for effect in effects {
             match effect {
                 Effect::Save { record, then } => {
                     let Some(node) = state.node(at) else { return };
-                    // That a crash cuts in before `then` is the same as that its messages are lost.
+                    // A crash before `then` is equivalent to the loss of its messages.
                     match self.duties.keep(Duty::SaveFirst) {
                         true => node.record = record,
                         false => node.unsaved = Some(record),
@@ -239,7 +239,7 @@ impl Cluster {
                     let Some(node) = state.node(at) else { return };
                     node.catch_up = Some((ticket, set));
                 }
-                // A server that was down is up again, or a member that is out of reach: it is a failure in any case.
+                // Rescues beyond the bound fail, as they would if the donor had restarted or were unreachable.
                 Effect::Rescue { ticket, .. } if state.spent.rescues >= self.bounds.rescues => {
                     answers.push(Event::Rescued { ticket, result: Err("not to be had".to_owned()) });
                 }
@@ -262,7 +262,7 @@ impl Cluster {
         }
     }
 
-    /// V2, V3, V5: close, then read. A receiver of the candidate's own goes on.
+    /// V2, V3, V5: closes the server and reads its position. A receiver connected to the candidate keeps running.
     pub(crate) fn freeze(&self, state: &mut State, at: usize, spare: Option<Uuid>) -> GtidSet {
         let Some(mysqld) = state.nodes.get(at).map(|node| &node.mysqld) else { return GtidSet::new() };
         if mysqld.down && !self.duties.keep(Duty::ReadPosition) {
@@ -272,7 +272,7 @@ impl Cluster {
             node.rescue = None;
         }
         let Some(mysqld) = state.nodes.get(at).map(|node| &node.mysqld) else { return GtidSet::new() };
-        // V4: the files of a dead mysqld are read with all that they hold.
+        // V4: a dead server's position includes everything in its files.
         let received = mysqld.received();
         let source = mysqld.source.filter(|_| mysqld.primary.is_none());
         let source_uuid = source.and_then(|at| state.nodes.get(at)).map(|node| uuid_of(node.mysqld.uuid));
@@ -287,7 +287,7 @@ impl Cluster {
         received
     }
 
-    /// D1: the server accepts nothing more, and nobody hears an OK from it.
+    /// D1: stops the server from accepting transactions and from acknowledging commits.
     fn close(&self, state: &mut State, at: usize) {
         let Some(node) = state.node(at) else { return };
         let primary = node.mysqld.primary.filter(|_| !self.duties.keep(Duty::KeepSemiSync));
@@ -298,7 +298,7 @@ impl Cluster {
         }
     }
 
-    /// The fence stands: the server is looked at behind it.
+    /// Completes a fence, and returns the observation that follows it.
     pub(crate) fn fenced(&self, state: &mut State, at: usize) -> Event {
         if let Some(node) = state.node(at) {
             (node.mysqld.fence_ordered, node.mysqld.promoting) = (false, None);
@@ -342,7 +342,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the timer, if it runs out at once: a lease that is over when it is armed.
+    /// Arms a timer. Returns its event if it is a lease that has already expired.
     fn arm(&self, state: &mut State, at: usize, timer: Timer, delay: Delay) -> Option<Event> {
         let rounds: Vec<u8> = state.nodes.iter().map(|node| node.rounds).collect();
         let node = state.node(at)?;
@@ -372,10 +372,10 @@ impl Cluster {
         }
     }
 
-    /// What the plans do about a directive, made anew: they are level-triggered.
+    /// Applies a directive to the server, as the level-triggered planner would.
     pub(crate) fn direct(&self, state: &mut State, at: usize, directive: &Directive) -> Option<Event> {
         let awaited = match directive {
-            // The source counts what its replica has already as acknowledged.
+            // The source counts the transactions that a connecting replica has as acknowledged.
             Directive::Follow { source_port, acknowledge: true, .. } => {
                 state.nodes.get(usize::from(*source_port)).map(|source| source.mysqld.awaited())
             }
@@ -416,7 +416,7 @@ impl Cluster {
             }
             Directive::Follow { source_port, acknowledge, .. } => {
                 node.address = false;
-                // F3. It was fenced before if it was a primary.
+                // F3: a former primary was already fenced.
                 mysqld.close();
                 mysqld.source = Some(usize::from(*source_port)).filter(|_| !mysqld.down);
                 mysqld.acknowledges = *acknowledge;

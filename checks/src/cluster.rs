@@ -1,4 +1,4 @@
-//! What is checked: the nodes, what may happen to them, and where the search ends.
+//! The configuration of a model: its nodes, the allowed faults and the search bounds.
 
 use crate::duties::Duties;
 use crate::model::Action;
@@ -8,36 +8,36 @@ use xenon_election::{Rules, Standing, Term};
 /// A cluster to be checked.
 #[derive(Debug, Clone)]
 pub struct Cluster {
-    /// The nodes, and what each is in the first config; `None` for a stranger that may join.
+    /// Each node's standing in the first config, or `None` for a non-member that may join.
     pub slots: Vec<Option<Standing>>,
-    /// The rules that the cores keep.
+    /// The election rules in force.
     pub rules: Rules,
-    /// The duties that the agents keep.
+    /// The agent rules in force.
     pub duties: Duties,
-    /// C4: n1 is the primary already, the others replicate from it, and no agent runs yet. These servers have been set
-    /// up by themselves before they ever replicated.
+    /// C4: start from an existing topology, with n1 as the primary and no agents. The listed servers have local setup
+    /// transactions.
     pub set_up: Option<Vec<usize>>,
-    /// C4: the agent of its primary is started so late that the others do not wait for it any more.
+    /// C4: the primary's agent starts after the others have stopped waiting for it.
     pub comes_late: bool,
-    /// What has happened already when the search begins.
+    /// The actions that precede the search.
     pub prelude: Prelude,
-    /// Where the search ends.
+    /// The search bounds.
     pub bounds: Bounds,
-    /// What operators ask for, in this order, at any moment.
+    /// The membership changes, which operators request in this order at any time.
     pub changes: Vec<Change>,
-    /// C6: these are lost together, at any moment.
+    /// C6: the nodes that can be lost permanently, all at once.
     pub mortal: Vec<usize>,
     /// How elections begin.
     pub elections: Elections,
-    /// Who may be told to stand at any moment.
+    /// The nodes that may campaign at any time.
     pub standers: Vec<usize>,
-    /// From whom to whom messages arrive; empty = between all. Whatever is sent elsewhere is lost.
+    /// The sender and receiver pairs whose messages arrive. If empty, all do.
     pub ways: Vec<(usize, usize)>,
     /// Freezes and fences take time, and leases may run out.
     pub slow_servers: bool,
-    /// V2: a candidate has the voters stop their receivers while it stops its own. Else that message is always lost.
+    /// V2: a candidate asks voters to freeze while it freezes itself. Otherwise that message is always lost.
     pub freezes_early: bool,
-    /// A heartbeat comes at most as often as it is sent. Else it may come again and again.
+    /// Each heartbeat arrives at most once. Otherwise it may be duplicated without limit.
     pub once: bool,
     /// T1: a leader knows where the others' servers are reached, and points replicas at the target beforehand.
     pub prepares_handovers: bool,
@@ -45,43 +45,43 @@ pub struct Cluster {
     pub waits_for_one: bool,
     /// W2: this node receives and acknowledges, but cannot apply and so never campaigns.
     pub broken_applier: Option<usize>,
-    /// A heartbeat or an answer to one may come after a newer one. Else the newer one replaces it.
+    /// Heartbeats and their replies may be reordered. Otherwise a newer one replaces an older one.
     pub overtaking: bool,
 }
 
-/// What has happened already when a search begins.
+/// The actions that lead to a search's initial state.
 #[derive(Debug, Clone, Default)]
 pub struct Prelude {
-    /// In this order.
+    /// The first actions, in order.
     pub actions: Vec<Action>,
-    /// After each of them, too, what moves by itself, until nothing does.
+    /// The automatic actions that run to completion after each of them.
     pub after_each: Moves,
-    /// And everything that moves by itself, until nothing does.
+    /// Run all automatic actions to completion after the last one.
     pub and_all_that_follows: bool,
-    /// And then these.
+    /// The final actions.
     pub then: Vec<Action>,
 }
 
-/// What moves by itself.
+/// A class of automatic actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Moves {
-    /// Nothing is waited for.
+    /// No action runs.
     #[default]
     Nothing,
     /// Messages arrive.
     Messages,
-    /// And servers do what they are told to, and receive.
+    /// Messages arrive, and servers execute their directives and replicate.
     Everything,
 }
 
-/// Where the search ends.
+/// The search bounds. Each count is a maximum per path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Bounds {
-    /// No later term than this.
+    /// The highest term.
     pub terms: Term,
     /// Clients' transactions.
     pub writes: u8,
-    /// Transactions of any server's own that change no rows (F2); one a server.
+    /// Local transactions that change no rows (F2), at most one per server.
     pub flushes: u8,
     /// Agents that crash and start again, keeping record and server.
     pub restarts: u8,
@@ -105,9 +105,9 @@ pub struct Bounds {
     pub rescues: u8,
     /// Nodes that are rebuilt from a copy of another one's data (W4).
     pub rebuilds: u8,
-    /// Operators who go on without the lost (C6), each at any node that is left.
+    /// Uses of `force-majority` (C6), each on any surviving node.
     pub forces: u8,
-    /// Lost nodes that come back all the same, with their old record.
+    /// Lost nodes that return with their old record.
     pub returns: u8,
     /// Longest path; 0 = no limit.
     pub depth: usize,
@@ -116,28 +116,28 @@ pub struct Bounds {
 /// How elections begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Elections {
-    /// Any node may be told to stand at any moment: more than timers and pre-votes allow.
+    /// Any node may campaign at any time, which covers more than timers and pre-votes allow.
     CampaignNow,
-    /// By timers that run out whenever they like, and pre-votes.
+    /// Timers expire at arbitrary times and start pre-votes.
     PreVotes,
-    /// By timers and pre-votes, and leases are shorter than T.
+    /// As `PreVotes`, but leases are shorter than the election timeout T.
     Timed,
 }
 
-/// What an operator asks a leader for.
+/// A membership change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// A member is to leave.
+    /// Remove one member.
     Remove(usize),
-    /// Two are to leave.
+    /// Remove two members.
     RemoveBoth(usize, usize),
-    /// A node is to come in.
+    /// Add a node.
     Add(usize),
 }
 
 impl Cluster {
-    /// Answers to heartbeats are followed: they matter to the lease, which may run out at any moment but in the
-    /// timed runs, to config changes and handovers, and to deposing a leader, which votes and heartbeats do, too.
+    /// Returns whether heartbeat replies are modelled. Config changes, handovers and timed leases need them. Elsewhere
+    /// a lease may expire at any time, and votes and heartbeats suffice to depose a leader.
     pub(crate) fn replies(&self) -> bool {
         !self.changes.is_empty()
             || self.bounds.handovers > 0
@@ -153,26 +153,25 @@ impl Cluster {
         self.prelude.actions.iter().any(|action| matches!(action, Action::Lag(_)))
     }
 
-    /// C6: the term in which those that are left go on, later than any that the lost can have reached.
+    /// C6: returns the survivors' term, which is above any that the lost nodes can reach.
     pub(crate) fn forced_term(&self) -> Term {
         self.bounds.terms + 10
     }
 
-    /// The last term that is looked at of those that a node in this one may reach.
+    /// Returns the highest term to explore for a node in `term`.
     pub(crate) fn last_term(&self, term: Term) -> Term {
         if term < self.forced_term() { self.bounds.terms } else { self.forced_term() + 2 }
     }
 
-    /// It breaks no rule and neglects no duty.
+    /// Returns whether this is the real protocol and not a mutant.
     pub(crate) fn is_sound(&self) -> bool {
         self.rules == Rules::all() && self.duties == Duties::all()
     }
 }
 
-/// What a run says of itself, one word a bound.
+/// Builder methods.
 impl Cluster {
-    /// So many voters that keep every rule, for two terms; elections begin at any moment, servers act at once, and
-    /// nothing else happens.
+    /// Creates a fault-free model of `count` voters and two terms, in which servers act instantly.
     pub(crate) fn of_voters(count: usize) -> Cluster {
         Cluster {
             slots: vec![Some(Standing::Voter); count],
@@ -197,13 +196,13 @@ impl Cluster {
         }
     }
 
-    /// One node more.
+    /// Adds a node.
     pub(crate) fn and(mut self, slot: Option<Standing>) -> Cluster {
         self.slots.push(slot);
         self
     }
 
-    /// C4, instead of a formed cluster.
+    /// C4: starts from an existing topology instead of a formed cluster.
     pub(crate) fn that_replicates(mut self, set_up: &[usize]) -> Cluster {
         self.set_up = Some(set_up.to_vec());
         self
@@ -220,7 +219,7 @@ impl Cluster {
         self
     }
 
-    /// And after each of them all messages arrive.
+    /// Sets a prelude in which all messages arrive after each action.
     pub(crate) fn after_hearing_of(mut self, actions: Vec<Action>) -> Cluster {
         self.prelude = Prelude { actions, after_each: Moves::Messages, ..Prelude::default() };
         self
@@ -231,14 +230,13 @@ impl Cluster {
         self
     }
 
-    /// After [`Cluster::after_all_of`].
+    /// Sets the prelude's final actions.
     pub(crate) fn then(mut self, actions: Vec<Action>) -> Cluster {
         self.prelude.then = actions;
         self
     }
 
-    /// T1: the first node hands over to the second, and the others hang below that already; writes are about to be
-    /// closed.
+    /// T1: starts just before n1 closes writes for a handover to n2. The other nodes already replicate from n2.
     pub(crate) fn handover_prepared(mut self) -> Cluster {
         let actions = vec![Action::HandOver(0, 1), Action::Beat(0)];
         self.prelude = Prelude { actions, after_each: Moves::Everything, ..Prelude::default() };
@@ -246,7 +244,7 @@ impl Cluster {
         self.handovers(1).beats(1)
     }
 
-    /// L4: servers whose commits wait for one acknowledgement. n4 has come in and caught up, and may leave again.
+    /// L4: starts after n4 has joined servers that wait for only one acknowledgement. n4 may leave again.
     pub(crate) fn joined_by_a_fourth_that_wait_for_one(mut self) -> Cluster {
         let beat = Action::Beat(0);
         let actions = vec![Action::ChangeConfig(0, Change::Add(3)), beat.clone(), beat.clone(), beat];
@@ -325,7 +323,7 @@ impl Cluster {
         self
     }
 
-    /// C6: these may be gone for good, and so many operators let the others go on.
+    /// C6: allows the permanent loss of these nodes, and `forces` uses of `force-majority`.
     pub(crate) fn loses(mut self, mortal: &[usize], forces: u8) -> Cluster {
         self.mortal = mortal.to_vec();
         self.bounds.forces = forces;
@@ -347,7 +345,7 @@ impl Cluster {
         self
     }
 
-    /// Messages arrive on these ways only.
+    /// Delivers messages only between these senders and receivers.
     pub(crate) fn only_ways(mut self, ways: &[(usize, usize)]) -> Cluster {
         self.ways = ways.to_vec();
         self

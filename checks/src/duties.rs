@@ -1,59 +1,59 @@
-//! What the agent must do for the core, and mutants of that.
+//! The rules that the election core relies on its agent to follow. Each has a mutant.
 
-/// The duties that the model's agents keep: all, or all but one.
+/// The agent rules in force: all, or all but one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Duties(Option<Duty>);
 
-/// A duty that a mutant neglects.
+/// An agent rule that a mutant can disable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
-    /// S1: what depends on the record leaves after it is on disk.
+    /// S1: a message that depends on the record is sent only after the record is on disk.
     SaveFirst,
     /// V4: a position that cannot be read is not taken for an empty one.
     ReadPosition,
-    /// V3: a freeze spares no receiver but the candidate's own.
+    /// V3: a freeze stops every receiver that is not connected to the candidate.
     SpareCandidatesOnly,
-    /// F2: harmless is what the binlog shows to change no rows, and nothing else.
+    /// F2: a transaction is harmless only if the binlog shows that it changes no rows.
     JudgeByTheLog,
-    /// C6: those that are left go on in a term that the lost cannot have reached.
+    /// C6: the survivors continue in a term that the lost nodes cannot have reached.
     GoOnInLaterTerm,
-    /// C4: what a replica had of its own when its group was taken over is harmless.
+    /// C4: a replica's local setup transactions from before the cluster are harmless.
     AcceptOwnHistory,
-    /// C4: and that whoever leads when its agent is started.
+    /// C4: those transactions are accepted under any leader.
     AcceptBelowAnyLeader,
-    /// C4: the primary of a group that replicates stands first.
+    /// C4: the primary of an existing topology campaigns first.
     LetSourceLead,
-    /// V5: a deposed primary says its position when it can acknowledge nothing more.
+    /// V5: a deposed primary reports its position only once it can acknowledge no more commits.
     CloseBeforeReading,
     /// L3: a server opens when its marker has been acknowledged, not before.
     MarkerFirst,
     /// L5: a server is started read-only.
     StartReadOnly,
-    /// D2: no waiting commit is told OK because its server is deposed.
+    /// D2: deposing a server acknowledges no waiting commit to its client.
     KeepSemiSync,
-    /// T3: only the open primary of the record's term takes leadership up again.
+    /// T3: only the writable primary of the recorded term resumes leadership.
     ResumeAsPrimary,
     /// T1: the old primary's final set is read when writes are closed.
     CloseBeforeHandingOver,
     /// T1: writes that pass `read_only` (XA commits, privileged routines) have ended before the final set is read.
     StopWritesThatPassReadOnly,
-    /// W2: what is fetched is applied in the order in which it was written.
+    /// W2: fetched transactions are applied in their original order.
     RescueInOrder,
-    /// W1: what is rewound is what the new leader lacks.
+    /// W1: a rewind removes only transactions that the new leader lacks.
     RewindWhatLeaderLacks,
     /// W1: a rewound server gets a new `server_uuid`.
     NewServerUuid,
-    /// I4: so does one that has forgotten GTIDs, where nobody else has data.
+    /// I4: a server that has lost GTIDs gets a new `server_uuid` if no other voter has data.
     RenameForgetful,
 }
 
 impl Duties {
-    /// Every duty kept.
+    /// Enables every rule.
     pub const fn all() -> Duties {
         Duties(None)
     }
 
-    /// A mutant.
+    /// Disables one rule.
     pub const fn without(duty: Duty) -> Duties {
         Duties(Some(duty))
     }

@@ -1,4 +1,4 @@
-//! One search, and the line of the table that it is told in.
+//! Runs one search, and formats its result as a table row.
 
 use crate::cluster::Cluster;
 use stateright::{Checker, HasDiscoveries, Model};
@@ -8,37 +8,37 @@ use std::time::{Duration, Instant};
 /// One search.
 #[derive(Debug, Clone)]
 pub struct Run {
-    /// What is searched, in words.
+    /// The name of the search.
     pub name: &'static str,
     /// The cluster and the bounds.
     pub cluster: Cluster,
     /// A mutant: the property that must be found broken.
     pub breaks: Option<&'static str>,
-    /// The search is given up, and fails, beyond it.
+    /// The time after which the search fails.
     pub limit: Duration,
 }
 
-/// What came of a search.
+/// The result of a search.
 #[derive(Debug, Clone)]
 pub struct Finding {
-    /// The search.
+    /// The name of the search.
     pub name: &'static str,
-    /// Bounds, in words.
+    /// A description of the bounds.
     pub bounds: String,
-    /// Different states.
+    /// The number of distinct states.
     pub states: usize,
     /// The longest path.
     pub depth: usize,
-    /// It took so long.
+    /// The run time.
     pub took: Duration,
-    /// What is wrong with it, if anything: a broken property with the way there, or a mutant not found.
+    /// The failure, if any: a violated property with its trace, or a mutant that was not caught.
     pub wrong: Option<String>,
-    /// A mutant's counterexample: the property and the way there.
+    /// A mutant's counterexample: the violated property and its trace.
     pub counterexample: Option<(&'static str, Vec<String>)>,
 }
 
 impl Run {
-    /// Searches until everything within the bounds is seen, or, for a mutant, until it is found.
+    /// Searches all states within the bounds, or until the mutant is caught.
     pub fn check(&self) -> Finding {
         let began = Instant::now();
         let finish = match self.breaks {
@@ -96,7 +96,7 @@ fn told(path: stateright::Path<crate::State, crate::Action>) -> Vec<String> {
 }
 
 impl Finding {
-    /// The lines above the table.
+    /// Returns the table header.
     pub fn header() -> String {
         let titles = format!(
             "| {:<38} | {:<70} | {:>9} | {:>5} | {:>6} | outcome |",

@@ -1,4 +1,4 @@
-//! What can happen, and what comes of it.
+//! The model's transitions: which actions are enabled, and their effects.
 
 use crate::cluster::{Change, Cluster, Elections};
 use crate::duties::Duty;
@@ -12,7 +12,7 @@ use xenon_plan::observation::{CommitSync, RedoSync};
 use xenon_plan::rewind::RunHistory;
 
 impl Cluster {
-    /// All that may happen to this node next, but for messages.
+    /// Lists a node's enabled actions, except message deliveries.
     pub(crate) fn actions_of_node(&self, at: usize, node: &Node, state: &State, actions: &mut Vec<Action>) {
         let spent = &state.spent;
         if node.takeover.is_to_come {
@@ -45,7 +45,7 @@ impl Cluster {
             may(true, Action::ChangeConfig(at, *change));
         }
         if node.core.is_open_leader() && spent.handovers < self.bounds.handovers {
-            // To n1 the others are alike.
+            // By symmetry, n1 needs only one target.
             let targets = if at == 0 { 1..2 } else { 0..self.slots.len() };
             for target in targets.filter(|target| *target != at) {
                 may(true, Action::HandOver(at, target));
@@ -132,7 +132,7 @@ impl Cluster {
         }
     }
 
-    /// F2: what the plan of an open leader writes empty transactions for.
+    /// F2: returns the transactions that an open leader would commit as empty ones.
     fn lacked_flushes(&self, node: &Node, state: &State) -> Vec<Item> {
         if self.bounds.flushes == 0 && !self.takes_over() {
             return Vec::new();
@@ -145,7 +145,8 @@ impl Cluster {
         servers.filter(is_lacked).collect()
     }
 
-    /// S3: what was received last and may not be applied yet. What a server wrote itself is in its binlog.
+    /// S3: counts the trailing transactions that may be only in the relay log. The server's own writes are in its
+    /// binlog.
     fn may_be_lost(&self, state: &State, at: usize) -> usize {
         let Some(mysqld) = state.nodes.get(at).map(|node| &node.mysqld) else { return 0 };
         let is_own = |item: &Item| match item {
@@ -161,7 +162,7 @@ impl Cluster {
 
     fn timers(&self, at: usize, node: &Node, state: &State, actions: &mut Vec<Action>) {
         for (timer, armed) in &node.armed {
-            // Who cannot stand within the bounds need not ask.
+            // Skip the pre-vote of a node that cannot campaign within the bounds.
             let may_stand = node.term() < self.last_term(node.term()) && self.standers.contains(&at);
             let idle = *timer == Timer::Election && !may_stand;
             if !idle && may_run_out(armed, state) {
@@ -177,7 +178,7 @@ impl Cluster {
             && node.term() < self.last_term(node.term())
     }
 
-    /// W1: the new leader is known, and the tail that it lacks is this server's own and nothing else.
+    /// W1: returns the start of the tail that a known new leader lacks, if this server wrote all of it.
     fn rewindable(&self, state: &State, at: usize) -> Option<usize> {
         let node = state.nodes.get(at)?;
         let led = |term: Term| state.history.leaders.get(&term);
@@ -189,7 +190,7 @@ impl Cluster {
         }
         let leader = node.core.leader().and_then(index).filter(|leader| *leader != at)?;
         let (_, received) = led(node.term())?;
-        // What it has written since is not lacked either.
+        // The leader also has its own writes since the election.
         let own = state.nodes.get(leader)?.mysqld.uuid;
         let is_lacked = |item| match item {
             Item::Marker(term) => Term::from(term) != node.term() && !received.contains(&item),
@@ -265,7 +266,7 @@ impl Cluster {
             }
             Action::LeadWithErrant(at) => {
                 state.spent.errant_leaders += 1;
-                // Nobody is heard: where any node may stand at any moment no timer says so.
+                // Expire contact with the leader, because `Elections::CampaignNow` does not model that timer.
                 self.step(state, at, Event::Timer(Timer::LeaderFresh));
                 self.step(state, at, Event::Request(Request::LeadWithErrant));
             }
@@ -278,7 +279,7 @@ impl Cluster {
             }
             Action::HandOver(at, target) => {
                 state.spent.handovers += 1;
-                // The leader knows what it has at the moment that it decides.
+                // The leader decides from a current observation.
                 self.observe(state, at);
                 let target = Some(name(target));
                 self.step(state, at, Event::Request(Request::HandOver { target }));
@@ -294,8 +295,8 @@ impl Cluster {
         Some(())
     }
 
-    /// W4: mysqld is ended, S3's doubt is on disk before anything is changed, and the copy is proved by a server that
-    /// runs on it.
+    /// W4: stops mysqld, records the possible loss (S3), swaps the data, and verifies the copy by starting a server on
+    /// it.
     fn swap(&self, state: &mut State, at: usize) -> Option<()> {
         let node = state.node(at)?;
         let copy = node.copy.take()?;
@@ -306,7 +307,7 @@ impl Cluster {
         let lost: Vec<_> = log.iter().filter(|item| !copy.contains(item)).copied().collect();
         state.lose(at, &lost);
         let mysqld = &mut state.node(at)?.mysqld;
-        // What it has from the copy it has acknowledged to nobody.
+        // Copied transactions count as no acknowledgement.
         mysqld.silent.extend(copy.iter().copied().filter(|item| !mysqld.log.contains(item)));
         mysqld.silent.retain(|item| copy.contains(item));
         mysqld.log = copy;
@@ -412,7 +413,7 @@ impl Cluster {
                 node.mysqld.writable = true;
                 node.mysqld.source = None;
                 node.address = true;
-                // T1: else nobody has been told anything of it.
+                // T1: a server that opens before its marker has not had the marker acknowledged.
                 if !node.core.opens_at_once() {
                     state.history.acknowledge(term, marker(term)?);
                 }
@@ -482,7 +483,7 @@ impl Cluster {
         Some(())
     }
 
-    /// The agent sees it at once (L6).
+    /// Kills the server. The agent notices at once (L6).
     fn crash(&self, state: &mut State, at: usize) -> Option<()> {
         state.spent.crashes += 1;
         let node = state.node(at)?;
@@ -493,12 +494,12 @@ impl Cluster {
         self.step(state, at, Event::CannotServe { term, reason: "mysqld is dead".to_owned() });
         let mysqld = &mut state.node(at)?.mysqld;
         mysqld.fence_ordered = false;
-        // The mutant's server will come back as it was, and semi-sync with what a file says of it: nothing.
+        // The mutant's server restarts writable and without semi-sync.
         mysqld.primary = primary.map(|primary| Primary { acknowledgements: 0, ..primary });
         Some(())
     }
 
-    /// I4: where nobody else has data, the server leads on; the record expects it before it is changed.
+    /// I4: gives the only server with data a new UUID after it has lost GTIDs. The record is updated first.
     fn rename_forgetful(&self, state: &mut State, at: usize) -> Option<()> {
         let node = state.nodes.get(at)?;
         let ran = RunHistory {
@@ -520,7 +521,7 @@ impl Cluster {
         Some(())
     }
 
-    /// L5: read-only, and replicating from nobody. The plan is made again.
+    /// L5: starts the server read-only and without replication.
     fn start_server(&self, state: &mut State, at: usize) -> Option<()> {
         let node = state.node(at)?;
         node.mysqld.down = false;
@@ -533,7 +534,7 @@ impl Cluster {
         Some(())
     }
 
-    /// T1, T2 or V7 at any moment. A candidate gives its election up for lost first.
+    /// Starts a campaign, as T1, T2 or V7 may at any time. A candidate first times out of its current election.
     fn campaign_now(&self, state: &mut State, at: usize) -> Option<()> {
         if state.nodes.get(at)?.core.state() == Shown::Candidate {
             self.step(state, at, Event::Timer(Timer::Election));
@@ -548,7 +549,7 @@ impl Cluster {
     }
 }
 
-/// W4: a donor has all that the node has, and is in no doubt itself.
+/// W4: a donor must have all of the recipient's transactions, and no possible loss.
 fn may_give(state: &State, donor: usize, to: &Node) -> bool {
     state.nodes.get(donor).is_some_and(|donor| {
         let has_all = to.mysqld.log.iter().all(|item| donor.mysqld.has(*item));
@@ -556,8 +557,8 @@ fn may_give(state: &State, donor: usize, to: &Node) -> bool {
     })
 }
 
-/// Of all that is said of time only this is kept: a lease is shorter than T, so that one that counts from
-/// before a timer was armed runs out before that timer does (L1, V1).
+/// The model's only timing assumption: a lease is shorter than T. A lease that began before a timer was armed therefore
+/// expires first (L1, V1).
 fn may_run_out(armed: &Armed, state: &State) -> bool {
     let Armed::After(rounds) = armed else { return true };
     state.nodes.iter().zip(rounds).all(|(node, sent)| match node.armed.get(&Timer::Lease) {

@@ -1,4 +1,4 @@
-//! What was true once and must stay so.
+//! Records the past events that the invariants need.
 
 use crate::mysqld::{Item, marker};
 use crate::state::{State, index};
@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use xenon_election::{ConfigId, Effect, GroupConfig, Message, NodeId, Term};
 use xenon_gtid::GtidSet;
 
-/// What the invariants need to know of the past.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct History {
-    /// Of each term who led first, and what its server had received then.
+    /// Each term's first leader, with its server's transactions at the election.
     pub(crate) leaders: BTreeMap<Term, (usize, BTreeSet<Item>)>,
     /// I1 is broken.
     pub(crate) two_leaders: bool,
@@ -24,17 +23,17 @@ pub(crate) struct History {
     pub(crate) settled: ConfigId,
     /// I7 is broken.
     pub(crate) superseded_config_won: bool,
-    /// T1 is broken: a target stood without the old primary's final set.
+    /// T1 is violated: a target campaigned without the old primary's final set.
     pub(crate) stood_too_soon: bool,
-    /// W1 is broken: a rewind dropped what a client had its OK for.
+    /// W1 is violated: a rewind removed an acknowledged transaction.
     pub(crate) dropped_acknowledged: bool,
     /// C1 is broken: a config was changed before it had settled.
     pub(crate) changed_unsettled: bool,
     /// C1 is broken: voters were changed before a majority of them had all that was acknowledged.
     pub(crate) left_behind: bool,
-    /// W2: they have applied what they had from a dead server.
+    /// W2: the nodes that have completed a rescue.
     pub(crate) rescuers: BTreeSet<usize>,
-    /// A target of a handover has stood.
+    /// A handover's target has campaigned.
     pub(crate) target_stood: bool,
     /// T5 is broken: a leader yielded to a node that had not executed all of its transactions.
     pub(crate) yielded_in_vain: bool,
@@ -49,12 +48,12 @@ impl History {
         self.gtid_used_twice |= !self.written.insert(item);
     }
 
-    /// W1: a rewind drops these.
+    /// W1: checks the transactions that a rewind removes.
     pub(crate) fn drop_items(&mut self, items: &[Item]) {
         self.dropped_acknowledged |= self.acknowledged.iter().any(|(_, item)| items.contains(item));
     }
 
-    /// S3: these were on a disk that was not synced, and nobody else has data. Nothing was promised.
+    /// S3: exempts transactions that the only server with data had not synced. The protocol does not protect them.
     pub(crate) fn forget(&mut self, items: &[Item]) {
         self.acknowledged.retain(|(_, item)| !items.contains(item));
     }
@@ -82,10 +81,10 @@ impl State {
         let term = node.term();
         match self.history.leaders.get(&term) {
             Some((other, _)) if *other != at => self.history.two_leaders = true,
-            // Taken up again (T3): the same leader, elected once.
+            // T3: the same leader has resumed its term.
             Some(_) => {}
             None => {
-                // The marker is written in the same step, and is no part of what it was elected with.
+                // Exclude the marker, which is written in the same step as the election.
                 let own = marker(term);
                 let has = |item: &Item| own != Some(*item) && !node.mysqld.rowless.contains(item);
                 let log = node.mysqld.log.iter().copied().filter(has);
@@ -97,7 +96,7 @@ impl State {
         }
     }
 
-    /// C1: this leader has made a new config out of `old`.
+    /// C1: checks a leader's change of the config `old`.
     pub(crate) fn note_change(&mut self, at: usize, old: &GroupConfig) {
         let Some(new) = self.nodes.get(at).and_then(|node| node.core.record().config.as_ref()) else {
             return;
@@ -115,7 +114,7 @@ impl State {
         self.history.left_behind |= voters_differ && !is_carried_over && !old.needs_every_voter();
     }
 
-    /// C1: a majority has this config, in the term of the leader that made it.
+    /// C1: records the newest config that a majority has in its leader's term.
     pub(crate) fn note_settled(&mut self) {
         let newest = self.nodes.iter().filter(|node| node.leads()).filter_map(|node| {
             let config = node.core.record().config.as_ref()?;

@@ -1,7 +1,7 @@
-//! C6: a majority is gone for good, and operators let those that are left go on.
+//! C6: the permanent loss of a quorum, and `force-majority`.
 //!
-//! That the lost do not answer, and that they are too many, is looked at by the agent of the node that is asked; here
-//! it is what is true. Which node is asked does not matter: the one with the most is elected in any case.
+//! The real agent checks that too many members are unreachable; the model uses the actual state. The command may run on
+//! any survivor, because the most recent one is elected anyway.
 
 use crate::cluster::Cluster;
 use crate::duties::Duty;
@@ -9,13 +9,13 @@ use crate::state::{Node, State, index};
 use xenon_election::{Event, NodeId, Request, Timer};
 
 impl Cluster {
-    /// What nobody has who is left, nobody is asked for afterwards.
+    /// Loses the nodes. Transactions that no survivor has are exempt from the invariants.
     pub(crate) fn be_lost(&self, state: &mut State) -> Option<()> {
         state.spent.losses += 1;
         for at in &self.mortal {
             let node = state.node(*at)?;
             node.is_lost = true;
-            // Should it come back, its server begins read-only (L5).
+            // If the node returns, its server starts read-only (L5).
             node.mysqld.close();
         }
         let is_left = |node: &Node| !node.is_lost;
@@ -27,7 +27,7 @@ impl Cluster {
         Some(())
     }
 
-    /// No majority of the voters that this node knows is left.
+    /// Returns whether this node's config has lost its quorum, and the bounds allow `force-majority`.
     pub(crate) fn may_force(&self, node: &Node, state: &State) -> bool {
         let Some(config) = node.core.record().config.as_ref() else { return false };
         let left = config.voters().filter(|id| !is_lost(state, id)).count();
@@ -36,7 +36,7 @@ impl Cluster {
 
     pub(crate) fn force_majority(&self, state: &mut State, at: usize) -> Option<()> {
         state.spent.forces += 1;
-        // Nobody is heard, and no majority: where any node may stand at any moment no timer says so.
+        // Expire the leader contact and the lease, because `Elections::CampaignNow` does not model those timers.
         self.step(state, at, Event::Timer(Timer::LeaderFresh));
         self.step(state, at, Event::Timer(Timer::Lease));
         let record = state.nodes.get(at)?.core.record();

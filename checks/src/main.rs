@@ -1,9 +1,9 @@
-//! Searches every model and every mutant and prints a table; fails if a property is broken or a mutant is not
-//! found.
+//! Checks every model and mutant, and prints a table. Fails if a property is violated or a mutant is not caught.
 //!
-//! `--deep` searches larger bounds instead, half an hour a run at most, and `--test` those of `make test`; `--seconds
-//! N` gives every search so long; `--trace` tells the way to every mutant's mistake; any other argument picks the runs
-//! whose names contain it.
+//! - `--deep` uses larger bounds, for at most half an hour per run. `--test` uses the bounds of `make test`.
+//! - `--seconds N` sets the time limit of each search.
+//! - `--trace` prints each mutant's counterexample.
+//! - Any other argument selects the runs whose names contain it.
 
 use std::process::ExitCode;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The model: what can happen, and one step of it.
+//! The model's actions, and its interface to the checker.
 
 use crate::cluster::{Change, Cluster};
 use crate::invariants;
@@ -31,7 +31,7 @@ pub(crate) struct Spent {
     pub(crate) returns: u8,
 }
 
-/// One thing that happens.
+/// One transition. The first number is the index of the node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Action {
     /// A message arrives.
@@ -40,20 +40,19 @@ pub enum Action {
     DeliverAndRepeat(Envelope),
     /// A timer runs out.
     Fire(usize, Timer),
-    /// A node is told to stand.
+    /// A node starts a campaign.
     CampaignNow(usize),
-    /// The record is on disk, later than it should be.
+    /// A mutant's delayed save reaches the disk.
     Saved(usize),
     /// The server has been frozen, and its position read.
     Freeze(usize),
-    /// The core hears of it.
+    /// The core receives the frozen position.
     Frozen(usize),
-    /// The plan is made again (it is level-triggered): a freeze that ended after the directive to follow has
-    /// stopped the receiver.
+    /// The planner restarts a receiver that a late freeze has stopped.
     Replan(usize),
-    /// The fence stands, and the server is looked at behind it.
+    /// A fence completes, and the server is observed.
     Fenced(usize),
-    /// Replication has been stopped, and L2 goes on.
+    /// Replication has stopped, and the promotion continues (L2).
     Promote(usize),
     /// T5: the applier begins a long statement. This action occurs only in preludes.
     Lag(usize),
@@ -75,50 +74,49 @@ pub enum Action {
     Open(usize),
     /// T1: a server that is open already writes its marker.
     Mark(usize),
-    /// The server is looked at because there is a new leader (F2).
+    /// The server is observed because there is a new leader (F2).
     Observe(usize),
     /// C4: the agent is started for the first time.
     StartAgent(usize),
-    /// C4: the agent looks up in the binary log what speaks against its node.
+    /// C4: the agent classifies its possibly errant transactions from the binary log.
     Judge(usize),
     /// The agent crashes and starts again.
     Restart(usize),
     /// The server is killed.
     Crash(usize),
-    /// The host loses power, and with it so many transactions at the end of the relay log; it starts again.
+    /// The host loses power and this many transactions at the end of its relay log, and reboots.
     LosePower(usize, usize),
-    /// The host of a server that does not sync every commit loses power: its binary log has so many transactions at its
-    /// end that its tables lack; it starts again.
+    /// The host loses power and reboots. Its tables lack this many of the last transactions in its binary log.
     LoseRows(usize, usize),
-    /// The host of a server that does not sync its binary log loses power, and so many transactions at the end of that.
+    /// The host loses power and this many transactions at the end of its unsynced binary log.
     LoseBinlog(usize, usize),
-    /// A dead server is started as it is: what was in its binlog is committed.
+    /// A dead server is started without a rewind, and commits its whole binlog.
     Recover(usize),
     /// A dead server is rewound and started (W1).
     Rewind(usize),
-    /// W4: a node's data is copied beside another one's, as it is now.
+    /// W4: the first node copies the current data of the second.
     Copy(usize, usize),
-    /// W4: the copy takes the place of that node's own data, and its server starts on it.
+    /// W4: the copy replaces the node's data, and its server starts on it.
     Swap(usize),
-    /// A leader looks at its server and sends heartbeats.
+    /// A leader observes its server and sends heartbeats.
     Beat(usize),
     /// An operator asks for a change of members.
     ChangeConfig(usize, Change),
     /// F2: an operator lets an INVALID node lead.
     LeadWithErrant(usize),
-    /// C6: the hosts of all mortal nodes are lost.
+    /// C6: all hosts that can be lost fail permanently.
     BeLost,
-    /// C6: an operator goes on without them, at this node.
+    /// C6: an operator runs `force-majority` on this node.
     ForceMajority(usize),
-    /// C6: one of them runs again all the same, with its old record and its server.
+    /// C6: a lost node returns with its old record and data.
     Return(usize),
     /// An operator asks for a handover.
     HandOver(usize, usize),
     /// W2: the next transaction of a dead server is applied here.
     Fetch(usize),
-    /// W2: all of them are.
+    /// W2: the rescue completes.
     Rescued(usize),
-    /// W2: the fetching broke off.
+    /// W2: the rescue fails.
     NotRescued(usize),
     /// T1: writes are closed.
     Quiesced(usize),

@@ -1,4 +1,4 @@
-//! The mutants: one rule broken each, and the invariant that must be seen to break.
+//! The mutants. Each disables one rule, and names the invariant that must then fail.
 
 use crate::cluster::{Change, Cluster, Elections};
 use crate::duties::{Duties, Duty};
@@ -22,7 +22,7 @@ pub fn mutants() -> Vec<Run> {
     runs
 }
 
-/// What a mutant breaks.
+/// The rule that a mutant disables.
 enum Broken {
     Rule(Rule),
     Duty(Duty),
@@ -154,7 +154,7 @@ fn of_handing_over() -> Vec<Run> {
 fn of_config_changes() -> Vec<Run> {
     let remove = || three().changes(&[Change::Remove(2)]);
     let four = Cluster::of_voters(4).beats(2).once().changes(&[Change::Remove(3)]);
-    // The second has been away, and commits have not waited for it.
+    // n2 was down, and commits did not wait for it.
     let degraded = vec![Action::Crash(1), Action::Write(0), Action::Acknowledge(0), Action::Recover(1)];
     let growing = Cluster::of_voters(2).and(None).crashes(1).writes(1).changes(&[Change::Add(2)]);
     let pair = growing.beats(2).once().only_stands(&[1]).after(degraded);

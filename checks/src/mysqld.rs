@@ -1,4 +1,4 @@
-//! A server as far as the protocol sees one.
+//! An abstract server with only the state that the protocol depends on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_election::Term;
@@ -10,9 +10,9 @@ pub(crate) const CLUSTER: Uuid = Uuid([0xcc; 16]);
 /// A `server_uuid`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub(crate) struct ServerUuid {
-    /// Whose server.
+    /// The node's index.
     pub(crate) node: u8,
-    /// W1: a rewound server goes on under the next one.
+    /// W1: a rewind increments the generation.
     pub(crate) generation: u8,
 }
 
@@ -21,21 +21,20 @@ pub(crate) struct ServerUuid {
 pub(crate) enum Item {
     /// M:<term> (L3).
     Marker(u8),
-    /// A client's.
+    /// A client's transaction.
     Client { server: ServerUuid, number: u8 },
     /// The one FLUSH of this server, or an empty one in its place (F2).
     Flush { server: ServerUuid },
-    /// What people did on this server before it ever replicated, or an empty one in its place (C4).
+    /// The server's setup transaction from before it replicated, or an empty one in its place (C4).
     SetUp { server: ServerUuid },
 }
 
 /// The number in a server's first GTID; those of clients follow it.
 const SET_UP: u8 = 1;
-/// Clients' transactions are fewer.
+/// The GTID number of a FLUSH, which is above those of all client transactions.
 const FLUSH: u8 = 200;
 
-/// A server's log and what it is doing. All steps of it are actions of the model, so that anything may happen
-/// in between.
+/// A server's log and state. Each of its steps is a separate action, so that all interleavings are explored.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Mysqld {
     pub(crate) uuid: ServerUuid,
@@ -43,18 +42,17 @@ pub(crate) struct Mysqld {
     pub(crate) down: bool,
     /// Everything received or written, in that order: replicas get it in this order (auto-position).
     pub(crate) log: Vec<Item>,
-    /// The part of the log that was not acknowledged to whoever waits for it.
+    /// The transactions that this server has, but has not acknowledged to the primary that waits for them.
     pub(crate) silent: BTreeSet<Item>,
     /// S3: acknowledged, and lost since. The source, which waits for more, keeps the acknowledgement.
     pub(crate) lost: BTreeSet<Item>,
-    /// S3: its GTID set has them, and its tables do not: the host lost power, and this server does not sync every
-    /// commit.
+    /// S3: the transactions in the GTID set whose rows a power loss has removed.
     pub(crate) rowless: BTreeSet<Item>,
-    /// S3, I4: its host has lost power, and it the end of its binary log, which it does not sync.
+    /// S3, I4: a power loss has removed the end of the unsynced binary log.
     pub(crate) has_forgotten: bool,
     /// T5: the applier is busy with a long statement, so a promotion cannot proceed.
     pub(crate) has_backlog: bool,
-    /// Whose log the receiver fetches, when it runs.
+    /// The replication source, while the receiver runs.
     pub(crate) source: Option<usize>,
     /// Its acknowledgements count (L4).
     pub(crate) acknowledges: bool,
@@ -65,19 +63,19 @@ pub(crate) struct Mysqld {
     pub(crate) writable: bool,
     /// Own transactions whose clients still wait for their OK.
     pub(crate) waiting: Vec<Item>,
-    /// A fence was ordered and does not stand yet: until then nothing has changed.
+    /// A fence was requested and has not taken effect yet.
     pub(crate) fence_ordered: bool,
 }
 
-/// What makes a server a primary.
+/// The settings of a primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Primary {
     pub(crate) term: Term,
     /// W (L4).
     pub(crate) acknowledgements: u32,
-    /// C5: commits go on without them while no replica is connected.
+    /// C5: commits do not wait while no replica is connected.
     pub(crate) only_while_connected: bool,
-    /// L2 is through: the marker was acknowledged, or comes later.
+    /// The promotion (L2) is complete.
     pub(crate) open: bool,
     /// T1: the marker comes at any moment after opening.
     pub(crate) marks_later: bool,
@@ -108,7 +106,7 @@ impl Mysqld {
         self.log.contains(&item)
     }
 
-    /// It has it, and said so to whoever waits for it.
+    /// Returns whether this server has acknowledged the transaction to its primary.
     pub(crate) fn has_acknowledged(&self, item: Item) -> bool {
         self.has(item) && !self.silent.contains(&item) || self.lost.contains(&item)
     }
@@ -117,7 +115,7 @@ impl Mysqld {
         as_set(&self.log)
     }
 
-    /// Its commit waits for acknowledgements.
+    /// Returns whether the transaction's commit waits for acknowledgements.
     pub(crate) fn waits_with(&self, item: Item) -> bool {
         let opening = self.primary.filter(|primary| !primary.open).and_then(|primary| marker(primary.term));
         self.waiting.contains(&item) || opening == Some(item)
@@ -127,13 +125,12 @@ impl Mysqld {
         self.log.iter().copied().filter(|item| self.waits_with(*item)).collect()
     }
 
-    /// What an observation shows of it: what waits is in the binary log, and not executed yet.
+    /// Returns `gtid_executed`, which excludes waiting commits.
     pub(crate) fn shown(&self) -> GtidSet {
         as_set(self.log.iter().filter(|item| !self.waits_with(**item)))
     }
 
-    /// V3, V5, D1: nothing more is accepted, and no client hears an OK any more: commits have drained, or the
-    /// process was killed.
+    /// V3, V5, D1: stops accepting and acknowledging transactions, by draining commits or by a kill.
     pub(crate) fn close(&mut self) {
         self.writable = false;
         self.primary = None;
@@ -143,19 +140,19 @@ impl Mysqld {
         self.fence_ordered = false;
     }
 
-    /// D4: no client is served, and those that waited are gone; the rest stays as it is.
+    /// D4: disconnects all clients, and changes nothing else.
     pub(crate) fn suspend(&mut self) {
         self.writable = false;
         self.waiting.clear();
     }
 
-    /// kill -9: what was written is in the binlog, and no client hears of it any more.
+    /// Simulates kill -9. Written transactions stay in the binlog, and their clients get no reply.
     pub(crate) fn crash(&mut self) {
         self.close();
         self.down = true;
     }
 
-    /// L2, from a server that replicates from nobody.
+    /// L2: makes the server a primary, after replication has stopped.
     pub(crate) fn promote(&mut self, to: Primary) {
         self.promoting = None;
         self.source = None;
@@ -172,7 +169,7 @@ impl Mysqld {
         marker(self.primary?.term).filter(|marker| !self.has(*marker))
     }
 
-    /// A client writes: the next number of this server's own.
+    /// Writes a client transaction with this server's next GTID.
     pub(crate) fn write(&mut self) -> Item {
         let own = |item: &&Item| matches!(item, Item::Client { server, .. } if *server == self.uuid);
         let number = u8::try_from(self.log.iter().filter(own).count()).unwrap_or(u8::MAX) + 1;
@@ -182,7 +179,7 @@ impl Mysqld {
         item
     }
 
-    /// `is_awaited`: by another server than the source.
+    /// Receives a transaction. `is_awaited` is set if a server other than the source waits for it.
     pub(crate) fn receive(&mut self, item: Item, is_awaited: bool) {
         self.log.push(item);
         self.lost.remove(&item);
@@ -191,12 +188,12 @@ impl Mysqld {
         }
     }
 
-    /// F2: what changes no rows, as it stands in the binlog.
+    /// F2: returns the transactions that change no rows.
     pub(crate) fn harmless(&self) -> GtidSet {
         as_set(self.log.iter().filter(|item| matches!(item, Item::Flush { .. })))
     }
 
-    /// W2: from a dead server's files; whoever has it from there acknowledges to nobody.
+    /// W2: adds a rescued transaction, without acknowledging it.
     pub(crate) fn take_over(&mut self, item: Item) {
         self.log.push(item);
         self.silent.insert(item);
@@ -207,7 +204,7 @@ impl Mysqld {
         source.log.iter().copied().find(|item| !self.has(*item))
     }
 
-    /// W1: where the tail begins that somebody lacks, if it is this server's own writing and nothing else.
+    /// W1: returns the start of the tail that the leader lacks, if this server wrote all of it.
     pub(crate) fn own_tail(
         &self,
         is_lacked: impl Fn(Item) -> bool,

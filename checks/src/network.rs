@@ -9,7 +9,7 @@ use std::mem::discriminant;
 use std::sync::Arc;
 use xenon_election::{Message, Refusal, State as Shown};
 
-/// A message and its way.
+/// A message with its sender and receiver.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Envelope {
     pub(crate) from: usize,
@@ -17,7 +17,7 @@ pub struct Envelope {
     pub(crate) message: Message,
 }
 
-/// A set of messages, in an order that is the same in every run. Not being delivered for ever is being lost.
+/// The messages in flight, in a deterministic order. A message that is never delivered models a loss.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Network(BTreeMap<u64, Arc<Envelope>>);
 
@@ -30,7 +30,7 @@ impl Network {
         self.0.remove(&key(envelope));
     }
 
-    /// Forgets what the same node sent to the same before, if it is of the kind that is sent again and again.
+    /// Removes the heartbeat or heartbeat reply that `newer` supersedes.
     pub(crate) fn remove_older(&mut self, newer: &Envelope) {
         let kind = discriminant(&newer.message);
         if matches!(newer.message, Message::Heartbeat { .. } | Message::HeartbeatReply { .. }) {
@@ -40,7 +40,7 @@ impl Network {
         }
     }
 
-    /// Nobody is there any more to whom these are sent.
+    /// Removes all messages to these nodes.
     pub(crate) fn forget_to(&mut self, nodes: &[usize]) {
         self.0.retain(|_, envelope| !nodes.contains(&envelope.to));
     }
@@ -49,9 +49,8 @@ impl Network {
         self.0.values().map(AsRef::as_ref)
     }
 
-    /// Forgets messages that can change nothing any more, however late they come: terms never fall, and nobody
-    /// is a candidate of the same term twice. What is left out is only that an answer tells their sender of a
-    /// newer term.
+    /// Removes messages that can no longer have an effect, since terms only rise and a node campaigns once per term.
+    /// This omits only replies that would inform their sender of a newer term.
     pub(crate) fn forget_void(&mut self, nodes: &[Arc<Node>]) {
         self.0.retain(|_, envelope| nodes.get(envelope.to).is_some_and(|node| can_matter(envelope, node)));
     }
@@ -76,7 +75,7 @@ fn can_matter(envelope: &Envelope, to: &Node) -> bool {
             let voted = to.core.record().vote.as_ref().is_some_and(|to| *to != name(envelope.from));
             *of > term || *of == term && !voted
         }
-        // Leadership of a term is taken up again by an open primary only (T3).
+        // T3: only a writable primary can resume its term.
         Message::HeartbeatReply { term: of, .. } => {
             *of > term || *of == term && (to.leads() || to.mysqld.primary.is_some())
         }

@@ -1,4 +1,4 @@
-//! The runs of the real rules.
+//! The models that check the unmodified protocol.
 
 use crate::cluster::{Change, Cluster, Elections};
 use crate::finding::Run;
@@ -6,18 +6,18 @@ use crate::model::Action;
 use std::time::Duration;
 use xenon_election::{Standing, Timer};
 
-/// How much a search may cost.
+/// The size of the search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effort {
-    /// What `make test` can afford.
+    /// `make test`.
     Test,
     /// `make model`.
     Usual,
-    /// `make model ARGS=--deep`: what goes beyond the usual, half an hour a run at most.
+    /// `make model ARGS=--deep`: larger bounds, for at most half an hour per run.
     Deep,
 }
 
-/// The runs.
+/// Returns the searches for this effort.
 pub fn runs(effort: Effort) -> Vec<Run> {
     let (limit, runs) = match effort {
         Effort::Test => (80, test()),
@@ -57,8 +57,8 @@ fn lost_tail_of_three() -> Cluster {
     three().writes(1).crashes(1).after(vec![Action::Write(0), Action::Crash(0)])
 }
 
-/// F2: n1 died as the primary with a tail that nobody else has, and is back with it. n2 leads, hears nobody any more,
-/// and calls upon INVALID nodes, too.
+/// F2: n1 crashed as the primary and has returned with an errant tail. n2 leads, gets no replies, and asks INVALID
+/// nodes to acknowledge too.
 fn invalid(writes: u8) -> Cluster {
     let beat = Action::Beat(1);
     let back = vec![Action::Recover(0), beat.clone(), beat.clone(), beat];
@@ -66,18 +66,18 @@ fn invalid(writes: u8) -> Cluster {
     parted.terms(3).errant_leaders(1)
 }
 
-/// V2: n1 hears nobody, and its server goes on. With all ways there are millions of states.
+/// V2: n1's agent is partitioned while its server runs. A full network would give millions of states.
 fn two_that_freeze_each_other() -> Cluster {
     three().writes(1).slow().freezes_early().once().only_stands(&[1, 2]).only_ways(&[(1, 2), (2, 1)])
 }
 
-/// T1: n4 and n5 hear nobody; their servers go on.
+/// T1: the agents of n4 and n5 are partitioned while their servers run.
 fn five_handing_over() -> Cluster {
     let ways = [(0, 1), (1, 0), (1, 2), (2, 1)];
     Cluster::of_voters(5).writes(1).handover_prepared().once().only_ways(&ways).only_stands(&[1])
 }
 
-/// T1: an agent may start again on the record that it has saved ahead. With all ways there are over a million states.
+/// T1: an agent may restart with the record that it saved in advance. A full network would give over a million states.
 fn crash_in_a_handover() -> Cluster {
     three().writes(1).handover_prepared().restarts(1).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
 }
@@ -95,7 +95,7 @@ pub(crate) fn election_behind_a_handover() -> Cluster {
     election_behind(vec![Action::Beat(0), Action::Beat(0)]).beats(3)
 }
 
-/// The old primary gives the handover up, and leads on with a new agent. Only then the target is told.
+/// The old primary aborts the handover and its agent restarts, before the target is told to campaign.
 fn election_behind_a_late_handover() -> Cluster {
     election_behind(vec![Action::Fire(0, Timer::HandOver), Action::Restart(0)]).restarts(1)
 }
@@ -105,20 +105,20 @@ fn power_loss_behind_a_handover() -> Cluster {
     election_behind(Vec::new()).power_losses(1)
 }
 
-/// T1, C1: the target has opened at once, stamps the config with its second heartbeat, and lets n3 go, which hears
-/// nothing of it.
+/// T1, C1: the target opens before its marker, stamps the config with its second heartbeat, and removes the partitioned
+/// n3.
 fn change_behind_a_handover() -> Cluster {
     let closed = three().writes(1).handover_prepared().then(vec![Action::Quiesced(0)]);
     closed.beats(2).changes(&[Change::Remove(2)]).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
 }
 
-/// One node has the only data that votes, and another one follows it for ever.
+/// One voter and one idle member.
 pub(crate) fn alone() -> Cluster {
     Cluster::of_voters(1).and(Some(Standing::Idle)).writes(2).once()
 }
 
-/// S3: a write waits for two replicas. The host of the one that has acknowledged it loses power, and the server the
-/// write; then n2 hears of three observations of the leader. n5 may acknowledge, and n3 may vote.
+/// S3: a write waits for two replicas. n2 acknowledges it, loses it in a power failure, and then receives three
+/// heartbeats. n5 may acknowledge, and n3 may vote.
 pub(crate) fn five_one_of_which_forgot() -> Cluster {
     let beat = Action::Beat(0);
     let written = vec![Action::Write(0), Action::Receive(1), Action::LosePower(1, 1)];
@@ -136,13 +136,13 @@ fn three_one_of_which_forgot() -> Cluster {
     three().writes(2).power_losses(1).once().only_ways(&ways).after_hearing_of(forgot)
 }
 
-/// L4: n1 hears n2 only, and n2 stands with the vote of n3.
+/// L4: n1 reaches only n2, and n2 campaigns with the vote of n3.
 pub(crate) fn fourth_that_waits_for_one() -> Cluster {
     let ways = [(0, 1), (1, 0), (1, 2), (2, 1)];
     three().joined_by_a_fourth_that_wait_for_one().writes(1).once().only_ways(&ways).only_stands(&[1])
 }
 
-/// C6: of seven voters four are gone, and of the three that are left only n5 has what was acknowledged.
+/// C6: four of seven voters are lost, and n5 is the only survivor with the acknowledged write.
 pub(crate) fn three_left_of_seven() -> Cluster {
     let written = [Action::Write(0), Action::Receive(1), Action::Receive(2), Action::Receive(4)];
     let lost = [Action::Acknowledge(0), Action::BeLost];
@@ -150,7 +150,7 @@ pub(crate) fn three_left_of_seven() -> Cluster {
     seven.only_stands(&[4, 5]).after([written.to_vec(), lost.to_vec()].concat())
 }
 
-/// C6: the same of five, and two operators do not know of each other.
+/// C6: three of five voters are lost, and two operators independently force a majority.
 fn two_left_of_five() -> Cluster {
     let written = [Action::Write(0), Action::Receive(1), Action::Receive(4)];
     let lost = [Action::Acknowledge(0), Action::BeLost];

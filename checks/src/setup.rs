@@ -1,4 +1,4 @@
-//! Where every model begins: a formed cluster whose first node leads term 1, open, with followers.
+//! Builds the initial state: a formed cluster in which n1 is the writable primary of term 1.
 
 use crate::cluster::{Cluster, Moves};
 use crate::history::History;
@@ -10,10 +10,9 @@ use stateright::Model;
 use std::sync::Arc;
 use xenon_election::{ConfigId, Event, GroupConfig, LocalView, Member, Message, Record, Rejoin, Timer};
 
-/// The beginning, reached by the core's own steps: n1 is told to stand, and everything is delivered until
-/// nothing moves.
+/// Elects n1 through the core's own steps, and then runs the prelude.
 pub(crate) fn formed(cluster: &Cluster) -> State {
-    // Until then all messages arrive.
+    // All messages arrive during the setup.
     let cluster = &Cluster { ways: Vec::new(), ..cluster.clone() };
     let slots = cluster.slots.iter().enumerate();
     let members =
@@ -46,7 +45,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
         cluster.observe(&mut state, at);
     }
     if cluster.replies() {
-        // What the followers have by now is known to the leader.
+        // Let the leader learn its followers' positions.
         cluster.step(&mut state, 0, Event::Timer(Timer::Heartbeat));
         settle(cluster, &mut state);
     }
@@ -67,7 +66,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
     state
 }
 
-/// Until nothing moves. Returns the heartbeats that were sent.
+/// Runs all automatic actions to completion. Returns the delivered heartbeats.
 fn settle(cluster: &Cluster, state: &mut State) -> Vec<Envelope> {
     settle_as_far(cluster, state, Moves::Everything)
 }
@@ -77,7 +76,7 @@ fn settle_as_far(cluster: &Cluster, state: &mut State, moves: Moves) -> Vec<Enve
     while let Some(action) = next(cluster, state, moves) {
         apply(cluster, state, action.clone());
         if let Action::Deliver(envelope) = action {
-            // Here once is enough for heartbeats, too.
+            // During the setup, heartbeats are not duplicated.
             state.network.remove(&envelope);
             if matches!(envelope.message, Message::Heartbeat { .. }) {
                 heartbeats.push(envelope);
@@ -93,7 +92,7 @@ fn apply(cluster: &Cluster, state: &mut State, action: Action) {
     }
 }
 
-/// Something that moves without anybody's will, and changes something.
+/// Returns an automatic action that changes the state.
 fn next(cluster: &Cluster, state: &State, moves: Moves) -> Option<Action> {
     let mut actions = Vec::new();
     cluster.actions(state, &mut actions);

@@ -1,4 +1,4 @@
-//! The state of the whole model: nodes, network, and what history must remember.
+//! The model's state: nodes, network and history.
 
 use crate::history::History;
 use crate::model::Spent;
@@ -12,10 +12,10 @@ use xenon_election::{
 };
 use xenon_gtid::{GtidSet, Uuid};
 
-/// Everything that can differ between two moments.
+/// One state of the search.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct State {
-    /// Shared between states, for an action changes one or two of them.
+    /// Nodes are shared between states, because an action changes only one or two.
     pub(crate) nodes: Vec<Arc<Node>>,
     pub(crate) network: Network,
     pub(crate) history: History,
@@ -26,57 +26,56 @@ pub struct State {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Node {
     pub(crate) core: Election,
-    /// On disk.
+    /// The record on disk.
     pub(crate) record: Record,
-    /// Being put on disk; only where a mutant does not wait for it (S1).
+    /// The record that is being saved. Only a mutant continues before that is done (S1).
     pub(crate) unsaved: Option<Record>,
     pub(crate) mysqld: Mysqld,
-    /// What the core was told of the server last.
+    /// The last observation passed to the core.
     pub(crate) told: LocalView,
-    /// A leader became known: its server is looked at before it follows (F2).
+    /// F2: the node has a new leader, and must observe its server before it follows.
     pub(crate) observation_due: bool,
     /// The last term of which a leader is known here.
     pub(crate) led_in: Term,
     /// A freeze was asked for.
     pub(crate) freeze: Option<(Ticket, Option<Uuid>)>,
-    /// It has been done and this was read; the core does not know yet.
+    /// The result of a freeze that the core has not received yet.
     pub(crate) frozen: Option<(Ticket, GtidSet)>,
     /// T1, the old primary: writes are to be closed.
     pub(crate) quiesce: Option<Ticket>,
-    /// T1, the target: this is to be applied.
+    /// T1: the set that a handover's target must apply.
     pub(crate) catch_up: Option<(Ticket, GtidSet)>,
-    /// W2: what this node's server lacks is to be fetched.
+    /// W2: the pending rescue.
     pub(crate) rescue: Option<Ticket>,
-    /// And of whom.
+    /// The donor of that rescue.
     pub(crate) rescue_of: usize,
-    /// C4.
     pub(crate) takeover: Takeover,
-    /// W4: a copy of another one's data that lies beside this node's own, as old as its beginning.
+    /// W4: the copy for a rebuild, with the donor's data as of its start.
     pub(crate) copy: Option<Vec<Item>>,
-    /// Timers that may run out; those that the model leaves out are not kept.
+    /// The armed timers, among those that are modelled.
     pub(crate) armed: BTreeMap<Timer, Armed>,
     /// C6: its host is gone.
     pub(crate) is_lost: bool,
     /// How often the host has been started.
     pub(crate) boots: u8,
-    /// Rounds of heartbeats sent, over restarts.
+    /// The number of heartbeat rounds sent, across restarts.
     pub(crate) rounds: u8,
-    /// The last of them as the core counts them.
+    /// The core's number for the last round.
     pub(crate) round: u64,
     /// Leases that count from this round or an earlier one are over.
     pub(crate) over: u8,
-    /// The agent has put the cluster's address here (D1: taken off first of all).
+    /// The node holds the service address, which it drops first when deposed (D1).
     pub(crate) address: bool,
-    /// The others are told where its server is reached.
+    /// The node announces its server's address.
     pub(crate) named: bool,
 }
 
-/// When a timer was armed.
+/// The constraint on a timer's expiry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Armed {
-    /// It may run out at any time.
+    /// The timer may expire at any time.
     Any,
-    /// It runs for T or longer from a moment at which the nodes had sent so many rounds of heartbeats.
+    /// The timer runs for at least T from when each node had sent this many heartbeat rounds.
     After(Vec<u8>),
     /// A lease, from the sending of this round.
     Lease(u8),
@@ -95,12 +94,12 @@ impl Node {
         self.core.record().term
     }
 
-    /// In leadership, or about to take it up again.
+    /// Returns whether the node leads, or is resuming leadership.
     pub(crate) fn leads(&self) -> bool {
         self.core.state() == Shown::Leader
     }
 
-    /// In leadership, with a server that is a primary or becomes one.
+    /// Returns whether the node leads and directs its server to be the primary.
     pub(crate) fn rules(&self) -> bool {
         self.leads() && matches!(self.core.directive(), Directive::Lead { .. })
     }
@@ -109,7 +108,7 @@ impl Node {
         self.core.record().config.as_ref().map(|config| config.id).unwrap_or_default()
     }
 
-    /// The plan, made again, would start the receiver.
+    /// Returns whether a new plan would start the receiver.
     pub(crate) fn is_to_be_pointed_again(&self) -> bool {
         let follows = matches!(self.core.directive(), Directive::Follow { .. });
         follows && self.mysqld.source.is_none() && self.freeze.is_none() && !self.mysqld.down
@@ -121,13 +120,13 @@ impl State {
         self.nodes.get_mut(at).map(Arc::make_mut)
     }
 
-    /// How many servers but this one have acknowledged it.
+    /// Counts the other servers that have acknowledged the transaction.
     pub(crate) fn holders(&self, at: usize, item: Item) -> usize {
         let holds = |(other, node): &(usize, &Arc<Node>)| *other != at && node.mysqld.has_acknowledged(item);
         self.nodes.iter().enumerate().filter(holds).count()
     }
 
-    /// C5: a primary that may go on without replicas has none that is connected.
+    /// C5: returns whether a primary has fallen back to asynchronous commits.
     fn waits_for_nobody(&self, at: usize) -> bool {
         let waits_only_while_connected = self
             .nodes
@@ -144,7 +143,7 @@ impl State {
         self.holders(at, item) >= primary.acknowledgements as usize || self.waits_for_nobody(at)
     }
 
-    /// S3: a server has lost these, and its acknowledgements stay with commits that wait for more.
+    /// S3: removes transactions from a server. Commits that are still waiting keep its acknowledgements.
     pub(crate) fn lose(&mut self, at: usize, items: &[Item]) {
         let waits = |item: &Item| {
             let mut primaries = self.nodes.iter().enumerate();
@@ -160,7 +159,7 @@ impl State {
         }
     }
 
-    /// Who has acknowledged a commit matters while it waits, and no longer.
+    /// Discards the acknowledgement state of commits that no longer wait.
     pub(crate) fn forget_settled(&mut self) {
         let awaited: Vec<Item> = self.nodes.iter().flat_map(|node| node.mysqld.awaited()).collect();
         let is_settled = |item: &Item| !awaited.contains(item);
@@ -173,13 +172,13 @@ impl State {
         }
     }
 
-    /// The first commit that waits has its acknowledgements: semi-sync gives them in the order of the log.
+    /// Returns whether the oldest waiting commit has enough acknowledgements. Semi-sync releases commits in order.
     pub(crate) fn may_acknowledge(&self, at: usize) -> bool {
         let first = self.nodes.get(at).and_then(|node| node.mysqld.waiting.first());
         first.is_some_and(|item| self.has_enough(at, *item))
     }
 
-    /// What an observation of this server shows.
+    /// Returns an observation of the server.
     pub(crate) fn view(&self, at: usize) -> LocalView {
         let server = self.nodes.get(at).filter(|node| !node.mysqld.down).map(|node| {
             let mysqld = &node.mysqld;

@@ -1,6 +1,7 @@
-//! C4: a group that replicates already, and whose agents are started one after the other. What may stay, and who lets
-//! the primary go first, is decided by the real [`xenon_plan::takeover`]. The rest is here as `server/harmless.rs` of
-//! `crates/node` has it.
+//! C4: adopting an existing replication topology, whose agents start one after another.
+//!
+//! The real [`xenon_plan::takeover`] decides which local transactions may stay and which node campaigns first. The rest
+//! mirrors `crates/node/src/server/harmless.rs`.
 
 use crate::cluster::Cluster;
 use crate::duties::Duty;
@@ -17,32 +18,31 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::{CommitSync, ReceiverState, RedoSync, Replication, ServerState, SourceAddress};
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
 
-/// What an agent knows of the group that was there before it.
+/// An agent's knowledge of the topology that preceded the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct Takeover {
     /// The agent has not been started yet.
     pub(crate) is_to_come: bool,
-    /// Whom the server replicated from before its cluster had a leader.
+    /// The server's source before the first election.
     source: Option<Uuid>,
-    /// What the server had written itself until then.
+    /// The server's own transactions from before the first election.
     own: GtidSet,
-    /// What of it the others lack, as far as is known.
+    /// The part of `own` that the source is known to lack.
     lacked: GtidSet,
-    /// Who asked for a vote last, and with what.
+    /// The last candidate that requested a vote, with its position and server UUID.
     pub(crate) candidate: Option<(usize, Position, Option<Uuid>)>,
-    /// What candidates were refused for, and nobody has looked at yet.
+    /// The unclassified transactions for which candidates were refused.
     asked: GtidSet,
-    /// What was looked up in the binary log.
+    /// The transactions that were classified from the binary log.
     judged: GtidSet,
-    /// What may stay as it is.
+    /// The local transactions that are accepted as harmless.
     stays: GtidSet,
 }
 
-/// Nothing answers there.
+/// CR_CONN_HOST_ERROR.
 const NOT_REACHED: u32 = 2003;
 
-/// The beginning: n1 is open, and its commits wait for one of the others, which replicate from it and have what it has
-/// written until now; no agent runs.
+/// Builds the initial state: n1 is a semi-sync primary, its replicas have caught up, and no agent runs.
 pub(crate) fn group_that_replicates(cluster: &Cluster, set_up: &[usize]) -> State {
     let members = (0..cluster.slots.len()).map(|at| (name(at), Member::new(Standing::Voter))).collect();
     let config = GroupConfig {
@@ -93,7 +93,7 @@ impl Cluster {
         self.set_up.is_some()
     }
 
-    /// Called with every observation, before it is told.
+    /// Records the replication source, before each observation reaches the core.
     pub(crate) fn note_source(&self, state: &mut State, at: usize) {
         let Some(node) = state.nodes.get(at).filter(|node| self.takes_over() && node.config_id().term == 0)
         else {
@@ -107,7 +107,7 @@ impl Cluster {
         }
     }
 
-    /// What the agent adds to an observation: what stays as it is, and why the node does not stand yet.
+    /// Adds the accepted transactions, and any reason not to campaign yet, to an observation.
     pub(crate) fn add_to_view(&self, state: &State, node: &Node, view: &mut LocalView) {
         view.harmless.union_with(&node.takeover.stays);
         if node.core.has_never_had_a_leader() && !self.comes_late && self.duties.keep(Duty::LetSourceLead) {
@@ -123,7 +123,7 @@ impl Cluster {
         }
     }
 
-    /// V3: a candidate is refused because it lacks something.
+    /// V3: queues the transactions that a refused candidate lacks for classification.
     pub(crate) fn judge_what_is_lacked(&self, state: &mut State, at: usize, to: &NodeId, message: &Message) {
         let Some(node) = state.node(at).filter(|_| matches!(message, Message::VoteReply { .. })) else {
             return;
@@ -141,7 +141,7 @@ impl Cluster {
         node.takeover.asked.union_with(&unknown);
     }
 
-    /// What the agent has to look up in the binary log.
+    /// Returns the transactions that the agent has yet to classify.
     pub(crate) fn to_be_judged(&self, node: &Node) -> GtidSet {
         if !self.takes_over() || node.leads() {
             return GtidSet::new();
@@ -159,7 +159,7 @@ impl Cluster {
         Some(())
     }
 
-    /// F2: what was here when the group was taken over, and its primary has never had.
+    /// F2: accepts local transactions that predate the cluster and that the original primary never had.
     pub(crate) fn accept_own_history(&self, state: &mut State, at: usize) {
         if !self.takes_over() {
             return;
@@ -186,7 +186,7 @@ impl Cluster {
         }
     }
 
-    /// C4: nobody is INVALID for what is only set-up, once its agent has looked it up.
+    /// C4: returns whether a node is INVALID only for setup transactions that its agent has already classified.
     pub(crate) fn takes_set_up_for_errant(&self, node: &Node) -> bool {
         let errant = &node.core.record().errant;
         let set_up = as_set([&Item::SetUp { server: node.mysqld.uuid }]);
@@ -194,7 +194,7 @@ impl Cluster {
     }
 }
 
-/// What a binary log shows to be older than all that was received.
+/// Returns the server's own transactions that precede all replicated ones.
 fn set_up(mysqld: &Mysqld) -> GtidSet {
     let is_own = |item: &&Item| match item {
         Item::Marker(_) => false,
@@ -205,10 +205,10 @@ fn set_up(mysqld: &Mysqld) -> GtidSet {
     as_set(mysqld.log.iter().take_while(is_own))
 }
 
-/// As much of an observation as the plan asks for.
+/// Builds the part of an observation that `xenon_plan::takeover` reads.
 fn server_state(state: &State, node: &Node) -> ServerState {
     let mysqld = &node.mysqld;
-    // It is configured for whom it has replicated from, whether its receiver runs or not.
+    // The source stays configured while the receiver is stopped.
     let source = mysqld.source.and_then(|at| state.nodes.get(at));
     let source_uuid = source.map(|source| uuid_of(source.mysqld.uuid)).or(node.takeover.source);
     let is_reached = source.is_none_or(|source| !source.mysqld.down);

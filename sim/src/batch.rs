@@ -1,4 +1,4 @@
-//! Many seeds on all cores. A run itself is single-threaded, so the order in which threads take seeds changes nothing.
+//! Runs many seeds on all cores. Each run is single-threaded, so thread scheduling does not affect its outcome.
 
 use crate::run::{Outcome, Subject, View, run, schedule_of};
 use crate::schedule::Wanted;
@@ -7,16 +7,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Which seeds, and of what.
+/// A range of seeds to run.
 #[derive(Debug, Clone, Copy)]
 pub struct Batch {
     /// The first seed.
     pub from: u64,
-    /// How many; 0 = until stopped.
+    /// The number of seeds; 0 runs until interrupted.
     pub count: u64,
-    /// What their clusters are to be.
+    /// The constraints on the generated clusters.
     pub wanted: Wanted,
-    /// What is checked.
+    /// The code under test.
     pub subject: Subject,
     /// Ends at the first failure.
     pub stops_at_failure: bool,
@@ -24,32 +24,31 @@ pub struct Batch {
     pub threads: usize,
 }
 
-/// What came of a batch.
+/// The totals of a batch.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// Runs that were made.
+    /// The number of runs.
     pub runs: u64,
-    /// Failing seeds with what was broken, in order.
+    /// The failing seeds in order, each with its violation.
     pub failures: Vec<(u64, String)>,
-    /// Elections won in all of them.
+    /// The number of elections won.
     pub elections: u64,
     /// Transactions acknowledged to clients.
     pub acknowledged: u64,
-    /// Of them by orderly shutdowns past the agent.
+    /// Transactions that an external shutdown of mysqld acknowledged.
     pub forced: u64,
     /// Primaries that an operator had to choose.
     pub decisions: u64,
     /// Virtual seconds.
     pub virtual_s: u64,
-    /// The longest healing, milliseconds.
+    /// The longest recovery after the faults ended, in milliseconds.
     pub longest_healing_ms: u64,
 }
 
-/// A line about the batch is told so often.
 const PROGRESS: Duration = Duration::from_secs(15);
 
 impl Batch {
-    /// Runs it; `progress` gets a line a few times a minute, and one for each failure.
+    /// Runs the batch. `progress` receives a line a few times a minute, and one for each failure.
     pub fn run(&self, progress: &(dyn Fn(&str) + Sync)) -> Summary {
         let threads = match self.threads {
             0 => std::thread::available_parallelism().map_or(1, usize::from),
@@ -95,7 +94,7 @@ impl Batch {
     }
 }
 
-/// A panic is an outcome like any other.
+/// Converts a panic into an error.
 pub(crate) fn guarded<T>(run: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(run)).map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();

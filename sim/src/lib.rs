@@ -1,5 +1,5 @@
-//! A whole cluster in virtual time, from a seed: the real nodes, beside servers, networks, disks and
-//! clocks that are fakes and fail. See README.md.
+//! A deterministic cluster simulator. It runs the real nodes in virtual time, on simulated servers, networks, disks and
+//! clocks with seeded faults. See README.md.
 
 mod batch;
 mod driver;

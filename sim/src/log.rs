@@ -1,8 +1,7 @@
-//! One line an event: time, node, kind, what. Written only when somebody reads it.
+//! The event log of a run, with time, node, kind and message on each line.
 
 use crate::world::queue::Us;
 
-/// The lines of a run, or nothing.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     wanted: bool,
@@ -14,7 +13,7 @@ impl Log {
         Log { wanted, lines: Vec::new() }
     }
 
-    /// `what` is asked only when it is wanted: most runs are read by nobody.
+    /// Adds a line. `what` is evaluated only if logging is enabled, which it is not in most runs.
     pub(crate) fn tell(&mut self, now: Us, node: &str, kind: &str, what: impl FnOnce() -> String) {
         if self.wanted {
             let (s, us) = (now / 1_000_000, now % 1_000_000);

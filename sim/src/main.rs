@@ -16,7 +16,7 @@ use xenon_sim::{
     Batch, Outcome, SIZES, Schedule, Soak, Subject, View, Wanted, run, scale, schedule_of, shrink,
 };
 
-/// A run makes and drops small things without a pause.
+/// Runs are dominated by small allocations.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -31,7 +31,7 @@ sim --soak MINUTES [--from SEED] [--server mysql|mariadb] [--threads N] [--mutan
 sim --scale [--nodes N]
     how long elections take, and how many messages, from 3 to 511 nodes.";
 
-/// As `println!`, and no panic when nobody reads on (`sim … | head`).
+/// Like `println!`, but exits quietly on a closed pipe (`sim … | head`).
 macro_rules! say {
     ($($words:tt)*) => {
         if writeln!(std::io::stdout(), $($words)*).is_err() {
@@ -105,7 +105,7 @@ fn soak(minutes: u64, arguments: &Arguments) -> ExitCode {
     one(&failure.schedule, arguments, true)
 }
 
-/// How elections grow.
+/// Prints the cost of elections by cluster size.
 fn scales(nodes: Option<usize>) -> ExitCode {
     say!("| nodes | forming ms | messages | failover ms | messages | idle messages / s |");
     say!("|------:|-----------:|---------:|------------:|---------:|------------------:|");

@@ -1,9 +1,8 @@
-//! Planted mistakes of the agent in what it does to a server: each must be caught, or the simulator shows nothing. Those of the election core are its
-//! own (`Rules::without_…`).
+//! Deliberate bugs in the agent's handling of its server. The simulator must catch each one. The election core has its
+//! own mutants (`Rules::without`).
 
 use xenon_plan::{Planned, Step};
 
-/// A mistake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mutant {
     /// D2: semi-sync is switched off while clients still wait for their commits, as the Go tool does.
@@ -12,7 +11,7 @@ pub(crate) enum Mutant {
     OpenBeforeTheMarker,
     /// S3: relay logs are thrown away when a replica is pointed elsewhere.
     DropRelayLogs,
-    /// L4: a primary waits for nobody.
+    /// L4: a primary does not enable semi-sync.
     NoSemiSync,
     /// L2: the marker is written before everything received is applied.
     MarkerBeforeApplying,
@@ -26,23 +25,23 @@ pub(crate) enum Mutant {
     RescueWithAHole,
     /// W4: a copy has the `server_uuid` of its donor.
     CopyKeepsItsUuid,
-    /// Binary logs are purged whoever needs them.
+    /// Binary logs are purged although members need them.
     PurgeWhatOthersLack,
     /// S3, MariaDB: a replica is pointed elsewhere before it has applied its relay logs, which are deleted by that.
     PointBeforeApplying,
     /// L2, MariaDB: a marker counts as acknowledged as soon as it is in the binlog.
     CountUnacknowledgedMarker,
-    /// V3, MariaDB: after a restart a voter compares without what its relay logs hold.
+    /// V3, MariaDB: after a restart, a voter's position omits its relay logs.
     ForgetRelayFiles,
-    /// L3, MariaDB: a marker that nobody acknowledges goes on waiting, and no copy can be made beside it.
+    /// L3, MariaDB: an unacknowledged marker waits forever and blocks copies.
     MarkerWaitsForEver,
     /// D1, MariaDB: sessions are ended by a plain KILL, which acknowledges waiting commits to their clients.
     KillHard,
-    /// F3, MariaDB: what a replica has flushed stays in its binary log, in the way of its applier.
+    /// F3, MariaDB: a replica's FLUSH stays in its binary log and blocks its applier.
     KeepOwnFlush,
-    /// L4, L6, MariaDB: commits wait on for an acknowledgement that a replica does not repeat.
+    /// L4, L6, MariaDB: commits keep waiting for a lost acknowledgement.
     ReleaseNothing,
-    /// W1, L5, MariaDB: a rewound server keeps its `server_id`, and passes over the rows of its own that come back.
+    /// W1, L5, MariaDB: a rewound server keeps its `server_id`, and skips its own rows when they are replicated back.
     PassOverOwn,
     /// T1: an agent that starts does not read which switchover is scheduled.
     ForgetSchedule,
@@ -51,7 +50,7 @@ pub(crate) enum Mutant {
 }
 
 impl Mutant {
-    /// All but [`Mutant::FourthVoter`], which takes a rule of the core, too.
+    /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
     pub(crate) const ALL: [Mutant; 20] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
@@ -101,7 +100,7 @@ impl Mutant {
         }
     }
 
-    /// The door to MySQL would refuse what some of them do.
+    /// Returns whether the mutant must bypass the MySQL client's safety checks.
     pub(crate) fn skips_the_checks(self) -> bool {
         matches!(
             self,
@@ -109,7 +108,7 @@ impl Mutant {
         )
     }
 
-    /// Changes a plan. The others are planted where they are done.
+    /// Applies the mutants that alter a plan. The others are implemented where they take effect.
     pub(crate) fn change(self, steps: &mut Vec<Planned>) {
         let points = steps.iter().any(|planned| matches!(planned.step, Step::ResetSource { .. }));
         let is = |step: &Step| match self {

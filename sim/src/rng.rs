@@ -1,4 +1,4 @@
-//! Chance, from a seed: the same numbers on every machine and in every version.
+//! A seeded random number generator that gives the same sequence on every machine and in every version.
 
 /// SplitMix64 (Steele, Lea, Flood 2014): one addition and three multiplications a number, any seed is good.
 #[derive(Debug, Clone)]
@@ -11,8 +11,8 @@ impl Rng {
         Rng { state: seed }
     }
 
-    /// A stream of its own: what is drawn from it shifts nothing in any other. So an entry that is dropped from a
-    /// schedule changes no node's election timeouts, and a shrunk failure stays one more often.
+    /// Creates an independent stream. Removing a schedule entry then changes no election timeouts, so a failure is more
+    /// likely to survive shrinking.
     pub(crate) fn of(seed: u64, stream: u64) -> Rng {
         let mut rng = Rng::new(seed ^ stream.wrapping_mul(0xd134_2543_de82_ef95));
         rng.next();
@@ -27,7 +27,7 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// Below `end`; 0 when that is 0.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         // The bias of the remainder is below 2^-40 for the ends used here.
         self.next().checked_rem(end).unwrap_or(0)
@@ -42,12 +42,12 @@ impl Rng {
         self.below(100) < chance
     }
 
-    /// An index of something that has `count` entries; 0 when it has none.
+    /// Returns an index below `count`, or 0 if `count` is 0.
     pub(crate) fn index(&mut self, count: usize) -> usize {
         usize::try_from(self.below(count as u64)).unwrap_or(0)
     }
 
-    /// Mostly quick, now and then up to the longest: between `low` and `high`, nearer to `low` by far.
+    /// Returns a delay between `low` and `high`, usually in the lowest tenth of that range.
     pub(crate) fn skewed(&mut self, low: u64, high: u64) -> u64 {
         let high = if self.percent(90) { low + (high - low) / 10 } else { high };
         self.between(low, high)

@@ -9,52 +9,52 @@ use crate::world::World;
 use crate::world::situation::Coverage;
 use xenon_election::{Rule, Rules};
 
-/// What a run is checked with: the real cores, or one with a planted mistake.
+/// The code under test: the real code or a mutant.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject {
     pub(crate) rules: Rules,
     pub(crate) mutant: Option<Mutant>,
 }
 
-/// How a run is looked at.
+/// The logging options of a run.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct View {
-    /// Every event as a line.
+    /// Log every event.
     pub log: bool,
-    /// Every message between agents, too.
+    /// Also log every message between agents.
     pub messages: bool,
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
-    /// What was broken, if anything.
+    /// The violated invariant, if any.
     pub violation: Option<Violation>,
     /// Virtual time that the run took, microseconds.
     pub took_us: u64,
-    /// From the end of all faults until all was well, microseconds.
+    /// The time from the end of the faults to convergence, in microseconds.
     pub healing_us: Option<u64>,
     /// Elections won.
     pub elections: u64,
     /// Transactions acknowledged to clients.
     pub acknowledged: u64,
-    /// Of them by an orderly shutdown past the agent (decision 6): not held against the protocol.
+    /// Transactions that an external shutdown of mysqld acknowledged. They are no violation (decision 6).
     pub forced: u64,
     /// Number of commands with which the operator has chosen a primary.
     pub decisions: u64,
     /// Messages between agents.
     pub messages: u64,
-    /// The log, if it was wanted.
+    /// The log, if it was enabled.
     pub lines: Vec<String>,
 }
 
 impl Subject {
-    /// The real cores.
+    /// Returns the unmodified code.
     pub const fn real() -> Subject {
         Subject { rules: Rules::all(), mutant: None }
     }
 
-    /// The planted mistakes, each with its name.
+    /// Returns all mutants with their names.
     pub fn mutants() -> Vec<(&'static str, Subject)> {
         let rules = RULES.iter().map(|(name, rule)| {
             let rules = Rules::without(*rule);
@@ -62,7 +62,7 @@ impl Subject {
         });
         let steps =
             Mutant::ALL.map(|mutant| (mutant.name(), Subject { rules: Rules::all(), mutant: Some(mutant) }));
-        // Both the core and the MySQL client see to it.
+        // Both the election core and the MySQL client enforce this limit.
         let fourth = Mutant::FourthVoter;
         let fourth =
             (fourth.name(), Subject { rules: Rules::without(Rule::VotersWithinWait), mutant: Some(fourth) });
@@ -103,7 +103,7 @@ pub fn schedule_of(seed: u64, wanted: Wanted) -> Schedule {
     generate::schedule(seed, wanted)
 }
 
-/// Runs a schedule. The same one always comes to the same outcome.
+/// Runs a schedule deterministically.
 pub fn run(schedule: &Schedule, subject: Subject, view: View) -> Outcome {
     let setup = Setup {
         rules: subject.rules,
@@ -114,7 +114,7 @@ pub fn run(schedule: &Schedule, subject: Subject, view: View) -> Outcome {
     outcome_of(World::new(schedule, setup, Log::new(view.log))).0
 }
 
-/// The same, and what met what.
+/// Runs a schedule, and records which faults hit which node states.
 pub(crate) fn run_covered(schedule: &Schedule, subject: Subject) -> (Outcome, Coverage) {
     let setup = Setup { rules: subject.rules, mutant: subject.mutant, ..Setup::new(schedule.seed) };
     let mut world = World::new(schedule, setup, Log::new(false));

@@ -1,4 +1,4 @@
-//! How elections grow with the number of nodes: no faults but the one that makes an election necessary.
+//! Measures the cost of elections by cluster size. The only fault is the loss of the leader.
 
 use crate::log::Log;
 use crate::schedule::{Entry, Fault, Schedule};
@@ -6,19 +6,19 @@ use crate::world::queue::{MS, SECOND};
 use crate::world::{Setup, World};
 use std::fmt;
 
-/// Clusters that are looked at.
+/// The cluster sizes to measure.
 pub const SIZES: [usize; 6] = [3, 7, 31, 101, 255, 511];
-/// Runs of each; of the large ones one, for the leader's own work grows faster than the messages do.
+/// Returns the number of runs. Large clusters get one, because the leader's work grows faster than the message count.
 fn seeds(nodes: usize) -> u64 {
     if nodes > 101 { 1 } else { 5 }
 }
 
-/// The leader's host loses power then: everybody has followed for a while.
+/// The time at which the leader's host loses power, well after the cluster has formed.
 const LOSS_MS: u64 = 12_000;
-/// A cluster that has no primary by then gets none.
+/// The deadline for a new primary.
 const END_MS: u64 = 60_000;
 
-/// What elections of one size took, the medians of some runs.
+/// The median cost of elections at one cluster size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scale {
     /// Voters.
@@ -35,7 +35,7 @@ pub struct Scale {
     pub idle_messages_a_second: u64,
 }
 
-/// Looks at clusters of this size.
+/// Measures clusters of this size.
 pub fn scale(nodes: usize) -> Scale {
     let mut runs: Vec<Scale> = (1..=seeds(nodes)).map(|seed| one(seed, nodes, 0).0).collect();
     let mut median = |value: fn(&Scale) -> u64| {
@@ -55,15 +55,15 @@ pub fn scale(nodes: usize) -> Scale {
 /// Many clusters of three with clients, whose leaders' hosts all lose power at one moment.
 #[derive(Debug, Default)]
 pub struct Fleet {
-    /// Until the next leader is open, milliseconds, of each cluster that got one.
+    /// The failover time of each cluster that got a new primary, in milliseconds.
     pub failovers_ms: Vec<u64>,
-    /// Messages a second of all of them before.
+    /// The total messages per second before the failure.
     pub idle_messages_a_second: u64,
     /// Clusters that broke an invariant.
     pub broken: u64,
 }
 
-/// Runs so many. They share nothing, so one after the other is the same as all at once.
+/// Runs `groups` clusters. They share nothing, so they can run sequentially.
 pub fn fleet(groups: u64) -> Fleet {
     let mut fleet = Fleet::default();
     for seed in 1..=groups {

@@ -1,5 +1,4 @@
-//! A cluster in virtual time whose faults a test begins: for what must happen in a certain order, or soon. The
-//! invariants of the simulator are checked, too.
+//! A simulated cluster that a test controls step by step, to assert order or timing. All invariants are checked too.
 
 #![expect(clippy::panic, reason = "what fails here fails the test that asked for it")]
 
@@ -20,7 +19,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Lines of the log that a failed test shows.
 const LAST_LINES: usize = 80;
 
-/// A run whose faults a test begins. Nodes have the numbers of schedules: 1 is `n1`.
+/// A run whose faults a test injects. Nodes are numbered as in schedules: 1 is `n1`.
 pub struct Scenario {
     world: World,
 }
@@ -147,7 +146,7 @@ impl Scenario {
         self.world.answer.take().unwrap_or_else(|| panic!("it was there a line above"))
     }
 
-    /// Gives this node an input that the simulated host never makes.
+    /// Injects an input that the simulated host never produces.
     pub fn tell(&mut self, node: usize, input: xenon_node::Input) {
         self.world.tell_agent(node - 1, MS, input);
     }
@@ -167,7 +166,7 @@ impl Scenario {
         self.world.nodes[node - 1].agent.as_ref().map(|agent| agent.node.status())
     }
 
-    /// Number of lines with these words in the log of this node's agent.
+    /// Counts the lines of this node's log that contain the text.
     pub fn logged(&self, node: usize, words: &str) -> usize {
         let its = format!("{} log ", self.world.nodes[node - 1].id);
         let lines = self.world.log.lines().iter();

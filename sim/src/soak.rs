@@ -1,7 +1,7 @@
-//! The long soak: every run puts a fault where faults of its kind have been least.
+//! A coverage-guided soak test. Each run adds the fault kind and node state that have been combined least often.
 //!
-//! A run goes the same way every time. So a fault that is put into a schedule at a moment that an earlier run went
-//! through meets exactly what was under way then; and what follows from it are new moments for the next ones.
+//! Runs are deterministic, so a fault added to an earlier schedule hits exactly the state that was recorded for that
+//! time. Its consequences provide new states for later runs.
 
 use crate::batch::guarded;
 use crate::rng::Rng;
@@ -13,27 +13,26 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The stream of chance that the soak draws from.
+/// The random stream of the soak test.
 const STREAM: u64 = 9;
-/// Moments of each situation to choose from.
+/// The most injection points kept per node state.
 const MOMENTS_MAX: usize = 64;
-/// Entries of a schedule; the last ones make room for a new one.
+/// The most entries in a schedule. The last ones are dropped to admit a new one.
 const ENTRIES_MAX: usize = 24;
-/// So many runs in a hundred begin with a schedule of their own.
+/// The share of runs that use a newly generated schedule.
 const FRESH_PERCENT: u64 = 15;
-/// A line about the soak is printed so often.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A soak of so long.
+/// The parameters of a soak test.
 #[derive(Debug, Clone, Copy)]
 pub struct Soak {
-    /// How long it goes on.
+    /// The run time.
     pub lasts: Duration,
-    /// Its first seed.
+    /// The first seed.
     pub from: u64,
-    /// What its clusters are to be.
+    /// The constraints on the generated clusters.
     pub wanted: Wanted,
-    /// What is checked.
+    /// The code under test.
     pub subject: Subject,
     /// Threads; 0 = one for each core.
     pub threads: usize,
@@ -44,11 +43,11 @@ pub struct Soak {
 pub struct Failure {
     /// The schedule.
     pub schedule: Schedule,
-    /// What was broken.
+    /// The violation.
     pub broken: String,
 }
 
-/// A situation that a run went through.
+/// A point in an earlier run at which a fault can be injected.
 struct Moment {
     schedule: Schedule,
     node: usize,
@@ -59,7 +58,7 @@ struct Moment {
 struct State {
     runs: u64,
     virtual_us: u64,
-    /// How often each kind of fault has met each situation, or was to.
+    /// The number of attempts for each fault kind and node state.
     met: BTreeMap<(String, &'static str), u64>,
     moments: BTreeMap<&'static str, VecDeque<Moment>>,
     failure: Option<Failure>,
@@ -67,7 +66,7 @@ struct State {
 }
 
 impl Soak {
-    /// Runs until the time is over, or something is broken.
+    /// Runs until the time is over or an invariant is violated.
     pub fn run(&self, progress: &(dyn Fn(&str) + Sync)) -> Option<Failure> {
         let threads = match self.threads {
             0 => std::thread::available_parallelism().map_or(1, usize::from),
@@ -119,13 +118,13 @@ impl State {
             kinds.iter().flat_map(|kind| self.moments.keys().map(move |situation| (kind, *situation)));
         let least = pairs.min_by_key(|(kind, situation)| {
             let met = self.met.get(&((*kind).clone(), *situation)).copied().unwrap_or(0);
-            // Among equals, another one every time.
+            // Break ties randomly.
             (met, Rng::of(seed, (kind.len() + situation.len() * 64) as u64).next())
         });
         let Some((kind, situation)) = least.map(|(kind, situation)| (kind.clone(), situation)) else {
             return fresh;
         };
-        // A pair that cannot be must not be tried for ever.
+        // Count the attempt now, so that an impossible combination is not retried forever.
         *self.met.entry((kind.clone(), situation)).or_default() += 1;
         let Some(moments) = self.moments.get(situation) else { return fresh };
         let Some(moment) = moments.get(rng.index(moments.len())) else { return fresh };

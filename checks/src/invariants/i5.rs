@@ -1,6 +1,7 @@
-//! I5: the address is held by at most one node that may write. Asked for where elections are by timers, for it
-//! rests on the lease being over before anybody else can be elected (L1, V1); and of agents that are up and lead: one
-//! that has crashed takes no address off, and one that takes leadership up again (T3) does not yet say that it leads.
+//! I5: at most one writable node holds the service address.
+//!
+//! Only timed models check this, because it depends on the lease expiring before another election (L1, V1). Only
+//! confirmed leaders count: a crashed agent removes no address, and a resuming one (T3) does not claim leadership yet.
 
 use crate::state::State;
 

@@ -1,5 +1,4 @@
-//! What must always hold, one file per invariant of section 10 of the protocol; and what must be reachable so that
-//! the rest means something.
+//! The protocol's invariants (section 10), and reachability properties which show that the search is not vacuous.
 
 mod i1;
 mod i2;
@@ -24,7 +23,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
         Property::always("I4", |_, state: &State| i4::holds(state)),
         Property::always("I7", |_, state: &State| i7::holds(state)),
     ];
-    // A core that has not looked since does not know.
+    // A core detects errant transactions only after a new observation.
     if cluster.slots.len() <= 3 || cluster.replies() {
         properties.push(Property::always("F2", |_, state: &State| orders::errant_do_not_follow(state)));
     }
@@ -68,7 +67,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     properties
 }
 
-/// Asked for where everything within the bounds is searched.
+/// Returns the states that an exhaustive search must reach.
 fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
     let mut properties = Vec::new();
     if cluster.bounds.terms >= 2 {
@@ -78,7 +77,7 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
         properties.push(Property::sometimes("a leader of term 3", |_, state: &State| leads(state, 3)));
     }
     let from_the_start = cluster.prelude.actions.is_empty();
-    // A group that is taken over has no leader in term 1: the others look up first what they have of their own.
+    // An existing topology elects no leader in term 1, because replicas first classify their local transactions.
     if cluster.bounds.writes > 0 && from_the_start && !cluster.takes_over() {
         properties.push(Property::sometimes("a write acknowledged in term 1", |_, state: &State| {
             acknowledged_write(state, 1)
@@ -170,7 +169,7 @@ fn leads(state: &State, term: u64) -> bool {
     state.history.leaders.contains_key(&term)
 }
 
-/// F2: a leader has what an earlier one lacked, and what nobody has written since.
+/// F2: returns whether a leader has a transaction that its predecessor neither had nor wrote.
 fn leads_with_errant(state: &State) -> bool {
     let mut before: Option<(usize, &BTreeSet<Item>)> = None;
     state.history.leaders.values().any(|(leader, has)| {

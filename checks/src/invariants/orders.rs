@@ -1,15 +1,15 @@
-//! Orders that the protocol asks for and that no invariant shows within small bounds: T1, F2, C1 and W1.
+//! Ordering rules (T1, F2, C1, W1) whose violation breaks no invariant within small bounds.
 
 use crate::mysqld::Item;
 use crate::state::{Node, State};
 use xenon_election::{Directive, Reserves, Term};
 
-/// T1: the target of a handover has the old primary's final set when it stands.
+/// T1: a handover's target has the old primary's final set when it campaigns.
 pub(crate) fn target_has_the_set(state: &State) -> bool {
     !state.history.stood_too_soon
 }
 
-/// T1: who leads and is not closing writes for a handover is open for them.
+/// T1: a promoted leader is writable unless a handover is closing writes.
 pub(crate) fn undone_handovers_leave_it_open(state: &State) -> bool {
     !state.nodes.iter().any(|node| is_shut_by_mistake(node))
 }
@@ -20,18 +20,17 @@ fn is_shut_by_mistake(node: &Node) -> bool {
     directed_to_be_open && node.leads() && is_open && !node.mysqld.writable && node.quiesce.is_none()
 }
 
-/// F2: nobody acknowledges to a leader of the same term with transactions which that leader lacks, unless it was called
-/// upon.
+/// F2: a node with errant transactions acknowledges to its leader only if the leader has called on its reserves.
 pub(crate) fn errant_do_not_follow(state: &State) -> bool {
     state.nodes.iter().all(|node| {
         let leader = node.mysqld.source.and_then(|source| state.nodes.get(source));
         let Some(leader) = leader.filter(|leader| leader.rules() && leader.term() == node.term()) else {
             return true;
         };
-        // Who hears no leader any more goes on as it was called upon last.
+        // A node that has lost contact with the leader keeps its last directive.
         let called = node.core.followed().is_none_or(|(_, info)| info.reserves >= Reserves::Invalid);
         let log = &node.mysqld.log;
-        // It has replicated from a later leader (T1), and does not know yet that the one it follows is over.
+        // The node has replicated from a later leader (T1), and does not know yet that its own term is over.
         let is_over =
             log.iter().any(|item| matches!(item, Item::Marker(term) if Term::from(*term) > node.term()));
         if called || is_over || !node.mysqld.acknowledges {
@@ -41,7 +40,7 @@ pub(crate) fn errant_do_not_follow(state: &State) -> bool {
     })
 }
 
-/// C1: who changes the config changes one that has settled on a majority of its voters.
+/// C1: a config changes only after a majority of its voters has it.
 pub(crate) fn changes_follow_settled_configs(state: &State) -> bool {
     !state.history.changed_unsettled
 }

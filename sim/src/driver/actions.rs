@@ -1,4 +1,4 @@
-//! What the node wants done, done to fakes.
+//! Executes the node's actions on the simulated host.
 
 use super::Waits;
 use super::observer::why_not;
@@ -54,7 +54,7 @@ impl World {
             Action::AskEnd(_) => self.ask_end(at),
             Action::RenameServer { server_uuid, .. } => self.rename_server(at, server_uuid),
             Action::CompareTables { .. } => {
-                // All rows are where the GTIDs say.
+                // Simulated servers have no tables that could differ.
                 self.tell_agent(at, 5 * MS, Input::Compared(Ok(Default::default())));
             }
             Action::Rebuild { id, work, order } => self.work_on_rebuild(at, id, work, &order),
@@ -142,7 +142,7 @@ impl World {
                     Some(Reply::refused("nothing is known of that here", "ask a real one")),
                 );
             }
-            // What a fake does not show, or needs not be told.
+            // These actions have no effect in the simulation.
             Action::KillMysqld { .. }
             | Action::TerminateMysqld { .. }
             | Action::TraceBegins { .. }
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    /// The loop waits until the disk has answered, or for two seconds.
+    /// Saves the election record. The agent blocks until the disk responds, for at most two seconds.
     fn save(&mut self, at: usize) {
         if let Some((landed, for_ms)) = self.nodes[at].kill_at_save.take() {
             if landed {
@@ -170,7 +170,7 @@ impl World {
         }
         let disk = &self.nodes[at].saves;
         let (delay, landed, answered) = match (disk.fail, disk.stall) {
-            // A half-done write may yet turn up on disk.
+            // A failed write may still reach the disk.
             (true, _) => (self.rng.between(MS / 10, 5 * MS), self.rng.percent(30), false),
             (_, true) => (2_000 * MS, self.rng.percent(50), false),
             _ => (self.rng.skewed(MS / 10, 20 * MS), true, true),
@@ -201,7 +201,7 @@ impl World {
         self.run_agent(at);
     }
 
-    /// On the disk of the record.
+    /// Writes a state file to the disk that holds the election record.
     fn write_note(&mut self, at: usize, note: Note) {
         if let Some(agent) = &mut self.nodes[at].agent {
             agent.unwritten.insert(note.file, note.text);
@@ -212,7 +212,7 @@ impl World {
         }
     }
 
-    /// What the disk does not take is written as soon as it does, if the agent lives then.
+    /// Writes the pending state files. After a disk fault they stay pending until it ends or the agent dies.
     pub(crate) fn write_notes(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(agent) = node.agent.as_mut().filter(|_| !node.saves.fail && !node.saves.stall) else {
@@ -246,7 +246,7 @@ impl World {
     }
 }
 
-/// Of a host.
+/// Returns a host's IP address.
 fn address(at: usize) -> IpAddr {
     let number = u32::try_from(at).unwrap_or(0) + 1;
     IpAddr::V4(Ipv4Addr::from(u32::from(Ipv4Addr::new(127, 1, 0, 0)) + number))

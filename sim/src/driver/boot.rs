@@ -1,4 +1,4 @@
-//! An agent's beginning and end, as in `crates/agent/src/boot.rs`.
+//! Starts and stops simulated agents, as `crates/agent/src/boot.rs` does for real ones.
 
 use super::Agent;
 use super::observer::Observer;
@@ -11,12 +11,12 @@ use xenon_config::{Config, Hook};
 use xenon_election::State;
 use xenon_node::{AddressFound, Input, Node, NoteFile, Notes, Start, is_primary_of};
 
-/// Binary logs are purged often, and a member that is gone is not waited for long, so that both happen within a run.
+/// These times are short, so that a run includes both purging and the timeout for an absent member.
 const PURGE_INTERVAL_MS: u64 = 4_000;
 const PURGE_WAIT_MS: u64 = 12_000;
 
 impl World {
-    /// SIGKILL; the program starts again later.
+    /// Sends SIGKILL to the agent, and restarts it later.
     pub(crate) fn kill_agent(&mut self, at: usize, for_ms: u64) {
         if self.nodes[at].agent.is_none() {
             return;
@@ -26,7 +26,7 @@ impl World {
         self.plan(for_ms * MS, Happening::AgentStarts { at });
     }
 
-    /// SIGTERM: it ends when it has handed over, and starts again later.
+    /// Sends SIGTERM. The agent exits after a handover, and is restarted later.
     pub(crate) fn stop_agent(&mut self, at: usize, for_ms: u64) {
         self.nodes[at].restarts_after = for_ms * MS;
         self.tell(at, "agent", || "is to end".to_owned());
@@ -39,7 +39,7 @@ impl World {
         self.plan(self.nodes[at].restarts_after, Happening::AgentStarts { at });
     }
 
-    /// The process is gone; statements that it had sent may still take effect, until the next one ends them.
+    /// Removes the agent. Its pending statements may still take effect until the next agent kills them.
     pub(crate) fn drop_agent(&mut self, at: usize) {
         self.abandon(at);
         if let Some(agent) = self.nodes[at].agent.take() {
@@ -155,7 +155,7 @@ impl World {
         config
     }
 
-    /// T3: whether the start command is known to be done.
+    /// T3: returns the initial state of the service address and its start command.
     fn address_found(&mut self, at: usize, resumes: bool) -> AddressFound {
         let noted = self.nodes[at].notes.get(&NoteFile::Address);
         let hooked = resumes && noted.is_some_and(|text| text == b"here\n");

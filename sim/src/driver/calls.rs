@@ -1,4 +1,4 @@
-//! Calls between agents, and of operators.
+//! Simulates requests from other agents and from operators.
 
 use crate::schedule::text::node_of;
 use crate::world::World;
@@ -8,13 +8,11 @@ use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_node::{Caller, Input};
 
-/// Nobody waits for longer.
 const PATIENCE: Us = 3 * SECOND;
 
-/// What an answer is for.
+/// The recipient of a reply.
 pub(crate) enum Waits {
     Nobody,
-    /// An operator, who reads it.
     Operator,
     /// C6: an operator confirms the plan at this node.
     MajorityPlan {
@@ -33,7 +31,7 @@ pub(crate) enum Waits {
 }
 
 impl World {
-    /// Asks another agent, or this host's own.
+    /// Sends a request to an agent, which may be on the same host.
     pub(crate) fn call(&mut self, from: usize, to: &NodeId, request: Request, waits: Waits) {
         let caller = self.next_caller(waits);
         let call =
@@ -48,7 +46,7 @@ impl World {
         }
     }
 
-    /// On the host itself: xenoncli.
+    /// Sends a xenoncli request to the local agent.
     pub(crate) fn command(&mut self, at: usize, request: Request) {
         self.tell(at, "asked", || format!("{request:?}"));
         let caller = self.next_caller(Waits::Operator);
@@ -63,21 +61,21 @@ impl World {
         caller
     }
 
-    /// Both ways are open, and somebody is there who answers.
+    /// Returns whether the network works in both directions and the target agent responds.
     pub(super) fn reaches(&self, from: usize, to: usize) -> bool {
         let (Some(there), here) = (self.nodes.get(to), &self.nodes[from]) else { return false };
         let open = !self.network.agents_cut(from, to) && !self.network.agents_cut(to, from);
         here.host_up && there.host_up && open && there.agent.as_ref().is_some_and(|agent| !agent.hung)
     }
 
-    /// What an agent says of itself, if it is heard here.
+    /// Returns an agent's status, if it is reachable from this host.
     pub(super) fn status_of(&self, from: usize, id: &NodeId) -> Result<Box<NodeStatus>, String> {
         let to = node_of(id.as_str()).filter(|to| self.reaches(from, *to));
         let agent = to.and_then(|to| self.nodes[to].agent.as_ref());
         agent.map(|agent| Box::new(agent.node.status())).ok_or_else(|| "it does not answer".to_owned())
     }
 
-    /// `None`: there is none in time.
+    /// Delivers a reply. `None` stands for a timeout.
     pub(crate) fn on_answer(&mut self, caller: Caller, reply: Option<Reply>) {
         match (self.callers.remove(&caller), reply) {
             (Some(Waits::MajorityPlan { at }), Some(Reply::Ok(Response::Majority(plan)))) => {

@@ -1,4 +1,4 @@
-//! A server's logs as files, as `crates/agent/src/io/{binlog,rescue_server}.rs` read and change them.
+//! Simulates direct access to log files: scans (F2), rewinds (W1) and rescues (W2).
 
 use super::Waits;
 use crate::mutants::Mutant;
@@ -14,14 +14,14 @@ use xenon_node::{
 use xenon_plan::rewind::{Named, Tail};
 use xenon_plan::{Judged, Search};
 
-/// What an agent keeps of a dead server's log.
+/// An agent's progress in rewinding a dead server.
 #[derive(Default)]
 pub(crate) struct Dead {
-    /// Where the tail begins that was found last.
+    /// The binlog index at which the last found tail begins.
     tail: Option<usize>,
-    /// On disk.
+    /// The rewind journal, which survives an agent restart.
     pub(crate) rewind: Option<Rewind>,
-    /// The process that was dead when the tail was kept.
+    /// The server's process number when the tail was quarantined.
     kept_after: u64,
 }
 
@@ -30,7 +30,7 @@ fn named(tx: &Tx) -> Named {
 }
 
 impl World {
-    /// F2.
+    /// F2: classifies transactions by whether they change rows.
     pub(super) fn judge(&mut self, at: usize, reading: Reading, wanted: &GtidSet, search: &Search) {
         let server = &self.nodes[at].mysqld;
         let from = match search {
@@ -48,7 +48,7 @@ impl World {
         self.tell_agent(at, delay, Input::Judged { reading, judged: Ok(judged) });
     }
 
-    /// Where the end of a dead server's log begins that `set` lacks.
+    /// Returns the index of the first transaction in a dead server's binlog that `set` lacks.
     fn tail_outside(&self, at: usize, set: &GtidSet) -> Result<Option<usize>, String> {
         let server = &self.nodes[at].mysqld;
         if server.process != Process::Down {
@@ -85,7 +85,7 @@ impl World {
         self.tell_agent(at, delay, Input::Tail(found));
     }
 
-    /// W3.
+    /// W3: quarantines the tail.
     pub(super) fn keep_tail(&mut self, at: usize, new_server_uuid: Uuid) {
         let more = usize::from(self.setup.mutant == Some(Mutant::CutOneTooMany));
         let node = &self.nodes[at];
@@ -111,9 +111,9 @@ impl World {
         self.tell_agent(at, 5 * MS, Input::Rewind(RewindOutcome::Kept(kept)));
     }
 
-    /// W1.
+    /// W1: truncates the binlog.
     pub(super) fn cut_tail(&mut self, at: usize) {
-        // MariaDB's recovery also undoes the last rows that its tables had not on disk yet, acknowledged or not.
+        // MariaDB's recovery also rolls back the last unflushed rows, even acknowledged ones.
         let unsynced = if self.nodes[at].mysqld.is_mariadb { self.rng.index(3) } else { 0 };
         let node = &mut self.nodes[at];
         let server = &mut node.mysqld;
@@ -149,7 +149,7 @@ impl World {
         self.tell_agent(at, delay, Input::Rewind(RewindOutcome::Cut(cut)));
     }
 
-    /// I4.
+    /// I4: reports whether the server was shut down cleanly.
     pub(super) fn ask_end(&mut self, at: usize) {
         let in_order = self.nodes[at].mysqld.ended_cleanly;
         self.tell_agent(at, 5 * MS, Input::Numbers(NumbersOutcome::Ended { in_order }));
@@ -168,7 +168,7 @@ impl World {
         self.tell_agent(at, 2 * MS, Input::Numbers(news));
     }
 
-    /// W2: whoever has asked gets the end of the log, or hears why not.
+    /// W2: sends the requested log tail, or the reason for a refusal.
     pub(super) fn stream(&mut self, at: usize, caller: Caller, stream: Result<ServedStream, String>) {
         let tail = match stream {
             Err(why) => Err(why),

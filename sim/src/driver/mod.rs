@@ -1,5 +1,4 @@
-//! What drives the real node in virtual time. What that wants done is done to fakes, as `crates/agent/src/{driver,io}`
-//! does it to a real host.
+//! Drives the real node in virtual time. This is the simulated counterpart of `crates/agent/src/{driver,io}`.
 
 mod actions;
 mod boot;
@@ -33,41 +32,41 @@ use std::time::{Duration, Instant};
 use xenon_election::{Election, Record, Term};
 use xenon_node::{Input, Node, NoteFile, Target};
 
-/// Inputs that may wait for a loop that hangs: more than that would wait at the senders, and grow old there.
+/// The most inputs queued for a hung agent. A real sender would block on further ones until they are outdated.
 const INBOX: usize = 200;
-/// A loop that has nothing to do turns again this soon, at the earliest.
+/// The shortest time between two timer wake-ups.
 const TURN: Us = MS / 10;
-/// So many turns in a row of which none had a cause are a loop that runs hot.
+/// This many consecutive immediate wake-ups count as a busy loop.
 const HOT: u32 = 100;
-/// What the clocks on all walls show when a run begins, milliseconds since 1970.
+/// The wall clock at the start of a run, in Unix milliseconds.
 pub(crate) const BEGAN_UNIX_MS: u64 = 1_800_000_000_000;
 
 /// One agent process.
 pub(crate) struct Agent {
-    /// Counts processes; what was planned for an older one is void.
+    /// The process number. Events scheduled for an earlier process are ignored.
     pub(crate) number: u64,
     pub(crate) node: Node,
     pub(crate) hung: bool,
     inbox: VecDeque<Input>,
-    /// The loop waits for the disk.
+    /// The record that is being saved. The agent is blocked meanwhile.
     saving: Option<Box<Record>>,
     observer: Observer,
     procedures: Vec<host::Procedure>,
-    /// Notes that are not on disk yet.
+    /// The state files that are not on disk yet.
     unwritten: BTreeMap<NoteFile, Option<Vec<u8>>>,
     /// The server process that is watched.
     process: Option<u64>,
-    /// The disk that is written to.
+    /// The target of disk probes.
     disk: Option<Target>,
-    /// Counts hooks, and which of the two runs.
+    /// The number of the last hook and, while it runs, whether it is the start command.
     hook: (u64, Option<bool>),
     fence: Option<fencing::FenceCommand>,
-    /// The last term whose marker it has seen acknowledged, on a MariaDB server.
+    /// MariaDB: the last term whose marker this agent saw acknowledged.
     pub(crate) acknowledged_marker: Term,
-    /// It was the leader when last looked at (for the invariants).
+    /// The node was the leader at the last invariant check.
     pub(crate) led: bool,
     wakes_at: Option<Us>,
-    /// When it turned last though nothing had come in, and how often in a row.
+    /// The time of the last timer wake-up, and the number of consecutive immediate ones.
     woken: (Us, u32),
 }
 
@@ -78,19 +77,19 @@ impl Agent {
 }
 
 impl World {
-    /// A moment on a host's monotonic clock, which runs a little fast or slow.
+    /// Converts virtual time to a host's monotonic clock, which drifts slightly.
     pub(crate) fn moment(&self, at: usize, now: Us) -> Instant {
         self.zero + Duration::from_micros(now * SECOND / self.nodes[at].second)
     }
 
-    /// When that clock shows this.
+    /// Converts a reading of a host's monotonic clock to virtual time.
     fn time_of(&self, at: usize, moment: Instant) -> Us {
         let shown = moment.saturating_duration_since(self.zero).as_nanos().div_ceil(1_000);
         let shown = Us::try_from(shown).unwrap_or(Us::MAX / SECOND / 2);
         (shown * self.nodes[at].second).div_ceil(SECOND)
     }
 
-    /// Something reaches an inbox.
+    /// Queues an input and runs the agent.
     pub(crate) fn on_input(&mut self, at: usize, number: u64, input: Input) {
         let Some(agent) = self.agent(at, number) else { return };
         if agent.inbox.len() < INBOX {
@@ -99,12 +98,12 @@ impl World {
         self.run_agent(at);
     }
 
-    /// The agent of that number, if it is still the one that runs.
+    /// Returns the agent with this process number, if it still runs.
     pub(crate) fn agent(&mut self, at: usize, number: u64) -> Option<&mut Agent> {
         self.nodes[at].agent.as_mut().filter(|agent| agent.number == number)
     }
 
-    /// Something reaches this node's agent after `delay`.
+    /// Delivers an input to a node's agent after `delay`.
     pub(crate) fn tell_agent(&mut self, at: usize, delay: Us, input: Input) {
         let Some(agent) = self.nodes[at].agent.as_ref().map(|agent| agent.number) else { return };
         self.plan(delay, Happening::Input { at, agent, input: Box::new(input) });
@@ -112,7 +111,7 @@ impl World {
 
     pub(crate) fn on_agent_wakes(&mut self, at: usize, number: u64) {
         let now = self.now;
-        // One that an earlier one has replaced is void: it would plan the next, and the two would go on side by side.
+        // Ignore a superseded wake-up, which would start a second chain of timers.
         let Some(agent) = self.agent(at, number).filter(|agent| agent.wakes_at.is_some_and(|at| at <= now))
         else {
             return;
@@ -121,7 +120,7 @@ impl World {
         self.run_agent(at);
     }
 
-    /// The loop, until it has nothing to do or waits for the disk.
+    /// Runs the agent's event loop until it is idle or waits for the disk.
     pub(crate) fn run_agent(&mut self, at: usize) {
         loop {
             self.note_leadership(at);
@@ -142,7 +141,7 @@ impl World {
         }
     }
 
-    /// One turn of the node.
+    /// Passes one input to the node.
     fn turn(&mut self, at: usize, input: Input) {
         let (now, unix_ms) = (self.moment(at, self.now), BEGAN_UNIX_MS + self.now / MS);
         if let Some(agent) = self.nodes[at].agent.as_mut() {
@@ -152,7 +151,7 @@ impl World {
         self.note_situation(at);
     }
 
-    /// Time has gone by, or will have. Says whether the node has turned.
+    /// Fires the node's timer if it is due, and schedules it otherwise. Returns whether it fired.
     fn wakes(&mut self, at: usize) -> bool {
         let now = self.now;
         let Some(wanted) = self.nodes[at].agent.as_ref().and_then(|agent| agent.node.wake_at()) else {

@@ -1,4 +1,4 @@
-//! Observations, probes and attempts to write, as in `crates/agent/src/io/{observer,disks}.rs`.
+//! Simulates observations, health probes and disk probes, as in `crates/agent/src/io/{observer,disks}.rs`.
 
 use crate::mysqld::{Mysqld, Process};
 use crate::world::World;
@@ -12,20 +12,19 @@ const OBSERVE_INTERVAL: Us = SECOND;
 const OBSERVE_TIMEOUT: Us = 2 * SECOND;
 const PROBE_EVERY: Us = 250 * MS;
 const PROBE_DEADLINE: Us = SECOND;
-/// What hangs is observed again after so long.
+/// The polling interval while the agent or the server hangs.
 const AGAIN: Us = 50 * MS;
-/// Room enough, and how large the disk is.
 const BYTES: u64 = 1 << 40;
 
-/// The tasks that observe.
+/// The state of an agent's monitoring tasks.
 #[derive(Debug, Default)]
 pub(super) struct Observer {
     observing: bool,
-    /// Counts observations; what was planned for an older one is void.
+    /// The observation number. Events scheduled for an earlier one are ignored.
     turn: u64,
-    /// An observation is asked for.
+    /// Another observation was requested during the current one.
     poked: bool,
-    /// The last probe of this process was answered: to hear that again is no news.
+    /// The last probe of this process succeeded, so further successes are not reported.
     pub(super) is_well: bool,
     /// The process that the node knew when the last probe began.
     probed: Option<u64>,
@@ -97,7 +96,6 @@ impl World {
         self.plan(PROBE_EVERY, Happening::Probe { at, agent: number });
         let server = &self.nodes[at].mysqld;
         if hung || is_well && server.lets_agent_in() {
-            // Nothing new is heard.
             return;
         }
         let delay = match server.hung && server.process != Process::Down {
@@ -117,13 +115,13 @@ impl World {
         };
         let watched = server.number;
         let Some(agent) = self.agent(at, number) else { return };
-        // A node leaves out what was begun before it knew of the process.
+        // The node ignores a probe that began before it knew of the process.
         agent.observer.is_well = probe == Probe::Answered && agent.observer.probed == Some(watched);
         let input = self.probed(at, began_us, probe);
         self.tell_agent(at, 0, input);
     }
 
-    /// The first attempt begins at once, and so does one at another process's folder.
+    /// Sets the target of disk probes, and probes it at once.
     pub(super) fn watch_disk(&mut self, at: usize, target: Target) {
         let Some(agent) = self.nodes[at].agent.as_mut() else { return };
         let (number, is_first) = (agent.number, agent.disk.replace(target).is_none());
@@ -166,7 +164,7 @@ impl World {
     }
 }
 
-/// How the server turns its agent away.
+/// Returns the error for a server that is down or refuses the agent's login.
 pub(super) fn why_not(server: &Mysqld) -> SqlError {
     let what = "an observation".to_owned();
     if server.answers() {

@@ -1,7 +1,8 @@
-//! Operations at the local server: one at a time, each a list of statements, as in `crates/agent/src/io/operation.rs`.
+//! Runs operations on the simulated server, as `crates/agent/src/io/operation.rs` does: one at a time, each a list of
+//! statements.
 //!
-//! A statement takes effect at its end; one that is given up may or may not have, and what waits in the server goes
-//! on there until the next operation's control connection ends it.
+//! A statement takes effect when it ends. An aborted statement may or may not have taken effect. If it is waiting in
+//! the server, it continues until the next operation's control connection kills it.
 
 use super::Waits;
 use crate::mutants::Mutant;
@@ -25,9 +26,8 @@ const QUIESCE: Us = 2_000 * MS;
 const CATCH_UP: Us = 5 * SECOND;
 const MARKER: Us = 5 * SECOND;
 const RESCUE: Us = 60 * SECOND;
-/// How a statement fails that the server does not answer.
 const NO_ANSWER: &str = "no answer in time";
-/// What the door adds to a bound before it gives the statement up.
+/// The time that the MySQL client adds to a statement's timeout before it aborts the statement.
 const GRACE: Us = SECOND;
 
 /// An operation under way.
@@ -35,27 +35,27 @@ pub(crate) struct Operation {
     id: u64,
     agent: u64,
     purpose: Purpose,
-    /// D1: what is left of the bound for closing writes.
+    /// D1: the remaining time for closing writes.
     drain: Us,
     steps: VecDeque<Planned>,
     stage: Stage,
     /// The mysqld process to which the control connection leads.
     control: Option<u64>,
-    /// Something was changed, so an observation follows; not where clients come first.
+    /// The server was changed. An observation follows, unless the server has just opened for clients.
     changed: bool,
     opened: bool,
     clear: bool,
-    /// The step under way began then.
+    /// The start time of the current step.
     began_us: Us,
-    /// The statement under way takes effect then.
+    /// The time at which the current statement takes effect.
     ready_us: Us,
-    /// And is given up then.
+    /// The deadline of the current statement.
     until_us: Us,
-    /// What it has come to, for operations that are no plan.
+    /// The result, for operations other than plans.
     outcome: Option<OperationOutcome>,
-    /// W2: what came of a dead server's log.
+    /// W2: the fetched transactions, or the error.
     tail: Option<Result<Vec<Tx>, String>>,
-    /// The marker that it has written on a MariaDB server.
+    /// MariaDB: the marker that this operation has written.
     pub(crate) marker: Option<Gtid>,
 }
 
@@ -70,19 +70,19 @@ enum Purpose {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The next step is to be begun.
+    /// The next step can start.
     Next,
-    /// A control connection is asked for.
+    /// The control connection is being opened.
     Control,
     /// A statement is under way.
     Statement,
-    /// W2: what another node's dead server has is on its way, or being executed.
+    /// W2: another node's transactions are being fetched or executed.
     Rescue,
-    /// The last observation.
+    /// The final observation is running.
     Observe,
 }
 
-/// What an observation at a statement shows.
+/// The result of polling a statement.
 pub(crate) enum Turn {
     Ended(StepOutcome),
     Waits,
@@ -155,7 +155,7 @@ impl World {
         self.plan(0, Happening::Operation { at, op: id });
     }
 
-    /// Something changed that the statement under way may wait for.
+    /// Polls the current statement again, after a change that it may be waiting for.
     pub(crate) fn wake_operation(&mut self, at: usize) {
         if let Some(operation) = &self.nodes[at].operation {
             let op = operation.id;
@@ -163,7 +163,7 @@ impl World {
         }
     }
 
-    /// Its task is aborted, or its agent is gone.
+    /// Aborts the current operation, on request or because its agent has exited.
     pub(super) fn abandon(&mut self, at: usize) {
         let Some(operation) = self.nodes[at].operation.take() else { return };
         let server = &mut self.nodes[at].mysqld;
@@ -183,7 +183,7 @@ impl World {
         }
     }
 
-    /// The server goes on after a hang: statements that were given up meanwhile take effect, unless they were ended.
+    /// Executes the statements that were aborted, but not killed, while the server hung.
     pub(crate) fn run_orphans(&mut self, at: usize) {
         for step in std::mem::take(&mut self.nodes[at].orphans) {
             self.tell(at, "orphan", || format!("takes effect late: {step}"));
@@ -196,7 +196,7 @@ impl World {
         while !hung && self.go_on(at, op) {}
     }
 
-    /// One turn; true when the next may follow at once.
+    /// Advances the operation by one stage. Returns whether it can advance again at once.
     fn go_on(&mut self, at: usize, op: u64) -> bool {
         let now = self.now;
         let Some(operation) = self.nodes[at].operation.as_ref().filter(|operation| operation.id == op) else {
@@ -223,7 +223,7 @@ impl World {
         let Some(planned) = operation.steps.front() else {
             let observes = match operation.purpose {
                 Purpose::ReadDead => return self.read_dead(at),
-                // A new primary's first clients come before an observation, and those of an old one wait for what comes next.
+                // No observation follows an opening or a successful quiesce, because it would delay clients.
                 Purpose::Plan => operation.changed && !operation.opened,
                 Purpose::Quiesce(_) => operation.outcome.is_some(),
                 _ => true,
@@ -262,7 +262,7 @@ impl World {
         self.begin_statement(at, Stage::Statement, until)
     }
 
-    /// A statement is sent: it reaches the server a moment later.
+    /// Sends a statement, which reaches the server after a delay.
     fn begin_statement(&mut self, at: usize, stage: Stage, bound: Us) -> bool {
         let slow = self.nodes[at].mysqld.slow;
         let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
@@ -286,7 +286,7 @@ impl World {
         false
     }
 
-    /// Whether the server takes a statement now; an error when it is not there, or does not answer in time.
+    /// Returns whether the server accepts a statement now, or an error if it is down or has timed out.
     fn server_answers(&self, at: usize) -> Result<bool, String> {
         let server = &self.nodes[at].mysqld;
         let Some(operation) = &self.nodes[at].operation else { return Ok(false) };
@@ -314,7 +314,7 @@ impl World {
             Ok(false) => false,
             Err(why) => self.failed(at, why),
             Ok(true) => {
-                // Statements that were given up are ended before anybody gets the next control connection.
+                // A new control connection first kills all aborted statements.
                 let node = &mut self.nodes[at];
                 node.orphans.clear();
                 if node.mysqld.closing == Closing::Orphaned {
@@ -418,7 +418,7 @@ impl World {
         true
     }
 
-    /// The rest of the plan is not carried out; an observation follows.
+    /// Skips the rest of the plan. An observation follows.
     fn stop_here(&mut self, at: usize) -> bool {
         let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
         operation.steps.clear();
@@ -444,7 +444,7 @@ impl World {
         self.done(at, state)
     }
 
-    /// V4: what the binlog and the relay logs of a dead server have, the unacknowledged tail included.
+    /// V4: reads a dead server's position from its binlog and relay logs, including the unacknowledged tail.
     fn read_dead(&mut self, at: usize) -> bool {
         let server = &self.nodes[at].mysqld;
         let result = match server.process {
@@ -457,7 +457,7 @@ impl World {
         self.done(at, None)
     }
 
-    /// W2.
+    /// W2: requests the missing transactions from the donor.
     fn ask_for_tail(&mut self, at: usize, op: u64) {
         let Some(Operation { purpose: Purpose::Rescue(_, order), .. }) = &self.nodes[at].operation else {
             return;
@@ -480,7 +480,7 @@ impl World {
         self.wake_operation(at);
     }
 
-    /// All that was received is applied first, then what was fetched is executed.
+    /// Applies the relay log, and then the fetched transactions.
     fn go_on_rescuing(&mut self, at: usize) -> bool {
         if let Err(why) = self.server_answers(at) {
             return self.failed(at, why);

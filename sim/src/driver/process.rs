@@ -1,4 +1,4 @@
-//! The local server process, as an agent sees it: `crates/agent/src/io/process.rs`.
+//! Simulates the supervision of the mysqld process, as in `crates/agent/src/io/process.rs`.
 
 use crate::mysqld::Process;
 use crate::world::World;
@@ -11,13 +11,13 @@ fn pid(process: u64) -> i32 {
 }
 
 impl World {
-    /// What is known of the process that runs.
+    /// Describes the running process.
     pub(super) fn known(&self, at: usize, is_child: bool) -> Mysqld {
         let process = self.nodes[at].mysqld.number;
         Mysqld { pid: pid(process), start_id: process.to_string(), is_child }
     }
 
-    /// The process of this number has not ended.
+    /// Returns whether mysqld runs with this process ID.
     pub(super) fn runs_as(&self, at: usize, wanted: i32) -> bool {
         let server = &self.nodes[at].mysqld;
         server.process != Process::Down && pid(server.number) == wanted
@@ -42,7 +42,7 @@ impl World {
         self.tell_agent(at, delay, found);
     }
 
-    /// What the agent's own tasks take from an input before the node has it.
+    /// Starts watching a new mysqld process before the node learns of it.
     pub(super) fn on_driven(&mut self, at: usize, input: &Input) {
         let Input::Started(mysqld) = input else { return };
         let process = self.nodes[at].mysqld.number;
@@ -62,7 +62,7 @@ impl World {
         self.tell_agent(at, gone, Input::Gone { pid, words: "it is gone".to_owned() });
     }
 
-    /// The process has ended; its agent watches it.
+    /// Reports an exit to the agent, if it watches that process.
     pub(crate) fn agent_sees_exit(&mut self, at: usize) {
         let process = self.nodes[at].mysqld.number - 1;
         let Some(agent) = self.nodes[at].agent.as_ref() else { return };
@@ -76,7 +76,7 @@ impl World {
         self.tell_end(at, pid(process), seen);
     }
 
-    /// The watching session has ended, and the probe that follows at once finds nobody.
+    /// Reports the refused probe that follows the loss of the agent's monitoring session.
     pub(crate) fn agent_sees_shutdown(&mut self, at: usize) {
         let delay = self.rng.between(MS, 5 * MS);
         let input = self.probed(at, self.now, Probe::Refused);

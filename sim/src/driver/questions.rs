@@ -1,4 +1,4 @@
-//! What the server is asked beside observations, as in `crates/agent/src/io/questions.rs`.
+//! Answers the node's queries other than observations, as in `crates/agent/src/io/questions.rs`.
 
 use super::observer::why_not;
 use crate::mutants::Mutant;
@@ -9,7 +9,7 @@ use xenon_gtid::GtidSet;
 use xenon_node::{Input, Question};
 use xenon_plan::{AcknowledgingList, AcknowledgingReplica, Committing, LogPaths, Purged, ServerPaths};
 
-/// Of every server.
+/// The data directory of every server.
 pub(crate) const DATA: &str = "/data";
 
 impl World {
@@ -18,7 +18,7 @@ impl World {
         if !server.lets_agent_in() {
             let error = why_not(server);
             let answer = match question {
-                // Asked again by itself.
+                // The node repeats these queries.
                 Question::ServerPaths | Question::Logs => return,
                 Question::Committing => Input::Committing { began, found: Committing::default() },
                 Question::SpaceWaiters => Input::Woken(Err(error)),
@@ -80,7 +80,7 @@ impl World {
         self.tell_agent(at, delay, answer);
     }
 
-    /// Whole files go, here of one transaction each; the newest stay.
+    /// Purges binlogs. Each simulated file holds one transaction, and the newest files stay.
     pub(super) fn purge(&mut self, at: usize, within: Option<&GtidSet>) {
         let server = &mut self.nodes[at].mysqld;
         if !server.lets_agent_in() {

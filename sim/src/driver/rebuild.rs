@@ -11,7 +11,7 @@ use xenon_node::{Input, LeftRebuild, PhaseEvent, PhaseOutcome, PhaseRequest, Wor
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Journal, OnDisk};
 
-/// What lies beside the data folder, and the journal in the agent's own.
+/// The on-disk state of a rebuild: its journal, the copy and the old data directory.
 #[derive(Default)]
 pub(crate) struct Folders {
     journal: Option<Journal>,
@@ -26,9 +26,9 @@ pub(crate) struct Copying {
     agent: u64,
     work: u64,
     donor: usize,
-    /// Its server's process, which must live on.
+    /// The donor's mysqld process, which must survive the copy.
     process: u64,
-    /// How much of its binary log must be committed: a backup of MariaDB waits for what was under way.
+    /// The number of transactions that must be committed first, because a MariaDB backup waits for pending commits.
     commits: Option<usize>,
 }
 
@@ -107,7 +107,7 @@ impl World {
         self.plan(delay, Happening::Copied(Copying { at, agent, work, donor, process, commits: None }));
     }
 
-    /// What the donor has at the end of it, as CLONE does.
+    /// Completes a copy. As with CLONE, it has the donor's data as of its end.
     pub(crate) fn on_copied(&mut self, copying: Copying) {
         let Copying { at, agent, work, donor, process, commits } = copying;
         if self.agent(at, agent).is_none() {
@@ -157,7 +157,7 @@ impl World {
         Ok(())
     }
 
-    /// The copy has what the donor had; whom that followed is forgotten.
+    /// Removes the copied replication source, and checks that the copy has the donor's transactions.
     fn settle(&mut self, at: usize, order: &PhaseRequest) -> Result<(), String> {
         let server = &mut self.nodes[at].mysqld;
         if !server.lets_agent_in() {

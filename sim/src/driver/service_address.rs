@@ -1,12 +1,11 @@
-//! Who moves the service address: two commands of the config, or the agent itself with its guard. One of the two in a run.
+//! Simulates moving the service address. Each run uses either hooks, or the agent's native moves with their watchdog.
 
 use crate::world::World;
 use crate::world::queue::{Happening, MS, Us};
 use std::time::Instant;
 use xenon_node::{AddressEvent, AddressRequest, HookFailure, Input};
 
-/// Pause before a failed hook is run again. Until then no agent is to blame for the address (I5), not even where the
-/// server cannot be closed either.
+/// The delay before a failed hook is retried. I5 is not enforced meanwhile, even if the server stays writable.
 const HOOK_RETRY_MS: u64 = 5_000;
 
 impl World {
@@ -19,14 +18,14 @@ impl World {
         self.plan(delay, Happening::Hook { at, agent, hook, up, done });
     }
 
-    /// A start command that still runs is killed.
+    /// Kills a running start command.
     pub(super) fn end_hook(&mut self, at: usize) {
         if let Some(agent) = self.nodes[at].agent.as_mut().filter(|agent| agent.hook.1 == Some(true)) {
             agent.hook.0 += 1;
         }
     }
 
-    /// The hook's program ends, if its agent has not ended before it.
+    /// Completes a hook, unless its agent has exited.
     pub(crate) fn on_hook_ends(&mut self, at: usize, number: u64, hook: u64, up: bool, done: bool) {
         let Some(agent) = self.agent(at, number).filter(|agent| agent.hook.0 == hook) else { return };
         agent.hook.1 = None;
@@ -85,7 +84,7 @@ impl World {
         self.tell_agent(at, MS / 10, Input::Address(Box::new(news)));
     }
 
-    /// I5: the guard takes it away, whether or not anybody is there who says so.
+    /// I5: the watchdog removes an expired address, even if the agent is dead.
     pub(crate) fn on_address_lapses(&mut self, at: usize, until: Us) {
         if self.nodes[at].address_until == until && self.nodes[at].address_wanted {
             self.nodes[at].address_wanted = false;

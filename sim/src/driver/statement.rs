@@ -1,4 +1,4 @@
-//! What a step does at the server, with the checks of the door (`crates/mysql/src/control`).
+//! Executes plan steps on the simulated server, with the safety checks of `crates/mysql/src/control`.
 
 use super::operation::Turn;
 use crate::mutants::Mutant;
@@ -16,7 +16,7 @@ fn refused(why: &str) -> Turn {
 }
 
 impl World {
-    /// The statement has reached a server that answers; `late`: its bound has passed.
+    /// Executes or polls a step on a responsive server. `late` is set once its deadline has passed.
     pub(crate) fn statement(&mut self, at: usize, step: &Step, late: bool) -> Turn {
         let unchecked = self.setup.mutant.as_ref().is_some_and(|mutant| mutant.skips_the_checks());
         if self.nodes[at].mysqld.is_mariadb
@@ -76,7 +76,7 @@ impl World {
                 self.reset_source(at, source);
             }
             Step::Repoint { source } => return self.repoint(at, source, unchecked),
-            // Here acknowledgements are heard at once, whoever connects when.
+            // The simulated server receives acknowledgements from new replicas without delay.
             Step::AwaitReplicas { .. } => {}
             Step::SemiSyncSourceOn { acknowledgements, only_while_connected } => {
                 if !server.source_on {
@@ -142,7 +142,7 @@ impl World {
         Turn::Ended(StepOutcome::Done(None))
     }
 
-    /// What is done in another way on MariaDB (`crates/mysql/src/mariadb`).
+    /// Executes the steps that differ on MariaDB. Returns `None` for the others.
     fn mariadb_statement(&mut self, at: usize, step: &Step, late: bool, unchecked: bool) -> Option<Turn> {
         let unapplied = !unchecked && !self.server_state(at).unapplied().is_empty();
         let counts_one = self.setup.mutant != Some(Mutant::FourthVoter);
@@ -169,7 +169,7 @@ impl World {
                 self.reset_source(at, source);
                 return Some(Turn::Ended(StepOutcome::Done(None)));
             }
-            // `read_only` does not bind the agent.
+            // `read_only` does not apply to the agent's account.
             Step::AllowOwnWrites => return Some(Turn::Ended(StepOutcome::Done(None))),
             Step::ForgetOwn { gtids } => {
                 server.applier = false;
@@ -184,7 +184,7 @@ impl World {
         Some(refused(refusal))
     }
 
-    /// SET super_read_only=1, which waits for commits under way and is ended at its bound.
+    /// Sets `super_read_only`, which waits for pending commits until its deadline.
     fn close(&mut self, at: usize, late: bool) -> Turn {
         let server = &mut self.nodes[at].mysqld;
         if server.read_only && server.super_read_only {
@@ -192,7 +192,7 @@ impl World {
         }
         if late {
             server.closing = Closing::No;
-            // Nobody but the agent writes, or everybody does: seen both.
+            // A killed statement leaves `read_only` either on or off. Both were seen on real servers.
             server.read_only = !server.is_mariadb && self.rng.percent(50);
             return Turn::Ended(StepOutcome::DrainTimedOut);
         }
@@ -205,7 +205,7 @@ impl World {
         }
     }
 
-    /// `read_only=0`: everybody writes.
+    /// Sets `read_only=0`.
     pub(crate) fn open_server(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
         server.read_only = false;
@@ -214,7 +214,7 @@ impl World {
         server.let_pool_in();
     }
 
-    /// T1: the target of a handover writes in its own term, behind the marker of the term before.
+    /// T1: lets a handover's target write in its own term while it has only the previous term's marker.
     fn write_on(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(core) = node.agent.as_ref().map(|agent| agent.core()).filter(|core| core.opens_at_once())

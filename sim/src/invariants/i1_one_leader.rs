@@ -4,7 +4,7 @@ use crate::world::World;
 use xenon_election::State;
 
 impl World {
-    /// Looks after every turn of an agent whether it has just begun to lead.
+    /// Detects a new leader. Runs after every turn of an agent.
     pub(crate) fn note_leadership(&mut self, at: usize) {
         let Some(agent) = self.nodes[at].agent.as_mut() else { return };
         let leads = agent.core().state() == State::Leader;
@@ -22,7 +22,7 @@ impl World {
         let term = agent.core().record().term;
         self.tell(at, "leader", || format!("leads in term {term}"));
         match self.history.leaders.get(&term) {
-            // Taken up again (T3): the same leader, elected once.
+            // T3: the same leader has resumed its term.
             Some((other, _)) if *other == at => {}
             Some((other, _)) => {
                 let (other, me) = (self.nodes[*other].id.clone(), self.nodes[at].id.clone());

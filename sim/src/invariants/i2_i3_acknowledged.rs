@@ -12,7 +12,7 @@ impl super::History {
         self.markers.insert(term);
     }
 
-    /// Everything that was ever acknowledged.
+    /// Returns all transactions that were acknowledged to clients.
     pub(super) fn all_acknowledged(&self) -> GtidSet {
         let mut all = GtidSet::new();
         self.acknowledged.values().for_each(|set| all.union_with(set));
@@ -33,7 +33,7 @@ impl World {
         }
     }
 
-    /// A commit is acknowledged to a client.
+    /// Checks a commit that is being acknowledged to a client.
     pub(crate) fn check_ok(&mut self, at: usize, tx: &Tx) {
         if self.history.forced_shutdown {
             self.history.forced += 1;

@@ -3,7 +3,7 @@
 use crate::mysqld::Tx;
 
 impl super::History {
-    /// A transaction goes into a binlog, by writing or by applying.
+    /// Checks a transaction that is written or applied to a binlog.
     pub(crate) fn check_identity(&mut self, _at: usize, tx: &Tx) {
         let known = self.identities.entry(tx.gtid).or_insert(*tx);
         if known.content != tx.content {

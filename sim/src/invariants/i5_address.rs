@@ -1,16 +1,16 @@
-//! I5: the address is held by at most one node that may write.
+//! I5: at most one writable node holds the service address.
 //!
-//! A node whose agent is dead, stopped, or waits for its disk cannot be closed by it, whatever the protocol says; so the
-//! one that should have let go is to blame only when its agent was undisturbed, and had a second to carry it out.
+//! An agent that is dead, suspended or blocked on its disk cannot fence its node. The check therefore fails only if the
+//! older primary's agent was healthy and had a second to act.
 
 use crate::world::World;
 use crate::world::queue::{SECOND, Us};
 
-/// As long as closing may take.
+/// The time allowed for fencing.
 const GRACE: Us = SECOND;
 
 impl World {
-    /// Looked at whenever a client writes.
+    /// Runs at every client write.
     pub(crate) fn check_address(&mut self) {
         let may_write = |at: &usize| {
             let node = &self.nodes[*at];

@@ -1,5 +1,5 @@
-//! I6: after faults heal, one leader serves within a bounded time, and every member follows it, has everything and is
-//! in no doubt.
+//! I6: after the faults end, one leader serves within a bounded time. Every member follows it, has all transactions and
+//! reports no possible loss.
 
 use super::BOUND;
 use crate::world::World;
@@ -27,7 +27,7 @@ impl World {
         self.plan(AGAIN, Happening::Inspect);
     }
 
-    /// What is not yet as it should be.
+    /// Returns the first reason why the cluster has not converged.
     fn lacking(&self) -> Option<String> {
         let Some(leader) = self.leader() else { return Some("nobody leads".to_owned()) };
         let node = &self.nodes[leader];
@@ -86,7 +86,7 @@ impl World {
         if !behind.is_empty() {
             return Some(format!("{} lacks {behind} of its leader {}", node.id, source.id));
         }
-        // F2: a marker of a failed term is no history.
+        // F2: the marker of a failed term is not errant.
         let more = server.executed.subtract(&source.mysqld.executed);
         let more = self.history.clusters.iter().fold(more, |more, cluster| more.without_uuid(cluster));
         // A MariaDB rescue may skip a marker or a FLUSH. It changes no rows, and the leader's position covers it.

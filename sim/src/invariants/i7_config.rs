@@ -5,7 +5,7 @@ use crate::world::World;
 use xenon_election::{ConfigId, NodeId, State};
 
 impl World {
-    /// C1: a majority has this config on disk, in the term of the leader that made it. Looked at after every save.
+    /// C1: records the newest config that a majority has saved in its leader's term. Runs after every save.
     pub(crate) fn note_settled(&mut self) {
         let mut newest = self.history.settled;
         for node in &self.nodes {
@@ -32,12 +32,12 @@ impl World {
         self.history.settled = newest;
     }
 
-    /// The winner's config before it stamps its own term on it has an id of an older term.
+    /// Checks the config with which a node won, before the node stamps its own term on it.
     pub(super) fn check_config_of_winner(&mut self, at: usize) {
         let settled = self.history.settled;
         let Some(agent) = self.nodes[at].agent.as_ref() else { return };
         let term = agent.core().record().term;
-        // The stamp (C2) changes the config's term only; the version tells which one it was.
+        // The stamp (C2) changes only the config's term, so the version still identifies it.
         let Some(config) = agent.core().record().config.as_ref().map(|config| config.id) else { return };
         let before = self.nodes[at].record.as_ref().and_then(|record| record.config.as_ref());
         let before = before.map_or(ConfigId::default(), |config| config.id);

@@ -1,21 +1,21 @@
-//! L2 and L4: a client is let in only where the marker of the server's term is committed (T1: that of the term before),
-//! and commits wait.
+//! L2, L4: a server accepts client writes only if semi-sync is on and the marker of its term is committed. After a
+//! handover (T1), the previous term's marker suffices.
 
 use crate::schedule::Fault;
 use crate::world::World;
 
 impl World {
-    /// A client's write is let in.
+    /// Checks a server that accepts a client write.
     pub(crate) fn check_open(&mut self, at: usize) {
         self.check_address();
         let node = &self.nodes[at];
         let server = &node.mysqld;
         let marked = server.marker.is_some_and(|marker| server.executed.contains(&marker));
-        // One voter alone, or one of two (C5), need not wait; and with changes of members that may be anybody's case.
+        // With one or two voters (C5), commits need not wait. Membership changes can shrink any cluster that far.
         let grows = |fault: &Fault| matches!(fault, Fault::Remove { .. } | Fault::Add { .. });
         let changes =
             self.history.clusters.len() > 1 || self.schedule.entries.iter().any(|it| grows(&it.fault));
-        // A cluster whose nodes brought histories of their own is formed around one of them (C4).
+        // C4: a cluster of diverged servers starts with one voter.
         let config = node.record.as_ref().and_then(|record| record.config.as_ref());
         let grows_from_one = config.is_some_and(|config| config.voters().count() < 3);
         let waits =

@@ -1,5 +1,4 @@
-//! What must always hold (section 10 of the protocol), one file each. All look at what is true, not at what an agent
-//! believes.
+//! The protocol's invariants (section 10), one per file. They check the actual state, not the agents' view of it.
 
 mod i1_one_leader;
 mod i2_i3_acknowledged;
@@ -22,37 +21,37 @@ use xenon_gtid::{Gtid, GtidSet, Uuid};
 /// The time that a cluster has to recover (I6, I8).
 const BOUND: Us = 180 * SECOND;
 
-/// A broken invariant, with the sentence that says how.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     /// The invariant's name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
-    /// What happened.
+    /// The description of the violation.
     pub sentence: String,
 }
 
-/// What history must remember.
+/// The past events that the invariants need.
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// Of each term its leader, and what its server had received at its election.
+    /// Each term's leader, with its server's received set at the election.
     leaders: BTreeMap<Term, (usize, GtidSet)>,
     /// Terms whose marker was acknowledged.
     markers: BTreeSet<Term>,
-    /// What was acknowledged to clients, by the term that it was written in.
+    /// The transactions acknowledged to clients, by the term in which they were written.
     acknowledged: BTreeMap<Term, GtidSet>,
-    /// What every GTID stands for.
+    /// The transaction that each GTID identifies.
     identities: BTreeMap<Gtid, Tx>,
     /// The newest config that a majority of its voters had, in the term of the leader that made it.
     settled: ConfigId,
-    /// Whose markers were ever written.
+    /// The cluster UUIDs of all markers written so far.
     pub(crate) clusters: BTreeSet<Uuid>,
-    /// Since when two nodes hold the address and may write.
+    /// The time since which two writable nodes hold the address.
     two_holders: Option<Us>,
     /// For each node with a needless throttle: when it was first and last seen.
     needless_throttles: BTreeMap<usize, (Us, Us)>,
-    /// An orderly shutdown is telling waiting commits OK.
+    /// A clean shutdown is acknowledging waiting commits now.
     pub(crate) forced_shutdown: bool,
-    /// Commits acknowledged to a client by it: known, and not to be helped (decision 6).
+    /// The number of commits acknowledged that way, which is a known limit (decision 6).
     pub(crate) forced: u64,
     /// The hosts that a fencing command has powered off, in order.
     pub(crate) fenced: Vec<usize>,
@@ -61,16 +60,16 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn broken(&mut self, invariant: &'static str, sentence: String) {
-        // The first one is the cause; what follows from it only confuses.
+        // Keep only the first violation, because later ones are its consequences.
         self.violation.get_or_insert(Violation { invariant, sentence });
     }
 
-    /// So many transactions were acknowledged to a client.
+    /// Returns the number of transactions acknowledged to clients.
     pub(crate) fn acknowledged_count(&self) -> u64 {
         self.acknowledged.values().map(GtidSet::count).sum()
     }
 
-    /// So many elections were won.
+    /// Returns the number of elections won.
     pub(crate) fn elections(&self) -> u64 {
         self.leaders.len() as u64
     }

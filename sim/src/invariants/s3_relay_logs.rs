@@ -1,4 +1,4 @@
-//! S3: an agent has everything applied that was received before it does what deletes the relay logs.
+//! S3: an agent applies all received transactions before it deletes relay logs.
 
 use crate::world::World;
 use xenon_gtid::GtidSet;

@@ -1,4 +1,4 @@
-//! W1 and W4: what is given up of a server's data is nobody's last copy of anything that was acknowledged to a client.
+//! W1, W4: a rewind or rebuild never discards the last copy of an acknowledged transaction.
 
 use crate::schedule::Fault;
 use crate::world::queue::{SECOND, Us};
@@ -6,11 +6,11 @@ use crate::world::{Node, World};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 
-/// A replica that is connected for longer, and has received something within this, is not given up by anybody.
+/// A replica counts as steady if it has been connected this long, and has received a transaction within this time.
 const STEADY: Us = 5 * SECOND;
 
 impl World {
-    /// The end of a dead server's log is cut off. `committed`: what its engine had committed all the same.
+    /// Checks a rewind. `committed` has the truncated transactions that the storage engine had already committed.
     pub(crate) fn check_cut(&mut self, at: usize, gtids: &GtidSet, committed: &GtidSet) {
         if !committed.is_empty() {
             let sentence =
@@ -20,7 +20,7 @@ impl World {
         self.check_last_copy("W1", at, gtids);
     }
 
-    /// A copy has taken the place of a server's data.
+    /// Checks the data that a rebuild has replaced.
     pub(crate) fn check_given_up(&mut self, at: usize, gtids: &GtidSet) {
         self.check_last_copy("W4", at, gtids);
     }
@@ -33,8 +33,8 @@ impl World {
         }
     }
 
-    /// Binary logs go while a member that replicates steadily still needs them. One whose agent cannot be asked may be
-    /// given up all the same.
+    /// Checks that no steady replica needs the purged transactions. Schedules that disrupt agent traffic are exempt,
+    /// because a member with an unreachable agent may time out.
     pub(crate) fn check_purge(&mut self, at: usize, gtids: &GtidSet) {
         let silences = |fault: &Fault| match fault {
             Fault::Cut { traffic, .. } | Fault::Split { traffic, .. } => traffic.agents(),

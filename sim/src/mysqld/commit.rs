@@ -1,22 +1,22 @@
-//! Writing: binlog first, then the wait for acknowledgements, then the engine and the client (AFTER_SYNC).
+//! The AFTER_SYNC commit path: write the binlog, wait for acknowledgements, commit in the engine, answer the client.
 
 use super::{Closing, NOTHING, Process, Tx, Waiter, Waiting};
 use crate::world::World;
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 
-/// What came of a write.
+/// The immediate result of a client write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Write {
-    /// In the binlog; its waiter is told.
+    /// The transaction is in the binlog, and the client is notified when it commits.
     UnderWay,
-    /// The server is read-only or not there.
+    /// The server is read-only or down.
     Refused,
-    /// It hangs somewhere: nothing is heard.
+    /// The statement hangs.
     Silence,
 }
 
 impl World {
-    /// A client's transaction.
+    /// Starts a client's transaction.
     pub(crate) fn write(&mut self, at: usize, client: usize, turn: u64) -> Write {
         let server = &self.nodes[at].mysqld;
         match server.process {
@@ -62,7 +62,7 @@ impl World {
         self.append(at, tx, Waiter::Nobody);
     }
 
-    /// A leader takes over what others have flushed.
+    /// Commits empty transactions for other members' harmless GTIDs.
     pub(crate) fn write_empties(&mut self, at: usize, gtids: &GtidSet) {
         for SourceInterval { uuid, tag, first, last } in gtids.intervals() {
             for number in first..=last {
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    /// A transaction goes into the binlog and is synced there; from now on it survives a crash.
+    /// Appends a transaction to the binlog and syncs it, so that it survives a crash.
     pub(crate) fn append(&mut self, at: usize, tx: Tx, waiter: Waiter) {
         self.history.check_identity(at, &tx);
         let server = &mut self.nodes[at].mysqld;
@@ -93,7 +93,7 @@ impl World {
         self.release(at);
     }
 
-    /// Commits what need not wait any longer, in the order of the binlog.
+    /// Commits the transactions that have enough acknowledgements, in binlog order.
     pub(crate) fn release(&mut self, at: usize) {
         if !self.nodes[at].mysqld.works() {
             return;
@@ -102,7 +102,7 @@ impl World {
         self.commit_until(at, until);
     }
 
-    /// Commits so much of the binlog, and tells those who wait.
+    /// Commits the first `until` transactions of the binlog, and notifies their sessions.
     pub(crate) fn commit_until(&mut self, at: usize, until: usize) {
         let mut any = false;
         while self.nodes[at].mysqld.committed < until {
@@ -128,7 +128,7 @@ impl World {
         }
     }
 
-    /// A SET super_read_only that waited for writes under way takes effect.
+    /// Completes a pending `SET super_read_only` once no write blocks it.
     pub(crate) fn close_if_drained(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
         if server.closing != Closing::No && server.works() && !server.has_writes_under_way() {
@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    /// KILL of all application sessions: their commits go on (D2).
+    /// Kills all application sessions. Their commits keep waiting (D2).
     pub(crate) fn kill_sessions(&mut self, at: usize) {
         let server = &self.nodes[at].mysqld;
         if self.setup.mutant == Some(crate::mutants::Mutant::KillHard) && server.is_mariadb && server.works()
@@ -160,7 +160,7 @@ impl World {
 }
 
 impl super::Mysqld {
-    /// GTID_NEXT=AUTOMATIC: the least number that nobody has; on MariaDB the one behind the greatest.
+    /// Assigns a GTID as GTID_NEXT=AUTOMATIC does: the lowest unused number, or on MariaDB the highest plus one.
     fn next_gtid(&self) -> Gtid {
         if self.is_mariadb {
             return Gtid::untagged(self.uuid, self.last().map_or(0, |last| last.number) + 1);
@@ -170,14 +170,15 @@ impl super::Mysqld {
         Gtid::untagged(self.uuid, number)
     }
 
-    /// How much of the binlog need not wait: what W replicas have acknowledged, or all of it with semi-sync off.
+    /// Returns the length of the binlog prefix that W replicas have acknowledged, or the whole length without
+    /// semi-sync.
     fn releasable(&self) -> usize {
         if !self.source_on || self.gave_up_waiting {
             return self.binlog.len();
         }
         let mut acknowledged: Vec<usize> = self.acknowledged.values().copied().collect();
         acknowledged.sort_unstable_by(|a, b| b.cmp(a));
-        // MariaDB counts none but the first.
+        // MariaDB waits for only one acknowledgement.
         let wanted = if self.is_mariadb { 0 } else { (self.wait_for.max(1) - 1) as usize };
         acknowledged.get(wanted).copied().unwrap_or(0).min(self.binlog.len())
     }

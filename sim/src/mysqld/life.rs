@@ -1,4 +1,4 @@
-//! Starting, dying, hanging.
+//! The lifecycle of the mysqld process: start, crash, hang and shutdown.
 
 use super::{Closing, Process, Waiter};
 use crate::world::World;
@@ -6,7 +6,7 @@ use crate::world::queue::{Happening, MS, SECOND};
 use xenon_plan::observation::ReceiverState;
 
 impl World {
-    /// The program is run: read-only, replication not started (L5).
+    /// Starts mysqld read-only and without replication (L5).
     pub(crate) fn start_server(&mut self, at: usize) -> Option<u64> {
         let node = &mut self.nodes[at];
         if !node.host_up || node.witness || node.mysqld.process != Process::Down {
@@ -30,7 +30,7 @@ impl World {
         Some(process)
     }
 
-    /// Recovery is through: what the binlog ends with is committed, acknowledged or not.
+    /// Finishes crash recovery, which commits the binlog's tail even if it was not acknowledged.
     pub(crate) fn on_up(&mut self, at: usize, process: u64) {
         let server = &mut self.nodes[at].mysqld;
         if server.number != process || server.process != Process::Starting {
@@ -53,19 +53,19 @@ impl World {
         server.source_is_set_up = false;
         server.wait_for = 1;
         server.acknowledged.clear();
-        // L5: MariaDB's starts with it, or it would not take back what it wrote itself.
+        // L5: MariaDB must start as a semi-sync replica, or it would skip its own transactions from the source.
         server.replica_on = server.is_mariadb;
         self.tell(at, "mysqld", || "answers".to_owned());
         self.wake_operation(at);
     }
 
-    /// The process ends at once, however it does. Waiting commits stay in the binlog.
+    /// Ends the process immediately. Waiting commits stay in the binlog.
     pub(crate) fn end_server(&mut self, at: usize, why: &str) {
         let server = &mut self.nodes[at].mysqld;
         if server.process == Process::Down {
             return;
         }
-        // One that ends while it recovers has committed nothing more.
+        // A process that dies during recovery has committed nothing more.
         let has_recovered = server.process != Process::Starting;
         server.process = Process::Down;
         server.number += 1;
@@ -85,7 +85,7 @@ impl World {
             server.survived = server.committed;
         }
         server.ended_cleanly = false;
-        // Nobody looks at it before it starts; then this is what the binlog says.
+        // Set the state that recovery will derive from the binlog.
         server.committed = server.binlog.len();
         server.executed = server.in_binlog.clone();
         self.tell(at, "mysqld", || format!("is gone: {why}; {} commits waited", waiting.len()));
@@ -109,7 +109,7 @@ impl World {
         }
     }
 
-    /// SIGCONT: all that has piled up goes on.
+    /// SIGCONT: resumes all pending work.
     pub(crate) fn continue_server(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
         if !server.hung {
@@ -125,7 +125,7 @@ impl World {
         self.wake_operation(at);
     }
 
-    /// SIGTERM by somebody who does not ask the agent.
+    /// SIGTERM: begins a clean shutdown.
     pub(crate) fn shut_server_down(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
         if server.process != Process::Running {
@@ -135,15 +135,15 @@ impl World {
         server.shutdown_had_begun = true;
         let process = server.number;
         self.tell(at, "mysqld", || "begins to shut down in order".to_owned());
-        // Sessions end first of all, and the agent's own, which only watches, is one of them.
+        // A shutdown first closes all sessions, including the agent's monitoring session.
         self.agent_sees_shutdown(at);
         let (release, end) = (self.rng.between(20 * MS, 800 * MS), self.rng.between(900 * MS, 2 * SECOND));
         self.plan(release, Happening::ShutdownReleases { at, process });
         self.plan(end, Happening::ShutdownEnds { at, process });
     }
 
-    /// Seen on 9.7.4: waiting commits are acknowledged to a client when too few replicas are connected. MariaDB ends their
-    /// sessions without a word.
+    /// A MySQL shutdown acknowledges waiting commits if too few replicas are connected (seen on 9.7.4). MariaDB closes
+    /// their sessions without a reply.
     pub(crate) fn on_shutdown_releases(&mut self, at: usize, process: u64) {
         let server = &self.nodes[at].mysqld;
         if server.number != process || server.process != Process::Ending {
@@ -155,7 +155,7 @@ impl World {
         let too_few = self.semi_sync_clients(at) < self.nodes[at].mysqld.wait_for;
         let server = &self.nodes[at].mysqld;
         if !server.is_mariadb && too_few || !server.source_on {
-            // Decision 6: what an agent that is not there cannot prevent is not held against the protocol.
+            // Decision 6: an absent agent cannot prevent this, so it is not a violation.
             self.history.forced_shutdown = true;
             let until = self.nodes[at].mysqld.binlog.len();
             self.commit_until(at, until);
@@ -177,7 +177,7 @@ impl World {
         (server.survived, server.ended_cleanly) = (server.binlog.len(), true);
     }
 
-    /// Somebody's option file has relay_log_recovery=ON, and mysqld is started past the agent.
+    /// Restarts mysqld externally with relay_log_recovery=ON.
     pub(crate) fn drop_relay_logs(&mut self, at: usize) {
         if self.nodes[at].host_up {
             self.end_server(at, "killed");
@@ -204,7 +204,7 @@ impl World {
 }
 
 impl super::Mysqld {
-    /// These were in the relay log, and are there no more.
+    /// Removes lost relay log transactions from the retrieved set.
     fn forget_received(&mut self, lost: &[super::Tx]) {
         let lost = lost.iter().map(|tx| tx.gtid).filter(|gtid| !self.in_binlog.contains(gtid)).collect();
         self.retrieved = self.retrieved.subtract(&lost);

@@ -1,4 +1,4 @@
-//! The connection of a replica's receiver to its source: a stream in order, with two ends that notice its end apart.
+//! A replication connection: an ordered stream whose two ends notice a disconnect independently.
 
 use super::Tx;
 use crate::world::World;
@@ -7,33 +7,32 @@ use std::collections::VecDeque;
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 
-/// How long a dump thread that finds its predecessor alive needs before acknowledgements get through (facts: 0.9 s).
+/// The acknowledgement delay of a dump thread that must first kill its predecessor, as measured on a real server.
 const ZOMBIE: Us = 900 * MS;
-/// A blocked stream is looked at again after so long.
+/// The polling interval of a blocked stream.
 const RETRY: Us = 100 * MS;
 
-/// One connection.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) source: usize,
     pub(crate) replica: usize,
     /// The replica asked for semi-sync when it connected.
     semi_sync: bool,
-    /// The dump thread sends.
+    /// The dump thread has started.
     began: bool,
     /// The binlog index to be sent next.
     next: usize,
-    /// What the replica had when it connected; not sent again.
+    /// The replica's GTIDs when it connected, which the source skips.
     had: GtidSet,
-    /// On the way to the replica: arrival, binlog index, transaction.
+    /// The transactions in flight to the replica, each with its arrival time and binlog index.
     down: VecDeque<(Us, usize, Tx)>,
-    /// On the way to the source: arrival, how much of the binlog is acknowledged.
+    /// The acknowledgements in flight to the source: arrival time and acknowledged binlog length.
     up: VecDeque<(Us, usize)>,
     source_open: bool,
     replica_open: bool,
-    /// Since when something waits for a path.
+    /// The time since which a network partition has blocked the stream.
     blocked_since: Option<Us>,
-    /// After so long the replica gives such a connection up.
+    /// The time after which the replica closes a blocked connection.
     patience: Us,
 }
 
@@ -63,7 +62,7 @@ impl World {
         server.takes_own = !server.is_mariadb
             || server.replica_on && self.setup.mutant != Some(crate::mutants::Mutant::PassOverOwn);
         let (had, next) = if server.is_mariadb {
-            // All that stands behind one place.
+            // MariaDB sends everything after one position.
             let next = self.nodes[source].mysqld.place_after(self.nodes[replica].mysqld.wanted_after());
             (GtidSet::new(), next.unwrap_or(self.nodes[source].mysqld.binlog.len()))
         } else {
@@ -78,7 +77,7 @@ impl World {
             replica,
             semi_sync,
             began: false,
-            // What comes before is had: acknowledged by being skipped.
+            // Earlier transactions are skipped, which acknowledges them.
             next,
             had,
             down: VecDeque::new(),
@@ -112,7 +111,7 @@ impl World {
         self.send_to_replicas(source);
     }
 
-    /// Every dump thread of this server sends what is new in its binlog.
+    /// Sends new binlog transactions to all connected replicas.
     pub(crate) fn send_to_replicas(&mut self, at: usize) {
         if !self.nodes[at].mysqld.works() {
             return;
@@ -148,7 +147,7 @@ impl World {
         }
     }
 
-    /// Something arrives at the replica's end.
+    /// Delivers transactions or a disconnect to the replica.
     pub(crate) fn on_down(&mut self, id: u64) {
         loop {
             let Some(link) = self.links.get(&id) else { return };
@@ -161,7 +160,7 @@ impl World {
                 return self.blocked(id);
             }
             if !link.replica_open {
-                // Nobody listens there any more: the source is told when it sends.
+                // The source notices a closed connection when it sends.
                 if let Some(link) = self.links.get_mut(&id) {
                     link.down.clear();
                 }
@@ -200,7 +199,7 @@ impl World {
         }
     }
 
-    /// An acknowledgement arrives at the source's end; also after the replica has closed its own.
+    /// Delivers acknowledgements to the source, even after the replica has disconnected.
     pub(crate) fn on_acknowledged(&mut self, id: u64) {
         loop {
             let Some(link) = self.links.get_mut(&id) else { return };
@@ -231,14 +230,14 @@ impl World {
             *acknowledged = until;
         }
         if server.gave_up_waiting && until == server.binlog.len() {
-            // A replica has caught up: it waits again.
+            // Semi-sync resumes when a replica has caught up.
             server.gave_up_waiting = false;
             self.count_clients(source);
         }
         self.release(source);
     }
 
-    /// With `wait_no_replica` off, too few connected replicas mean that commits go on without.
+    /// Falls back to asynchronous commits if `wait_no_replica` is off and too few replicas are connected.
     pub(crate) fn count_clients(&mut self, at: usize) {
         if !self.nodes[at].mysqld.only_while_connected || !self.nodes[at].mysqld.source_on {
             return;
@@ -251,7 +250,7 @@ impl World {
         }
     }
 
-    /// Something waits for a path: after a while the replica gives up.
+    /// Retries a partitioned connection until the replica's timeout.
     fn blocked(&mut self, id: u64) {
         let now = self.now;
         let Some(link) = self.links.get_mut(&id) else { return };
@@ -262,7 +261,7 @@ impl World {
         }
         let is_open = link.replica_open;
         if is_open && !self.nodes[replica].mysqld.works() {
-            // It notices when it goes on.
+            // A hung replica notices the timeout when it resumes.
             return self.plan(RETRY, Happening::Down { link: id });
         }
         self.close_at_replica(id);
@@ -271,7 +270,7 @@ impl World {
         }
     }
 
-    /// The source's end is gone: the replica notices when it hears of it.
+    /// Closes the source's end. The replica notices after a network delay.
     pub(crate) fn close_at_source(&mut self, id: u64) {
         let Some(link) = self.links.get_mut(&id) else { return };
         let source = link.source;
@@ -283,7 +282,7 @@ impl World {
         self.forget_closed(id);
     }
 
-    /// The replica's end is gone: the source notices when it sends, and what was acknowledged still arrives.
+    /// Closes the replica's end. Acknowledgements in flight still arrive, and the source notices when it next sends.
     pub(crate) fn close_at_replica(&mut self, id: u64) {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.replica_open = false;
@@ -299,7 +298,7 @@ impl World {
         }
     }
 
-    /// The process of `at` is gone, and with it its ends of all connections.
+    /// Closes this server's end of all its connections.
     pub(crate) fn close_all_of(&mut self, at: usize) {
         let ids: Vec<(u64, bool)> = self
             .links
@@ -312,12 +311,12 @@ impl World {
         }
     }
 
-    /// Replicas that acknowledge to this server, as it counts them.
+    /// Returns the number of semi-sync replicas that the server reports.
     pub(crate) fn semi_sync_clients(&self, at: usize) -> u32 {
         u32::try_from(self.acknowledging(at).len()).unwrap_or(u32::MAX)
     }
 
-    /// Their sessions, and who they are.
+    /// Returns the session and node of each semi-sync replica.
     pub(crate) fn acknowledging(&self, at: usize) -> Vec<(u64, usize)> {
         let counts = |link: &Link| link.source == at && link.source_open && link.began && link.semi_sync;
         self.links.iter().filter(|(_, link)| counts(link)).map(|(id, link)| (*id, link.replica)).collect()

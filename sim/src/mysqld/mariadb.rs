@@ -1,7 +1,7 @@
-//! What MariaDB servers do in another way.
+//! MariaDB's differences from MySQL.
 //!
-//! What a server really has is exact here, as it is for MySQL, and the invariants go by that. Agents see less: the last
-//! number of each server (`xenon_gtid::mariadb`).
+//! The simulator tracks exact GTID sets for the invariants. Agents see only each server's last sequence number
+//! (`xenon_gtid::mariadb`).
 
 use super::{MARKER, Mysqld, Tx, Waiter};
 use crate::driver::Turn;
@@ -26,12 +26,12 @@ pub(crate) fn server_id(at: usize) -> u32 {
     1 + u32::try_from(at).unwrap_or(0)
 }
 
-/// What stands for the `server_uuid` of a node's server. Only a rewind changes it.
+/// Returns the substitute for a server's `server_uuid`. Only a rewind changes it.
 pub(crate) fn server_uuid(at: usize) -> Uuid {
     uuid_of(DOMAIN, server_id(at))
 }
 
-/// The last number of each server. `markers`: the UUID of the cluster.
+/// Reduces a set to each server's last sequence number. `markers` is the cluster's UUID.
 fn shown(set: &GtidSet, markers: Option<Uuid>) -> GtidSet {
     let mut shown = GtidSet::new();
     for uuid in set.uuids() {
@@ -48,32 +48,32 @@ fn last_of(set: &GtidSet) -> Option<Gtid> {
 }
 
 impl Mysqld {
-    /// The last transaction of the binlog, and of its order: numbers only grow, whoever writes them.
+    /// Returns the binlog's last transaction. Sequence numbers increase across all writers.
     pub(crate) fn last(&self) -> Option<Gtid> {
         last_of(&self.in_binlog)
     }
 
-    /// Strict mode: the transaction comes too late for the binlog.
+    /// Returns whether `gtid_strict_mode` rejects the transaction as out of order.
     pub(crate) fn refuses(&self, gtid: &Gtid) -> bool {
         self.is_mariadb && self.last().is_some_and(|last| last.number >= gtid.number)
     }
 
-    /// The applier stops for good.
+    /// Stops the applier with error 1950.
     pub(super) fn stop_out_of_order(&mut self) {
         self.applier = false;
         self.applying = false;
         self.applier_error = OUT_OF_ORDER;
     }
 
-    /// With both threads stopped, any START and any CHANGE MASTER does this.
+    /// Deletes the relay logs, as START SLAVE and CHANGE MASTER do while both threads are stopped.
     pub(crate) fn delete_relay_logs(&mut self) {
         self.relay.clear();
         self.retrieved = GtidSet::new();
         self.io_pos = None;
     }
 
-    /// Where a source is to go on. What a replica has written itself stands behind that; a former primary goes on behind
-    /// its own. Who leads a term is the only one to write in it.
+    /// Returns the position from which to replicate. A former primary includes its own writes, and a replica does not.
+    /// The server was the primary if it wrote in a later term than all others.
     pub(crate) fn goes_on_after(&self) -> Option<Gtid> {
         let (own, others) = (
             last_of(&self.in_binlog.only_uuid(&self.uuid)),
@@ -87,7 +87,7 @@ impl Mysqld {
         if has_led { self.last() } else { others }
     }
 
-    /// RESET MASTER, and a binlog state without these: the binary log goes as a whole.
+    /// Runs RESET MASTER, which deletes the whole binary log, and restores the binlog state without these GTIDs.
     pub(crate) fn forget_own(&mut self, gtids: &GtidSet) {
         self.binlog.truncate(self.committed);
         self.binlog.retain(|tx| !gtids.contains(&tx.gtid));
@@ -95,13 +95,13 @@ impl Mysqld {
         self.executed = self.in_binlog.clone();
         self.harmless = self.harmless.intersect(&self.in_binlog);
         self.committed = self.binlog.len();
-        // Nobody has what is forgotten: a source goes on behind what is left.
+        // No source has the removed GTIDs, so replication resumes after the last remaining one.
         self.slave_pos = self.slave_pos.filter(|last| !gtids.contains(last)).or_else(|| self.last());
         (self.purged_until, self.purged) = (self.committed, self.executed.clone());
         self.in_earlier_files = self.committed;
     }
 
-    /// START SLAVE SQL_THREAD, by the place in the files of the first transaction that is not applied (S3).
+    /// S3: prepares to start the applier by file position, at its first unapplied transaction.
     pub(super) fn keep_relay_logs(&mut self) {
         while self.relay.front().is_some_and(|tx| self.in_binlog.contains(&tx.gtid)) {
             self.relay.pop_front();
@@ -115,7 +115,7 @@ impl Mysqld {
         }
     }
 
-    /// The index of what a replica gets next that has `last`.
+    /// Returns the binlog index of the next transaction for a replica at position `last`.
     pub(super) fn place_after(&self, last: Option<Gtid>) -> Result<usize, &'static str> {
         let next = match last {
             None => 0,
@@ -132,12 +132,12 @@ impl Mysqld {
         Ok(next)
     }
 
-    /// From where on a receiver that starts asks for transactions.
+    /// Returns the position that a starting receiver requests.
     pub(super) fn wanted_after(&self) -> Option<Gtid> {
         self.relay.back().map(|tx| tx.gtid).or(self.slave_pos)
     }
 
-    /// What the agent learns to be received: from the files where the server does not know.
+    /// Returns the retrieved set. The agent reads it from the relay log files if the server does not report it.
     fn received(&self) -> GtidSet {
         let follows_gtids = self.channel.as_ref().is_some_and(|channel| channel.configured);
         match self.io_pos.filter(|_| follows_gtids) {
@@ -161,20 +161,20 @@ impl World {
         shown(set, config.map(|config| config.cluster))
     }
 
-    /// Everything that this node's server has applied is in the set, or the set's last transaction is.
+    /// Returns whether the server has applied the set, as the agent's wait decides that.
     pub(crate) fn has_applied(&self, at: usize, set: &GtidSet) -> bool {
         let server = &self.nodes[at].mysqld;
         if !server.is_mariadb {
             return server.executed.contains_set(set);
         }
-        // MASTER_GTID_WAIT goes by what was replicated, not by what the server has written itself.
+        // MASTER_GTID_WAIT counts only replicated transactions.
         let replicated = last_of(&server.in_binlog.without_uuid(&server.uuid));
         let reached = |last: &Position| replicated.is_some_and(|here| here.number >= last.number);
         self.shown(at, &server.in_binlog).contains_set(set)
             || xenon_gtid::mariadb::last_of_domains(set).iter().all(reached)
     }
 
-    /// Changes an observation to what a MariaDB server says.
+    /// Converts an observation to MariaDB's form.
     pub(super) fn as_mariadb(&self, at: usize, state: ServerState) -> ServerState {
         let server = &self.nodes[at].mysqld;
         let replication = state.replication.map(|mut replication| {
@@ -182,7 +182,7 @@ impl World {
             replication
         });
         let mut state = ServerState {
-            // Commits that wait for an acknowledgement are in it.
+            // The set includes commits that wait for an acknowledgement.
             executed: self.shown(at, &server.in_binlog),
             purged: GtidSet::new(),
             super_read_only: state.read_only,
@@ -200,7 +200,7 @@ impl World {
         state
     }
 
-    /// V3: what a voter compares.
+    /// V3: returns the position that a voter compares.
     pub(crate) fn position(&self, at: usize, state: &ServerState) -> GtidSet {
         let says_it = self.nodes[at].mysqld.io_pos.is_some();
         match self.setup.mutant {
@@ -211,7 +211,7 @@ impl World {
         }
     }
 
-    /// The term that this server has begun, as long as its agent does not know that somebody has acknowledged that.
+    /// Returns the term of this server's marker, until its agent has seen an acknowledgement.
     fn unacknowledged_marker(&self, at: usize) -> Option<Term> {
         let (node, server) = (&self.nodes[at], &self.nodes[at].mysqld);
         let last = server.last().filter(|last| last.uuid == server.uuid && server.read_only)?;
@@ -221,8 +221,7 @@ impl World {
         (acknowledged != term && !counts_all).then_some(term)
     }
 
-    /// L3: a statement that changes nothing, as the first transaction of the term, or behind one that nobody is known
-    /// to have acknowledged.
+    /// L3: writes a no-op statement as the term's first transaction, or again if no acknowledgement is known.
     pub(crate) fn write_mariadb_marker(&mut self, at: usize, term: Term, late: bool) -> Turn {
         let written = self.nodes[at].operation.as_ref().and_then(|operation| operation.marker);
         let gtid = match written {
@@ -271,8 +270,7 @@ impl World {
 }
 
 impl World {
-    /// An agent that wants to change something ends what it has given up before. A marker that waits is committed here by
-    /// that, unless something else waits before it.
+    /// Kills an abandoned marker before a new operation. That commits it locally, unless an earlier commit is waiting.
     pub(crate) fn give_marker_up(&mut self, at: usize) {
         let server = &self.nodes[at].mysqld;
         let is_first = server
@@ -294,7 +292,7 @@ impl World {
     }
 }
 
-/// F2: what is found in a binary log stands for the numbers since the last one of its server, too.
+/// F2: classifies transactions. Each also stands for the unused numbers since its server's previous one.
 pub(crate) fn judge(server: &Mysqld, wanted: &GtidSet) -> Judged {
     let (mut judged, mut before) = (Judged::default(), BTreeMap::new());
     for (index, tx) in server.binlog.iter().enumerate() {

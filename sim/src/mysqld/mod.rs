@@ -1,5 +1,4 @@
-//! A mysqld as true to `docs/internals` and to what was measured as the protocol can notice; sim/README.md says
-//! what it leaves out. What is on disk and what is in memory are apart, so that a crash is one line.
+//! A simulated mysqld with the behaviour that matters to the protocol. sim/README.md lists the omissions.
 
 pub(crate) mod commit;
 pub(crate) mod life;
@@ -20,11 +19,11 @@ use xenon_plan::observation::{ReceiverState, SourceAddress};
 /// The group commit settings in every server's option file.
 pub(crate) const OPERATORS_GROUP_COMMIT: GroupCommit = GroupCommit { delay_us: 100, count: 8 };
 
-/// One transaction, as it goes from binlog to binlog.
+/// One transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Tx {
     pub(crate) gtid: Gtid,
-    /// What it does: two transactions that do different things differ in it, whatever their GTID (I4).
+    /// Identifies the transaction's changes, independently of its GTID (I4).
     pub(crate) content: u64,
     /// The term of the primary that it was written on.
     pub(crate) term: Term,
@@ -43,27 +42,29 @@ impl Tx {
     }
 }
 
-/// The process.
+/// The state of the mysqld process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Process {
     Down,
-    /// Recovering; answers nobody yet.
+    /// Crash recovery is running, and the server refuses connections.
     Starting,
     Running,
-    /// An orderly shutdown: lets nobody in.
+    /// A clean shutdown is running, and the server refuses connections.
     Ending,
 }
 
-/// Who waits for a commit.
+/// The session that waits for a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Waiter {
     /// A client that is still connected.
-    Client { client: usize, turn: u64 },
+    Client {
+        client: usize,
+        turn: u64,
+    },
     /// A client's session that was killed: the commit goes on without it (D2).
     Nobody,
-    /// The applier.
     Applier,
-    /// A session of the agent, for its marker. It holds no lock, and killed it is in nobody's way.
+    /// The agent's session for a marker. It holds no lock, and blocks nothing once killed.
     Marker,
 }
 
@@ -75,28 +76,27 @@ pub(crate) struct Waiting {
     pub(crate) waiter: Waiter,
 }
 
-/// The default replication channel as it is configured; on disk.
+/// The persistent configuration of the default replication channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Channel {
     pub(crate) source: SourceAddress,
-    /// Everything but host and port is as the agent wants it.
+    /// All settings other than host and port have the agent's values.
     pub(crate) configured: bool,
 }
 
-/// A SET super_read_only that waits for commits under way; writes wait behind it.
+/// A pending `SET super_read_only`, which waits for commits and blocks new writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Closing {
     No,
-    /// By the operation under way.
+    /// The current operation has sent the statement.
     Wanted,
-    /// By one that was given up; it goes on until its session is ended.
+    /// An aborted operation has sent the statement, which runs until its session is killed.
     Orphaned,
 }
 
-/// Where its data folder, its process and its threads stand.
+/// The state of a server's data directory, process and threads.
 #[derive(Debug)]
 pub(crate) struct Mysqld {
-    /// A MariaDB server; else one of MySQL.
     pub(crate) is_mariadb: bool,
     // On disk.
     pub(crate) uuid: Uuid,
@@ -105,33 +105,33 @@ pub(crate) struct Mysqld {
     pub(crate) binlog: Vec<Tx>,
     /// The binlog as a set.
     pub(crate) in_binlog: GtidSet,
-    /// What of it changes no rows.
+    /// The binlog's transactions that change no rows.
     pub(crate) harmless: GtidSet,
     pub(crate) channel: Option<Channel>,
-    /// It was started with relay_log_recovery=ON.
+    /// The server was started with relay_log_recovery=ON.
     pub(crate) relay_log_recovery: bool,
-    /// The next start is to be one of those.
+    /// The next start will use relay_log_recovery=ON.
     pub(crate) starts_with_recovery: bool,
     /// Received and not applied, in order.
     pub(crate) relay: VecDeque<Tx>,
     pub(crate) retrieved: GtidSet,
-    /// MariaDB's `gtid_slave_pos`: what its applier has applied last.
+    /// MariaDB's `gtid_slave_pos`: the last applied transaction.
     pub(crate) slave_pos: Option<Gtid>,
-    /// So many of the binlog's first transactions are in no file any more.
+    /// The number of purged transactions at the start of the binlog.
     pub(crate) purged_until: usize,
-    /// Those as a set.
+    /// `gtid_purged`.
     pub(crate) purged: GtidSet,
     /// Number of transactions in binlog files before the current one, which the last start of mysqld began.
     pub(crate) in_earlier_files: usize,
-    /// So many of the binlog the engine had committed when the process ended.
+    /// The number of transactions that the engine had committed when the process ended.
     pub(crate) survived: usize,
-    /// It ended by a shutdown.
+    /// The last process ended with a clean shutdown.
     pub(crate) ended_cleanly: bool,
     /// The agent's account has a password that the agent does not know.
     pub(crate) denies_agent: bool,
     // The process.
     pub(crate) process: Process,
-    /// Counts processes; what was planned for an older one is void.
+    /// The process number. Events scheduled for an earlier process are ignored.
     pub(crate) number: u64,
     pub(crate) hung: bool,
     pub(crate) disk_full: bool,
@@ -144,9 +144,9 @@ pub(crate) struct Mysqld {
     /// The applier has stopped at that row before.
     pub(crate) hit_stray_row: bool,
     // In memory.
-    /// So many of the binlog are committed in the engine.
+    /// The number of binlog transactions that the engine has committed.
     pub(crate) committed: usize,
-    /// Those as a set: gtid_executed.
+    /// `gtid_executed`.
     pub(crate) executed: GtidSet,
     pub(crate) read_only: bool,
     pub(crate) super_read_only: bool,
@@ -159,16 +159,16 @@ pub(crate) struct Mysqld {
     pub(crate) source_on: bool,
     /// W; 1 by default.
     pub(crate) wait_for: u32,
-    /// `wait_no_replica` is off: with too few replicas connected, commits go on without.
+    /// `wait_no_replica` is off, so commits do not wait while too few replicas are connected.
     pub(crate) only_while_connected: bool,
-    /// They do, until a replica has caught up.
+    /// Commits are asynchronous until a replica has caught up.
     pub(crate) gave_up_waiting: bool,
     /// `offline_mode`.
     pub(crate) offline: bool,
     pub(crate) group_commit: GroupCommit,
     /// The end of the backup lock with which flow control holds commits on MariaDB.
     pub(crate) commits_held_until: Us,
-    /// The server's own defaults still stand: not what the agent sets.
+    /// The agent has replaced the server's default semi-sync settings.
     pub(crate) source_is_set_up: bool,
     /// How much of the binlog each replica has acknowledged.
     pub(crate) acknowledged: BTreeMap<usize, usize>,
@@ -178,26 +178,26 @@ pub(crate) struct Mysqld {
     /// Counts starts and stops of the receiver.
     pub(crate) receiver_number: u64,
     pub(crate) receiver_link: Option<u64>,
-    /// Since when it is connected, and when a transaction came in last.
+    /// The times when the receiver connected and when it last received a transaction.
     pub(crate) received: (Us, Us),
     pub(crate) receiver_error: &'static str,
-    /// MariaDB's `Gtid_IO_Pos`: what was received last; not known after a restart.
+    /// MariaDB's `Gtid_IO_Pos`: the last received transaction, which is unknown after a restart.
     pub(crate) io_pos: Option<Gtid>,
-    /// The receiver takes back what this server wrote itself.
+    /// The receiver accepts transactions that originated on this server.
     pub(crate) takes_own: bool,
     pub(crate) applier: bool,
     pub(crate) applier_error: &'static str,
-    /// The applier has a transaction in hand.
+    /// The applier is executing a transaction.
     pub(crate) applying: bool,
-    /// The term whose primary it was last, in this or an earlier process.
+    /// The last term in which this server was the primary. It survives restarts.
     pub(crate) term: Term,
-    /// The marker that clients write behind in that term.
+    /// The marker that must be committed before clients write in that term.
     pub(crate) marker: Option<Gtid>,
-    /// Its own log says that a shutdown had begun.
+    /// The error log shows that a shutdown had begun.
     pub(crate) shutdown_had_begun: bool,
 }
 
-/// What is in a data folder.
+/// The contents of a data directory.
 #[derive(Debug)]
 pub(crate) struct Data {
     uuid: Uuid,
@@ -215,7 +215,7 @@ pub(crate) struct Data {
 }
 
 impl Data {
-    /// All that was ever received into it.
+    /// Returns the transactions of the binlog and the relay log.
     pub(crate) fn received(&self) -> GtidSet {
         self.binlog.iter().map(|tx| tx.gtid).collect::<GtidSet>().union(&self.retrieved)
     }
@@ -286,7 +286,7 @@ impl Mysqld {
         }
     }
 
-    /// What a copy of the running server has: all that is committed, and no binlog before that.
+    /// Returns a copy of the committed data, without binary logs.
     pub(crate) fn copy(&self, uuid: Uuid, folder: Uuid) -> Data {
         Data {
             uuid,
@@ -304,7 +304,7 @@ impl Mysqld {
         }
     }
 
-    /// Another folder takes the place of the dead server's; gives the old one.
+    /// Replaces the data directory of a stopped server, and returns the old one.
     pub(crate) fn swap(&mut self, mut data: Data) -> Data {
         std::mem::swap(&mut self.uuid, &mut data.uuid);
         std::mem::swap(&mut self.folder, &mut data.folder);
@@ -331,22 +331,22 @@ impl Mysqld {
         self.delete_relay_logs();
     }
 
-    /// It runs and is not stopped: its threads do something.
+    /// Returns whether the server's threads make progress.
     pub(crate) fn works(&self) -> bool {
         matches!(self.process, Process::Running | Process::Ending) && !self.hung
     }
 
-    /// It takes statements.
+    /// Returns whether the server accepts statements.
     pub(crate) fn answers(&self) -> bool {
         self.process == Process::Running && !self.hung
     }
 
-    /// The server takes statements of its agent.
+    /// Returns whether the server accepts its agent's statements.
     pub(crate) fn lets_agent_in(&self) -> bool {
         self.answers() && !self.denies_agent
     }
 
-    /// A client's write would be let in, and not wait behind a SET super_read_only.
+    /// Returns whether a client write would be neither refused nor blocked by a pending `SET super_read_only`.
     pub(crate) fn takes_writes(&self) -> bool {
         self.process == Process::Running
             && !self.read_only
@@ -355,7 +355,7 @@ impl Mysqld {
             && self.closing == Closing::No
     }
 
-    /// What is in the way of a write, in words.
+    /// Describes the state that prevents writes.
     pub(crate) fn why_closed(&self) -> String {
         format!(
             "{:?}, read_only={}, super_read_only={}, offline_mode={}, being closed: {:?}",
@@ -368,13 +368,13 @@ impl Mysqld {
         self.in_binlog.union(&self.retrieved)
     }
 
-    /// A client's commit waits, which switching semi-sync off would tell OK. The applier's has nobody to be told.
+    /// Returns whether disabling semi-sync would release a client's commit.
     pub(crate) fn has_clients_commits_under_way(&self) -> bool {
         self.waiting.iter().any(|waiting| matches!(waiting.waiter, Waiter::Client { .. } | Waiter::Nobody))
     }
 
-    /// A commit of a client or of the applier waits, or a statement writes: `super_read_only` waits behind it. A marker
-    /// of the agent does not hold it (seen on 9.7.4); on MariaDB every commit does.
+    /// Returns whether a commit or statement blocks `super_read_only`. The agent's marker does so only on MariaDB
+    /// (checked against MySQL 9.7.4).
     pub(crate) fn has_writes_under_way(&self) -> bool {
         let holds = |waiting: &Waiting| self.is_mariadb || waiting.waiter != Waiter::Marker;
         self.is_written_to() || self.waiting.iter().any(holds)

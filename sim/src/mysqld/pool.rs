@@ -5,12 +5,12 @@ use super::Mysqld;
 use crate::world::World;
 use xenon_plan::Work;
 
-/// What the session of the pool's client does.
+/// The state of the pooled session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pooled {
     /// No statement runs.
     Idle,
-    /// A statement writes for long.
+    /// A long write statement is running.
     Writes {
         /// Its rollback takes as long, so KILL does not end it soon.
         huge: bool,
@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    /// The statement, or its rollback, comes to its end. It has changed nothing.
+    /// Finishes the statement or its rollback, without changing data.
     pub(crate) fn end_writing(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
         server.pooled = match server.pooled {
@@ -53,7 +53,7 @@ impl World {
 }
 
 impl Mysqld {
-    /// The pool looks for the primary, and has found it when this server takes writes.
+    /// Connects the pooled client if the server is writable.
     pub(crate) fn let_pool_in(&mut self) {
         if self.takes_writes() {
             self.pooled.get_or_insert(Pooled::Idle);
@@ -65,7 +65,7 @@ impl Mysqld {
         matches!(self.pooled, Some(Pooled::Writes { .. } | Pooled::RollsBack))
     }
 
-    /// What the process list shows of that (T1).
+    /// T1: returns the process list.
     pub(crate) fn work(&self) -> Vec<Work> {
         let work = Work { statement: "UPDATE all of it".to_owned(), seconds: 60, ..Work::default() };
         self.is_written_to().then_some(work).into_iter().collect()

@@ -108,7 +108,7 @@ impl World {
         }
         let (own, theirs) = (&self.nodes[at].mysqld, &self.nodes[source].mysqld);
         if let Err(why) = may_follow(own, theirs) {
-            // It does not come back by itself.
+            // The receiver does not retry after error 1236.
             let server = &mut self.nodes[at].mysqld;
             server.receiver = ReceiverState::Stopped;
             server.receiver_number += 1;
@@ -118,7 +118,7 @@ impl World {
         self.connect(at, source);
     }
 
-    /// Who would be connected to now.
+    /// Returns the configured source, if it is reachable.
     fn source_of(&self, at: usize) -> Option<usize> {
         let channel = self.nodes[at].mysqld.channel.as_ref()?;
         let source = node_of(&channel.source.host)?;
@@ -200,7 +200,7 @@ impl World {
         }
         let Some(tx) = server.relay.front().copied() else { return };
         if server.in_binlog.contains(&tx.gtid) {
-            // Applied before a crash that came between commit and the note of it; or waiting in the binlog still.
+            // The transaction is still waiting to commit, or a crash came between its commit and the position update.
             if server.executed.contains(&tx.gtid) {
                 return self.applied(at);
             }

@@ -1,4 +1,4 @@
-//! An observation: what a server says of itself.
+//! Builds the agent's observation of a simulated server.
 
 use super::Mysqld;
 use super::mariadb::server_id;
@@ -13,7 +13,7 @@ use xenon_plan::observation::{
 pub(crate) const ACCOUNT: &str = "repl";
 
 impl World {
-    /// Everything at one moment.
+    /// Returns an atomic snapshot of the server.
     pub(crate) fn server_state(&self, at: usize) -> ServerState {
         let server = &self.nodes[at].mysqld;
         let state = ServerState {
@@ -87,7 +87,7 @@ impl Mysqld {
                 .find_map(|word| word.parse().ok())
                 .unwrap_or(0),
             applier_error: self.applier_error.to_owned(),
-            // T1: nobody closes writes for one that is so far behind.
+            // T1: this lag is high enough to block a handover.
             lag_us: runs.then_some(if self.applier_slow && !self.relay.is_empty() { 2_000_000 } else { 0 }),
             ..Replication::default()
         })

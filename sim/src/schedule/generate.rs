@@ -1,18 +1,18 @@
-//! A schedule out of a seed. Each seed allows only some kinds of fault, drawn anew: a run in which everything breaks at
-//! once explores less than many runs that each break a few things in earnest.
+//! Generates a schedule from a seed. Each seed uses only a few kinds of fault, which explores more than injecting all
+//! kinds in every run.
 
 use super::{Entry, Fault, Schedule, Traffic, Wanted};
 use crate::rng::Rng;
 use std::sync::LazyLock;
 
-/// The schedule's own stream of chance.
+/// The random stream of the schedule.
 const STREAM: u64 = 1;
 /// The stream of the choice between MySQL and MariaDB.
 const SERVER_STREAM: u64 = 6;
-/// So many clusters in a hundred have MariaDB servers.
+/// The share of clusters that run MariaDB.
 const MARIADB_PERCENT: u64 = 40;
 
-/// Makes one fault for a cluster of so many nodes.
+/// Generates one fault for a cluster of the given size.
 type Maker = fn(&mut Rng, usize) -> Fault;
 
 /// The kinds of fault, each with a weight.
@@ -61,7 +61,7 @@ const KINDS: &[(u64, Maker)] = &[
     (2, |rng, nodes| Fault::Disable { node: rng.index(nodes), for_ms: long(rng) }),
 ];
 
-/// The kinds where members come and go.
+/// The kinds of fault for runs that focus on membership changes.
 const CHANGES: &[(u64, Maker)] = &[
     (6, |rng, nodes| Fault::Add { node: rng.index(nodes) }),
     (6, |rng, nodes| Fault::Remove { node: rng.index(nodes) }),
@@ -88,21 +88,21 @@ fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
     let witness = nodes == 3 && rng.percent(20);
     let idle = spares > 0 && rng.percent(20);
     let length_ms = rng.between(8_000, 25_000);
-    // At least two kinds, so that one can meet the other.
+    // Use at least two kinds, so that they can interact.
     let wanted = rng.between(2, 8);
-    // Some clusters are rebuilt all the time, for what a change of members risks shows only where another meets it.
+    // Some runs change members constantly, because the risks show only when changes overlap.
     let of = if rng.percent(12) { CHANGES } else { KINDS };
     let kinds: Vec<Maker> = (0..wanted).map(|_| kind(rng, of)).collect();
     let count = rng.between(1, length_ms / 1_200);
     let mut entries: Vec<Entry> = (0..count)
         .map(|_| {
             let maker = kinds.get(rng.index(kinds.len())).copied().unwrap_or(split);
-            // Some at the very beginning, while the cluster forms; most once it serves.
+            // A few faults hit while the cluster forms.
             let from_ms = if rng.percent(5) { 0 } else { 3_000 };
             Entry { at_ms: rng.between(from_ms, length_ms), fault: maker(rng, nodes + spares) }
         })
         .collect();
-    // Faults that meet within a moment find more than those that are seconds apart.
+    // Faults that are close together find more bugs.
     for index in 1..entries.len() {
         if rng.percent(30) {
             let near_ms = entries[index - 1].at_ms;
@@ -122,7 +122,7 @@ pub(crate) fn kinds() -> &'static [String] {
     &NAMES
 }
 
-/// A fault of that kind, about that node if it is about one.
+/// Generates a fault of this kind. A single-node fault targets `node`.
 pub(crate) fn aimed(kind: &str, node: usize, nodes: usize, rng: &mut Rng) -> Option<Fault> {
     let at = kinds().iter().position(|known| known == kind)?;
     let (_, maker) = KINDS.get(at)?;
@@ -142,7 +142,7 @@ fn kind(rng: &mut Rng, of: &[(u64, Maker)]) -> Maker {
     split
 }
 
-/// Around the length of a lease and an election.
+/// Returns a duration on the scale of a lease or an election timeout.
 fn short(rng: &mut Rng) -> u64 {
     if rng.percent(50) { rng.between(1, 400) } else { rng.between(400, 4_000) }
 }

@@ -1,4 +1,4 @@
-//! What goes wrong in a run, as data: made from a seed, written and read as text, and shortened entry by entry.
+//! Fault schedules, which can be generated from a seed, stored as text and shrunk.
 
 mod correlated;
 pub(crate) mod generate;
@@ -10,7 +10,7 @@ use std::fmt;
 /// Everything that a run depends on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
-    /// Every chance of the run is drawn from it.
+    /// The seed of all random choices in the run.
     pub(crate) seed: u64,
     /// Nodes that the cluster is formed of, all voters: `n1`, `n2` …
     pub(crate) nodes: usize,
@@ -20,15 +20,14 @@ pub struct Schedule {
     pub(crate) witness: bool,
     /// The config of the spares says that they never lead (raft.super-idle).
     pub(crate) idle: bool,
-    /// All servers are MariaDB's; else all are MySQL's.
+    /// The servers are MariaDB instead of MySQL.
     pub(crate) mariadb: bool,
-    /// The faults end after so many milliseconds of virtual time.
+    /// The virtual time at which all faults end.
     pub(crate) length_ms: u64,
-    /// The faults.
     pub(crate) entries: Vec<Entry>,
 }
 
-/// What is wanted of schedules that are made from seeds. `None`: as the seed says.
+/// Constraints on generated schedules. With `None`, the seed decides.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Wanted {
     /// Number of voters.
@@ -37,16 +36,15 @@ pub struct Wanted {
     pub mariadb: Option<bool>,
 }
 
-/// One fault, and when.
+/// A fault and its start time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Entry {
     /// Milliseconds since the run began.
     pub(crate) at_ms: u64,
-    /// What.
     pub(crate) fault: Fault,
 }
 
-/// Between which programs of two hosts a line is cut.
+/// The traffic that a network partition blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Traffic {
     /// The agents.
@@ -57,28 +55,28 @@ pub(crate) enum Traffic {
     All,
 }
 
-/// What goes wrong, or is asked for. Nodes are counted from 0; a group of nodes is a bit for each.
+/// A fault or an operator's request. Nodes are numbered from 0, and a group of nodes is a bit mask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// The agent is killed, and starts again. Its mysqld lives on.
+    /// The agent is killed and restarted. Its mysqld keeps running.
     AgentKill { node: usize, for_ms: u64 },
-    /// Somebody ends the agent in order (SIGTERM), and it starts again.
+    /// The agent gets SIGTERM and is restarted.
     AgentRestart { node: usize, for_ms: u64 },
     /// The agent is killed at its next save; `landed`: after the record reached the disk.
     AgentKillAtSave { node: usize, landed: bool, for_ms: u64 },
-    /// The agent is stopped (SIGSTOP) and goes on.
+    /// The agent is suspended with SIGSTOP.
     AgentHang { node: usize, for_ms: u64 },
     /// mysqld is killed.
     ServerKill { node: usize },
-    /// mysqld is stopped (SIGSTOP) and goes on.
+    /// mysqld is suspended with SIGSTOP.
     ServerHang { node: usize, for_ms: u64 },
-    /// Somebody shuts mysqld down in order, past the agent.
+    /// mysqld is shut down cleanly, bypassing the agent.
     ServerStop { node: usize },
-    /// mysqld takes a hundred times as long for everything.
+    /// mysqld executes everything much more slowly.
     ServerSlow { node: usize, for_ms: u64 },
-    /// Somebody runs FLUSH there: a transaction of the server's own, read-only or not, that changes nothing.
+    /// A client runs FLUSH, which is logged even on a read-only server and changes no rows.
     Flush { node: usize },
-    /// Its applier is slow.
+    /// The applier is slow.
     ApplierSlow { node: usize, for_ms: u64 },
     /// The node's applier stops on a stray row, until an operator removes the row.
     ApplierBroken { node: usize, for_ms: u64 },
@@ -94,15 +92,15 @@ pub(crate) enum Fault {
     SkipErrors { node: usize, for_ms: u64 },
     /// An administrator writes a row on a replica.
     ErrantWrite { node: usize },
-    /// Nothing goes from one node to the other, one way.
+    /// The network drops traffic in one direction.
     Cut { from: usize, to: usize, traffic: Traffic, for_ms: u64 },
-    /// Nothing goes between a group and the rest.
+    /// The network partitions a group from the other nodes.
     Split { group: u32, traffic: Traffic, for_ms: u64 },
     /// Messages between agents get lost.
     Loss { percent: u64, for_ms: u64 },
-    /// Messages between agents take up to so long, so they overtake each other.
+    /// Messages between agents are delayed and reordered.
     Delay { up_to_ms: u64, for_ms: u64 },
-    /// Replication takes up to so long, in order.
+    /// Replication is delayed, but stays in order.
     Lag { up_to_ms: u64, for_ms: u64 },
     /// Messages between agents arrive twice.
     Repeat { percent: u64, for_ms: u64 },
@@ -118,21 +116,21 @@ pub(crate) enum Fault {
     AgentDenied { node: usize, for_ms: u64 },
     /// Clients take every free connection: the agent can observe the server, and change nothing.
     ConnectionsFull { node: usize, for_ms: u64 },
-    /// A client's statement writes for so long, unless its session is killed.
+    /// A long write statement runs, unless its session is killed.
     LongStatement { node: usize, for_ms: u64 },
-    /// The same, with a rollback that takes as long.
+    /// A long write statement runs, and its rollback would take as long.
     HugeStatement { node: usize, for_ms: u64 },
-    /// Somebody kills mysqld and sees to it that it starts with relay_log_recovery=ON, which throws its relay logs away.
+    /// mysqld is killed and restarted with relay_log_recovery=ON, which discards its relay logs.
     DropRelayLogs { node: usize },
     /// An operator pauses the cluster, and resumes it (T4).
     Pause { for_ms: u64 },
-    /// An operator takes a node out for so long.
+    /// An operator puts a node into maintenance.
     Maintenance { node: usize, for_ms: u64 },
     /// An operator sets a node's priority (V8).
     Prefer { node: usize, priority: u32 },
     /// An operator hands over to a node, or to the best.
     HandOver { target: Option<usize> },
-    /// An operator asks for a switchover: now, or in so many milliseconds.
+    /// An operator requests a switchover, immediately or after a delay.
     Switchover { target: Option<usize>, in_ms: u64 },
     /// An operator has a node rebuilt.
     Rebuild { node: usize },
@@ -145,12 +143,12 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    /// As a schedule names it.
+    /// Returns the fault's name in schedule files.
     pub(crate) fn kind(&self) -> String {
         self.to_string().split(' ').next().unwrap_or_default().to_owned()
     }
 
-    /// The one node that it is about.
+    /// Returns the affected node, if there is exactly one.
     pub(crate) fn node(&self) -> Option<usize> {
         use Fault as F;
         match *self {
@@ -197,7 +195,7 @@ impl Fault {
         }
     }
 
-    /// How long it lasts; `None` for what happens at once.
+    /// Returns the duration, or `None` for an instantaneous fault.
     pub(crate) fn for_ms(&self) -> Option<u64> {
         use Fault as F;
         match *self {

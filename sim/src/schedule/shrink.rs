@@ -3,8 +3,7 @@
 use super::Schedule;
 use crate::run::{Subject, View, run};
 
-/// Drops what can be dropped, halves before single entries, as long as anything can; then shortens what is left.
-/// The result breaks the same invariant as the schedule given does.
+/// Removes entries, in ever smaller chunks, and shortens the run while it still violates the same invariant.
 pub fn shrink(schedule: &Schedule, subject: Subject) -> Schedule {
     let Some(invariant) = broken(schedule, subject) else { return schedule.clone() };
     let fails = |candidate: &Schedule| broken(candidate, subject) == Some(invariant);

@@ -29,7 +29,7 @@ impl fmt::Display for Traffic {
     }
 }
 
-/// A node's name out of its number.
+/// Returns the name of the node with this index.
 pub(crate) fn name(node: usize) -> String {
     format!("n{}", node + 1)
 }
@@ -99,7 +99,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// The words of one line, taken one by one.
+/// A tokenizer for one line.
 struct Words<'a> {
     line: &'a str,
     rest: std::str::SplitWhitespace<'a>,
@@ -134,7 +134,7 @@ impl<'a> Words<'a> {
     }
 }
 
-/// A node's number out of its name, or of its agent's endpoint.
+/// Parses a node's index from its name or endpoint.
 pub(crate) fn node_of(name: &str) -> Option<usize> {
     name.split(':').next()?.strip_prefix('n')?.parse::<usize>().ok()?.checked_sub(1)
 }

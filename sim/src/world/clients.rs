@@ -1,4 +1,4 @@
-//! Applications: each writes one transaction after another, wherever it is let in, and remembers what was acknowledged to a client.
+//! Simulated applications. Each writes one transaction at a time to any server that accepts it.
 
 use super::World;
 use super::queue::{Happening, MS, SECOND, Us};
@@ -6,15 +6,15 @@ use crate::mysqld::commit::Write;
 use crate::mysqld::{OPERATORS_GROUP_COMMIT, Tx};
 use crate::schedule::Fault;
 
-/// How long a client waits for its OK before it goes elsewhere; the commit knows nothing of it.
+/// The time after which a client stops waiting and retries. Its commit keeps waiting.
 const PATIENCE: Us = 4 * SECOND;
-/// The same for restless clients.
+/// The timeout of eager clients (see `Setup`).
 const RESTLESS_PATIENCE: Us = 300 * MS;
 
 /// One application session.
 #[derive(Debug, Default)]
 pub(crate) struct Client {
-    /// Counts its attempts; the outcome of an older one is void.
+    /// The attempt number. Results of earlier attempts are ignored.
     turn: u64,
     waiting: bool,
 }
@@ -48,7 +48,7 @@ impl World {
             && self.schedule.entries.iter().any(|entry| matches!(entry.fault, Fault::LostAcks { .. }))
     }
 
-    /// Mostly by the address; now and then straight to some node, as one does who knows no address.
+    /// Chooses a server: usually the holder of the service address, and sometimes a random node.
     fn where_to(&mut self) -> Option<usize> {
         if self.setup.restless {
             let open: Vec<usize> =
@@ -73,7 +73,7 @@ impl World {
         self.plan(pause, Happening::Client { client, turn });
     }
 
-    /// A commit was acknowledged to a client. From now on it must never be lost, whether its client still listens or not.
+    /// Records an acknowledged commit. It must never be lost, even if its client has timed out.
     pub(crate) fn told_ok(&mut self, at: usize, client: usize, turn: u64, tx: &Tx) {
         self.check_ok(at, tx);
         if self.clients[client].turn == turn && self.clients[client].waiting {
@@ -85,7 +85,7 @@ impl World {
         }
     }
 
-    /// Its connection has ended: what has become of the commit is unknown.
+    /// Handles a lost connection, which leaves the commit's outcome unknown.
     pub(crate) fn client_lost(&mut self, client: usize, turn: u64) {
         if self.clients[client].turn == turn && self.clients[client].waiting {
             self.next_turn(client, 30 * MS);

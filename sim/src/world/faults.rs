@@ -1,10 +1,10 @@
-//! What each fault does when it begins, and when it ends.
+//! Starts and ends each kind of fault.
 
 use super::World;
 use super::queue::{Happening, MS, SECOND, Us};
 use crate::schedule::{Fault, Traffic};
 
-/// After a disturbance an agent needs so long to come to itself.
+/// The time that an agent gets to recover from a fault before I5 applies again.
 const COMES_TO_ITSELF: Us = 3 * SECOND;
 
 impl Traffic {
@@ -94,7 +94,7 @@ impl World {
             F::SkipErrors { node, .. } => self.nodes[node].skips_errors = self.leader() != Some(node),
             F::ErrantWrite { node } => self.write_on_replica(node),
             F::Pause { .. } => self.ask_pause(true),
-            // It ends by itself.
+            // Maintenance expires by itself.
             F::Maintenance { node, for_ms } => self.ask_maintenance(node, for_ms),
             F::Prefer { node, priority } => self.ask_prefer(node, priority),
             F::HandOver { target } => self.ask_handover(target),
@@ -146,7 +146,7 @@ impl World {
         }
     }
 
-    /// A schedule that was shortened, or written by hand, may name nodes that are not there.
+    /// A shrunk or handwritten schedule may name nodes that do not exist.
     fn is_about_these_nodes(&self, fault: Fault) -> bool {
         use Fault as F;
         let count = self.nodes.len();

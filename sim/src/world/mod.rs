@@ -1,4 +1,4 @@
-//! The whole of a run: nodes, networks, clients, time.
+//! The state of a run: nodes, networks, clients and virtual time.
 
 pub(crate) mod clients;
 pub(crate) mod faults;
@@ -29,7 +29,7 @@ use xenon_gtid::Uuid;
 use xenon_node::{Caller, NoteFile};
 use xenon_plan::Step;
 
-/// What a run is set up with besides its schedule.
+/// A run's settings other than its schedule.
 #[derive(Debug, Clone)]
 pub(crate) struct Setup {
     pub(crate) seed: u64,
@@ -37,9 +37,9 @@ pub(crate) struct Setup {
     pub(crate) mutant: Option<Mutant>,
     pub(crate) messages_are_told: bool,
     pub(crate) clients: usize,
-    /// Clients know every server and wait for none for long, so an outage shows at once.
+    /// Clients find any writable server and time out quickly, so an outage shows at once.
     pub(crate) restless: bool,
-    /// The cluster is formed then.
+    /// The time at which the cluster is formed.
     pub(crate) forms_at_us: Us,
     pub(crate) fence_device: Option<crate::FenceDevice>,
 }
@@ -60,24 +60,24 @@ impl Setup {
     }
 }
 
-/// A disk under an agent's record.
+/// The faults of the disk that holds an agent's state.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Saves {
     pub(crate) fail: bool,
     pub(crate) stall: bool,
 }
 
-/// A host with what runs on it.
+/// A host with its agent and server.
 pub(crate) struct Node {
-    /// Its number.
+    /// The host's index in `World::nodes`.
     pub(crate) at: usize,
     pub(crate) id: NodeId,
     pub(crate) host_up: bool,
-    /// It has no mysqld (C5).
+    /// The node has no mysqld (C5).
     pub(crate) witness: bool,
     /// The node's config says that it never leads (raft.super-idle).
     pub(crate) idle: bool,
-    /// Its mysqld syncs every write to its relay log: a loss of power takes nothing.
+    /// mysqld syncs every write to its relay log, so a power loss discards nothing.
     pub(crate) synced: bool,
     /// Its mysqld does not sync the redo log at commit.
     pub(crate) relaxed: bool,
@@ -87,32 +87,32 @@ pub(crate) struct Node {
     pub(crate) is_lost: bool,
     /// Counts boots.
     pub(crate) boot: u64,
-    /// Real microseconds of a second on its monotonic clock.
+    /// The virtual microseconds per second of the host's monotonic clock.
     pub(crate) second: Us,
     /// The agent's record, on disk.
     pub(crate) record: Option<Record>,
     pub(crate) saves: Saves,
     /// The agent is killed at its next save: whether after the record reached the disk, and for how long.
     pub(crate) kill_at_save: Option<(bool, u64)>,
-    /// What the agent has noted in its own folder.
+    /// The agent's state files.
     pub(crate) notes: BTreeMap<NoteFile, Vec<u8>>,
-    /// The switchover that the last agent had promised when it ended.
+    /// The scheduled switchover that the previous agent had saved.
     pub(crate) scheduled: Option<xenon_api::PlannedSwitchover>,
     pub(crate) address_held: bool,
-    /// Whoever moves it was told to hold it, and until when it may.
+    /// The agent has requested the service address, until `address_until`.
     pub(crate) address_wanted: bool,
     pub(crate) address_until: Us,
-    /// An agent that has ended in order starts again after so long.
+    /// The restart delay after a clean exit of the agent.
     pub(crate) restarts_after: Us,
     pub(crate) agent: Option<Agent>,
     /// Counts agents.
     pub(crate) agents: u64,
-    /// The agent was disturbed until then: it is not to blame before (I5).
+    /// I5 is not enforced for this node before this time, because a fault has hit its agent.
     pub(crate) disturbed_until: Us,
     pub(crate) operation: Option<Operation>,
     pub(crate) dead: Dead,
     pub(crate) folders: Folders,
-    /// Statements that were given up while the server hung.
+    /// The statements that were aborted while the server hung.
     pub(crate) orphans: Vec<Step>,
     pub(crate) mysqld: Mysqld,
 }
@@ -127,11 +127,11 @@ pub(crate) struct World {
     pub(crate) nodes: Vec<Node>,
     pub(crate) links: BTreeMap<u64, Link>,
     pub(crate) last_link: u64,
-    /// When all monotonic clocks began.
+    /// The origin of all monotonic clocks.
     pub(crate) zero: Instant,
     /// The agents move the service address themselves, and no hook does.
     pub(crate) native: bool,
-    /// Whoever waits for an answer.
+    /// The callers that wait for a reply.
     pub(crate) callers: BTreeMap<Caller, Waits>,
     /// The last answer to an operator.
     pub(crate) answer: Option<Reply>,
@@ -147,11 +147,11 @@ pub(crate) struct World {
     pub(crate) clients: Vec<Client>,
     pub(crate) history: History,
     pub(crate) log: Log,
-    /// Noted for a soak.
+    /// The coverage, if this is a soak run.
     pub(crate) coverage: Option<Coverage>,
-    /// Servers that were opened, by whichever leader.
+    /// The number of times that any server was opened for writes.
     pub(crate) opened: u64,
-    /// Everything is healed since then.
+    /// The time at which the faults ended.
     pub(crate) healed: Option<Us>,
     /// I8 is being checked: the number of acknowledged transactions at the last check.
     pub(crate) awaits_primary: Option<u64>,
@@ -161,7 +161,7 @@ pub(crate) struct World {
     pub(crate) decisions: u64,
     /// A leader's applier has stopped on a stray row after a decision that included no repair.
     pub(crate) hidden_conflict: bool,
-    /// Everything is as it should be.
+    /// The time at which the cluster converged.
     pub(crate) settled: Option<Us>,
 }
 
@@ -213,7 +213,7 @@ impl World {
         world
     }
 
-    /// Every host is up; its mysqld is started by its agent.
+    /// Schedules the agents, clients and faults. Each agent starts its own mysqld.
     fn begin(&mut self) {
         for at in 0..self.nodes.len() {
             let delay = self.rng.between(0, 300 * MS);
@@ -232,7 +232,7 @@ impl World {
         self.plan(self.setup.forms_at_us, Happening::Form);
     }
 
-    /// Of a server that has given out no GTID yet.
+    /// Returns an unused `server_uuid`.
     pub(crate) fn next_uuid(&mut self) -> Uuid {
         self.servers += 1;
         let mut bytes = [0; 16];
@@ -241,7 +241,7 @@ impl World {
         Uuid::from_bytes(bytes)
     }
 
-    /// Of data that this node has from elsewhere. A MariaDB server keeps what it has.
+    /// Returns the `server_uuid` for a rebuilt node. A MariaDB server keeps its identity.
     pub(crate) fn uuid_of_copy(&mut self, at: usize) -> Uuid {
         match self.nodes[at].mysqld.uuid {
             _ if !self.schedule.mariadb => self.next_uuid(),
@@ -254,12 +254,12 @@ impl World {
         self.queue.plan(self.now + delay, what);
     }
 
-    /// A line of the log.
+    /// Logs an event on a node.
     pub(crate) fn tell(&mut self, at: usize, kind: &str, what: impl FnOnce() -> String) {
         self.log.tell(self.now, self.nodes[at].id.as_str(), kind, what);
     }
 
-    /// Goes on until all is well after the healing, something is broken, or nothing is left to happen.
+    /// Runs until the cluster converges, an invariant is violated or no events remain.
     pub(crate) fn run(&mut self) {
         while self.history.violation.is_none() && self.settled.is_none() {
             let Some((at_us, what)) = self.queue.next() else { return };
@@ -268,7 +268,7 @@ impl World {
         }
     }
 
-    /// Goes on until this is so.
+    /// Runs until the condition holds.
     pub(crate) fn run_until(&mut self, reached: impl Fn(&World) -> bool) {
         while !reached(self) && self.history.violation.is_none() {
             let Some((at_us, what)) = self.queue.next() else { return };
@@ -342,7 +342,7 @@ impl Node {
             skips_errors: false,
             is_lost: false,
             boot: 0,
-            // Up to three in a hundred fast or slow: far beyond what a crystal does, and within the lease's margin.
+            // A drift of 3% far exceeds that of real clocks, and is within the lease's margin.
             second: rng.between(970_000, 1_030_000),
             record: None,
             saves: Saves::default(),

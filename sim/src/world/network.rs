@@ -1,21 +1,21 @@
-//! Two networks on the same hosts: between agents (messages, each for itself) and between servers (streams in order).
+//! The two simulated networks: independent messages between agents, and ordered streams between servers.
 
 use super::queue::{MS, Us};
 use crate::rng::Rng;
 use std::collections::BTreeMap;
 
-/// What is wrong with both networks now.
+/// The current network faults.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
-    /// One way: from, to; and how many faults cut it.
+    /// The number of active faults that block each direction, by sender and receiver.
     agents: BTreeMap<(usize, usize), u32>,
     servers: BTreeMap<(usize, usize), u32>,
     pub(crate) loss_percent: u64,
     pub(crate) repeat_percent: u64,
     pub(crate) lost_acks_percent: u64,
-    /// Messages take up to so much longer.
+    /// The maximum extra delay of messages.
     pub(crate) agent_delay: Us,
-    /// Replication takes up to so much longer.
+    /// The maximum extra delay of replication.
     pub(crate) server_delay: Us,
 }
 

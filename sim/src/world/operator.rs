@@ -1,15 +1,15 @@
-//! What operators ask for, by the calls of xenoncli.
+//! Sends the requests of xenoncli on behalf of a simulated operator.
 
 use super::World;
 use super::queue::{Happening, MS, SECOND};
 use xenon_api::{RebuildOptions, Request};
 use xenon_election::{NodeId, State};
 
-/// How long a switchover may wait for what stands in its way, milliseconds.
+/// The time for which a switchover waits for its blockers.
 const WAIT_MS: u64 = 2_000;
 
 impl World {
-    /// xenoncli cluster add, on the first node. Asked again until it has a config.
+    /// Runs `xenoncli cluster add` on the first node, and retries until that node has a config.
     pub(crate) fn form(&mut self) {
         if self.nodes[0].record.as_ref().is_some_and(|record| record.config.is_some()) {
             return;
@@ -20,7 +20,7 @@ impl World {
         self.command(0, Request::ClusterAdd { nodes, idle: false });
     }
 
-    /// The node that says that it leads, of the newest term.
+    /// Returns the node that claims leadership in the newest term.
     pub(crate) fn leader(&self) -> Option<usize> {
         let leaders = self.nodes.iter().enumerate().filter_map(|(at, node)| {
             let agent = node.agent.as_ref().filter(|agent| agent.core().state() == State::Leader)?;
@@ -43,7 +43,7 @@ impl World {
         self.ask_leader(Request::HandOver { target: target.map(|target| self.id(target)) });
     }
 
-    /// T1: now, or at an agreed time.
+    /// T1: requests an immediate or scheduled switchover.
     pub(crate) fn ask_switchover(&mut self, target: Option<usize>, in_ms: u64) {
         let target = target.map(|target| self.id(target));
         self.ask_leader(match in_ms {
@@ -60,12 +60,12 @@ impl World {
         self.ask_leader(Request::ClusterRemove { nodes: vec![self.id(node)] });
     }
 
-    /// W4.
     pub(crate) fn ask_rebuild(&mut self, node: usize) {
         self.command(node, Request::Rebuild(RebuildOptions::default()));
     }
 
-    /// With nobody to end a pause for all, single nodes are told that they may stand (T4): one, some or all, as the clock has it.
+    /// Pauses or resumes the cluster. Without a leader, the resume goes to a subset of nodes derived from the clock
+    /// (T4).
     pub(crate) fn ask_pause(&mut self, pause: bool) {
         match (self.leader(), pause) {
             (Some(leader), true) => self.command(leader, Request::Pause),

@@ -1,4 +1,4 @@
-//! What is going to happen, in the order of virtual time; at the same moment, in the order in which it was planned.
+//! The event queue, ordered by virtual time and then by insertion.
 
 use crate::driver::Copying;
 use crate::mysqld::Tx;
@@ -14,47 +14,47 @@ pub(crate) const MS: Us = 1_000;
 /// A second.
 pub(crate) const SECOND: Us = 1_000_000;
 
-/// One thing that is going to happen. What belongs to an agent or to a server process carries its number, and is
-/// void when that one is gone.
+/// A scheduled event. An event for an agent or server carries its process number, and is ignored after that process
+/// exits.
 #[derive(Debug)]
 pub(crate) enum Happening {
-    /// An entry of the schedule begins.
+    /// A scheduled fault begins.
     Fault(usize),
-    /// Its time is over.
+    /// A scheduled fault ends.
     FaultEnds(usize),
     /// All faults end.
     Heal,
     /// An operator forms the cluster.
     Form,
-    /// Is all well?
+    /// The convergence check runs.
     Inspect,
     /// The agent's program starts.
     AgentStarts { at: usize },
-    /// It has observed its server for the first time.
+    /// The agent has observed its server for the first time.
     AgentBooted { at: usize, agent: u64 },
-    /// A timer of it may have run out.
+    /// One of the agent's timers may have expired.
     AgentWakes { at: usize, agent: u64 },
-    /// Something reaches its inbox.
+    /// An input reaches the agent.
     Input { at: usize, agent: u64, input: Box<Input> },
-    /// The disk has answered.
+    /// A save of the election record completes.
     Saved { at: usize, agent: u64, landed: bool, answered: bool },
     /// An observation begins.
     Observe { at: usize, agent: u64, turn: u64 },
-    /// It reaches the server.
+    /// An observation reaches the server.
     LookReads { at: usize, agent: u64, began_us: Us },
     /// A probe begins.
     Probe { at: usize, agent: u64 },
-    /// It ends.
+    /// A probe ends.
     ProbeEnds { at: usize, agent: u64, began_us: Us },
-    /// An attempt to write to the server's disk ends.
+    /// A disk probe ends.
     Disk { at: usize, agent: u64 },
-    /// The operation under way takes its next turn.
+    /// The current operation advances.
     Operation { at: usize, op: u64 },
-    /// Nobody waits for an answer any more.
+    /// A request times out.
     CallEnds { caller: Caller },
     /// The end of a dead server's log arrives.
     Tail { at: usize, op: u64, tail: Box<Result<Vec<Tx>, String>> },
-    /// A copy of another server's data is there, if that server still runs.
+    /// A copy completes, if its donor still runs.
     Copied(Copying),
     /// A hook ends.
     Hook { at: usize, agent: u64, hook: u64, up: bool, done: bool },
@@ -62,27 +62,27 @@ pub(crate) enum Happening {
     FenceEnds { at: usize },
     /// The service address is on an interface.
     AddressTaken { at: usize },
-    /// It may not stay any longer.
+    /// The service address expires.
     AddressLapses { at: usize, until: Us },
     /// The server process is up.
     Up { at: usize, process: u64 },
-    /// Its orderly shutdown comes to the waiting commits.
+    /// A clean shutdown releases the waiting commits.
     ShutdownReleases { at: usize, process: u64 },
-    /// Its orderly shutdown ends.
+    /// A clean shutdown ends.
     ShutdownEnds { at: usize, process: u64 },
-    /// Its receiver tries to connect.
+    /// A receiver tries to connect.
     Connect { at: usize, process: u64, receiver: u64 },
     /// The handshake is done.
     Connected { at: usize, process: u64, receiver: u64 },
     /// A source's dump thread begins to send.
     DumpBegins { link: u64 },
-    /// Something arrives at the replica.
+    /// Data arrives at the replica.
     Down { link: u64 },
-    /// Something arrives at the source.
+    /// An acknowledgement arrives at the source.
     Acknowledged { link: u64 },
-    /// The applier's next transaction.
+    /// The applier executes its next transaction.
     Apply { at: usize, process: u64 },
-    /// A client's next move.
+    /// A client writes or times out.
     Client { client: usize, turn: u64 },
 }
 

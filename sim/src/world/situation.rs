@@ -1,4 +1,4 @@
-//! What a node is in the middle of when a fault reaches it.
+//! Records the state of a node when a fault hits it, for the soak test.
 
 use super::World;
 use super::queue::{MS, Us};
@@ -6,10 +6,10 @@ use crate::mysqld::Process;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_election::State;
 
-/// Moments of each situation that are kept of a run.
+/// The most injection points that a run records per state.
 const MOMENTS_MAX: usize = 4;
 
-/// Which faults have met which situations in a run, and when there was another chance.
+/// The combinations of fault and node state in a run, and the points at which others could be tried.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Coverage {
     /// The kind of fault, and the situation of a node that it reached.
@@ -41,7 +41,7 @@ impl World {
         }
     }
 
-    /// The node has turned.
+    /// Records the node's state after a turn.
     pub(crate) fn note_situation(&mut self, at: usize) {
         if self.coverage.is_none() || self.healed.is_some() {
             return;
@@ -56,7 +56,7 @@ impl World {
         }
     }
 
-    /// A fault begins; `node`: the one that it is about, or all.
+    /// Records the start of a fault on `node`, or on all nodes.
     pub(crate) fn note_met(&mut self, kind: &str, node: Option<usize>) {
         if self.coverage.is_none() {
             return;
