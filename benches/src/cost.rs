@@ -43,10 +43,10 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
         .map(|(name, .., served)| [name.clone()].into_iter().chain(served.iter().map(cell)).collect())
         .collect();
     page.section(
-        "What it costs to be safe",
-        "Clients insert a row a commit without a pause, in five rounds of a second in turns. All servers sync binary log and redo log, and\n\
-         none its relay log. Replicas share the primary's cores and disk here, so compare with the asynchronous ones. Commits a second; then\n\
-         the median and the 99th percentile of a commit's time.",
+        "Commit throughput and latency",
+        "Clients commit single-row inserts continuously, in five alternating rounds of one second. All servers sync the binary log and redo log,\n\
+         but not the relay log. The replicas share the primary's cores and disk, so asynchronous replication is the fair baseline. Each cell has\n\
+         commits per second, then the median and 99th percentile of the commit latency.",
     );
     page.table(&["", "1 client", "16 clients", "64 clients"], &rows);
     Ok(())

@@ -28,8 +28,8 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     }
     page.section(
         "From three nodes to nine, and a fleet",
-        "Idle agents with their client ports, over 20 s, in percent of a core; the target for three nodes is 1 % and 30 MB. Then three\n\
-         rounds of the rest, with all servers on the same cores.",
+        "The idle columns show an agent's share of a core and its memory over 20 s, with the client ports on. The target for three nodes is 1 %\n\
+         and 30 MB. The other columns come from three rounds, with all servers on the same cores.",
     );
     let head = [
         "nodes",
@@ -52,7 +52,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     let waits = Numbers::new(fleet.failovers_ms.iter().map(|ms| *ms as f64).collect());
     page.paragraph(&format!(
         "Clusters share nothing. In the simulator {GROUPS} clusters of three send {} messages a second in all. When each loses its\n\
-         primary's host at the same moment, {} take writes again, after {}; {} lose a row or break another promise.",
+         primary's host at the same moment, {} take writes again, after {}; {} lose a row or violate another invariant.",
         fleet.idle_messages_a_second,
         waits.values().len(),
         waits.times(),

@@ -38,7 +38,7 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
         ("the same, one agent hung", one_hung, 1_000.0),
         ("`GET /ready` while mysqld hangs", check, 10.0),
     ];
-    page.section("Questions", "The whole command 20 times, the request 500 times.");
+    page.section("Status latency", "Each command runs 20 times, and the HTTP request 500 times.");
     page.table(&["", "target for the worst", "takes"], &rows.map(row));
     Ok(())
 }

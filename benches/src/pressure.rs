@@ -23,10 +23,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     let mut system = System::of(Kind::Agents, options);
     let (mut done, mut planned) = (Vec::new(), None);
     if wants("busy") {
-        done.push((
-            "four threads a core that only compute",
-            kills(&system, arguments, || Busy::start(4)).await,
-        ));
+        done.push(("four CPU-bound threads per core", kills(&system, arguments, || Busy::start(4)).await));
     }
     if wants("slow-disk") {
         let slow = async {
@@ -38,7 +35,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     if wants("distance") {
         let far = tokio::task::block_in_place(|| distance::measure(arguments, options));
         planned = far.as_ref().ok().map(|(_, planned)| planned.cell());
-        done.push(("20 ms there and back between the hosts", far.map(|(killed, _)| killed)));
+        done.push(("20 ms round trip between the hosts", far.map(|(killed, _)| killed)));
     }
     let mut rows = Vec::new();
     for (what, gaps) in done {

@@ -44,8 +44,8 @@ pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
     }
     page.section(
         "Repairs",
-        "Three runs each. By hand: a killed server is started at once, or runs its own CLONE and is started, until it answers. The targets\n\
-         are 3 s more than the one and 1.2 times the other.",
+        "Each repair runs three times. The manual baseline restarts a killed server, or runs CLONE and restarts it, and ends when the server\n\
+         answers. The targets are the restart plus 3 s, and 1.2 times the manual CLONE.",
     );
     page.table(&["", "target", "Xenon", "by hand"], &rows);
     Ok(())

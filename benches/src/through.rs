@@ -191,8 +191,9 @@ async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<
     }
     page.section(
         "Through the client port",
-        "Each way to the same primary in turns, five rounds of a second, without TLS: one client's read, then statements a second of 16\n\
-         clients. The target is 0.1 ms more for a read. Reads take all cores, so whatever stands between takes its time from the server's.",
+        "The routes to one primary alternate in five rounds of one second, without TLS. The first column is one client's read latency, with a\n\
+         target of 0.1 ms over a direct connection. The others are statements per second of 16 clients. Reads saturate the cores, so a proxy\n\
+         takes its CPU time from the server.",
     );
     page.table(&["", "a read", "reads of one row", "reads over 1,000 rows", "inserts"], &rows);
     Ok(())

@@ -4,7 +4,6 @@ mod configured;
 mod described;
 mod hosts;
 pub mod http;
-mod likeness;
 mod positions;
 mod program;
 mod rebuilding;
@@ -17,7 +16,6 @@ pub mod workload;
 
 pub use configured::configure;
 pub use hosts::{on_hosts, on_hosts_with};
-pub use likeness::unlike;
 pub use positions::FourPositions;
 pub use program::xenoncli;
 pub use rebuilding::{REBUILT, never_pauses};

@@ -52,11 +52,11 @@ const SAID_ONCE: &[&str] = &[
 const INTRODUCTION: &str = "\
 # xenoncli: all commands
 
-Made by `xenoncli reference`; change the program, not this page. Each command's `--help` has examples.
+`xenoncli reference` generates this page. Each command's `--help` has examples.
 
 Every command takes `-c FILE` (the configuration), `--context CONTEXT` and `--on NODE` \
 ([another cluster or node](../contexts.md)), and `-o table|json`. \
-Arguments in brackets may be left out. One that several commands share is described at the first of them.
+Arguments in brackets are optional.
 
 Every user of the host can read a password on the command line: give it by a file or standard input, or leave it out to be asked. \
 Commands of `cluster` that take `json` all add `detail` and `error` with `--output json`. [Exit codes](http-api.md#exit-codes-of-xenoncli).
@@ -66,7 +66,7 @@ Commands of `cluster` that take `json` all add `detail` and `error` with `--outp
 pub(crate) fn document(command: &Command) -> String {
     let mut command = command.clone().disable_help_subcommand(true);
     command.build();
-    let mut page = Page { text: INTRODUCTION.to_owned(), ..Page::default() };
+    let mut page = Page { text: INTRODUCTION.to_owned() };
     for note in notes(&command) {
         page.paragraph(&note);
     }
@@ -76,11 +76,8 @@ pub(crate) fn document(command: &Command) -> String {
     page.text
 }
 
-#[derive(Default)]
 struct Page {
     text: String,
-    /// The arguments described so far, each with the command that describes it.
-    described: Vec<(String, String)>,
 }
 
 impl Page {
@@ -99,7 +96,9 @@ impl Page {
         if shown(command).next().is_none() || own(command).next().is_some() {
             self.paragraph(&format!("{}{link}", about(command)));
         }
-        self.arguments(command, name);
+        let arguments: Vec<String> =
+            own(command).map(|argument| format!("- {}: {}", spelled(argument), meaning(argument))).collect();
+        self.paragraph(&arguments.join("\n"));
         // Keep notes on JSON formats, which the guides omit.
         for note in notes(command).iter().filter(|note| guide.is_none() || note.contains('{')) {
             self.paragraph(note);
@@ -116,32 +115,6 @@ impl Page {
         for (sub, name) in long {
             self.section(root, sub, &name);
         }
-    }
-
-    fn arguments(&mut self, command: &Command, name: &str) {
-        let mut items = Vec::new();
-        // Neighbours that are described at the same command share a line.
-        let mut shared: Option<(Vec<String>, String)> = None;
-        let line = |(names, place): (Vec<String>, String)| {
-            format!("- {}: as in {}.", names.join(", "), link(&place))
-        };
-        for argument in own(command) {
-            let item = format!("- {}: {}", spelled(argument), meaning(argument));
-            let first =
-                self.described.iter().find(|(known, _)| *known == item).map(|(_, place)| place.clone());
-            // A link is no shorter than a few words.
-            let first = first.filter(|_| meaning(argument).split(' ').count() > 4);
-            items.extend(shared.take_if(|(_, place)| Some(&*place) != first.as_ref()).map(line));
-            match first {
-                Some(place) => shared.get_or_insert((Vec::new(), place)).0.push(spelled(argument)),
-                None => {
-                    self.described.push((item.clone(), name.to_owned()));
-                    items.push(item);
-                }
-            }
-        }
-        items.extend(shared.map(line));
-        self.paragraph(&items.join("\n"));
     }
 }
 

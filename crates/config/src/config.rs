@@ -13,7 +13,7 @@ use std::path::PathBuf;
 section! {
     /// The agent itself: its name, its HTTP API, and how agents know each other.
     Server = "server" {
-        /// `host:port` where this agent listens for the others, and by which they know it.
+        /// `host:port` where this agent listens for other agents. It also identifies the node.
         "endpoint" endpoint: Endpoint = Endpoint::default(),
         /// A unique short name for this node, such as `db1`: letters, digits, `-`, `_` and `.`.
         "name" name: Option<String> = None,
@@ -23,7 +23,7 @@ section! {
         "enable-apis" enable_apis: bool = false,
         /// Where the HTTP API listens: `host:port`, or `:port` for every address of the host.
         "peer-address" peer_address: ListenAddress = ListenAddress::default(),
-        /// A file with tokens for the HTTP API, a line each: role (`read` or `operate`), token, owner. Readable by the
+        /// A file with tokens for the HTTP API, one per line: role (`read` or `operate`), token, owner. Readable by the
         /// agent's user only. Relative to the folder of xenon.json.
         "api-tokens-file" api_tokens_file: Option<PathBuf> = None,
         /// PEM file with the HTTP API's certificate; together with `api-tls-key`. Relative to the folder of xenon.json.
@@ -52,23 +52,23 @@ section! {
     Raft = "raft" {
         /// Folder of the agent's durable record.
         "meta-datadir" meta_datadir: PathBuf = PathBuf::from("."),
-        /// Pause between two heartbeats of the leader, milliseconds. When only `election-timeout` is given: a fifth of
+        /// Interval between the leader's heartbeats, milliseconds. When only `election-timeout` is given: a fifth of
         /// it, at most 200.
         "heartbeat-timeout" heartbeat_timeout_ms: u64 = 200,
-        /// T: without a leader for this long to twice this long (random) a node campaigns, milliseconds. When only
+        /// A node campaigns after one to two times this timeout without a leader, milliseconds. When only
         /// `heartbeat-timeout` is given: three times that, at least 1000.
         "election-timeout" election_timeout_ms: u64 = 1000,
-        /// Accepted from files of the Go tool; the lease rules instead.
+        /// Accepted from files of the Go tool; the leader's lease replaces it.
         "admit-defeat-hearbeat-count" admit_defeat_hearbeat_count: u32 = 10,
-        /// Pause between two rounds of purging binlogs, milliseconds.
+        /// Interval between binary log purges, milliseconds.
         "purge-binlog-interval" purge_binlog_interval_ms: u64 = 300_000,
-        /// Leave binlogs to the server's own expiry by age, which waits for nobody. Otherwise the agent switches that
+        /// Leave binlogs to the server's own expiry by age, which ignores lagging replicas. Otherwise the agent switches that
         /// off, and purges them.
         "purge-binlog-disabled" purge_binlog_disabled: bool = false,
-        /// How long binlogs are kept for a silent member, or an unfinished rebuild or backup, milliseconds. Such a
-        /// member is warned of at half that time, and needs a rebuild afterwards.
+        /// How long binlogs are kept for a silent member, or an unfinished rebuild or backup, milliseconds. A warning
+        /// appears at half that time. Afterwards the member needs a rebuild.
         "purge-binlog-wait" purge_binlog_wait_ms: u64 = 86_400_000,
-        /// This node follows for ever: it neither votes nor leads nor acknowledges.
+        /// Make this node a permanent replica that does not vote, lead or acknowledge commits.
         "super-idle" super_idle: bool = false,
         /// This node has no mysqld, and only votes.
         "witness" witness: bool = false,
@@ -80,7 +80,8 @@ section! {
         "candidate-wait-for-2nodes" candidate_wait_for_2nodes_ms: u64 = 60_000,
         /// How long either command may run before it is killed as failed, milliseconds.
         "hook-timeout" hook_timeout_ms: u64 = 10_000,
-        /// Which of equally recent nodes leads: the higher one, 0 to 100. 0 never leads.
+        /// Election preference among equally up-to-date nodes, from 0 to 100 (preferred). A node with 0 leads only
+        /// while no other node has all acknowledged transactions.
         "priority" priority: u32 = 1,
     }
 }
@@ -91,7 +92,7 @@ section! {
         /// Addresses that the agent moves to the primary, with their networks' prefixes: `["10.0.0.100/24",
         /// "fd00::100/64"]`. The same on every node. Needs CAP_NET_ADMIN and CAP_NET_RAW.
         "service-address" service_address: Vec<Vip> = Vec::new(),
-        /// Network interface for them; without it the one that has an address of the same network.
+        /// Network interface for the service addresses. Defaults to the interface with an address in the same network.
         "service-interface" service_interface: Option<String> = None,
     }
 }
@@ -99,7 +100,7 @@ section! {
 section! {
     /// The mysqld beside this agent.
     Mysql = "mysql" {
-        /// Account that the agent works with.
+        /// The agent's MySQL account.
         "admin" admin: String = "root".to_owned(),
         /// Password of `admin`.
         "passwd" passwd: Secret = Secret::default(),
@@ -109,23 +110,23 @@ section! {
         "host" host: String = "localhost".to_owned(),
         /// Port of mysqld, for the agent and for replicas.
         "port" port: u16 = 3306,
-        /// Unix socket of mysqld; `host` and `port` are used only when nobody listens there.
+        /// Unix socket of mysqld; `host` and `port` are used only if the socket is not listening.
         "socket" socket: Option<PathBuf> = None,
-        /// Server family; accepted from files of the Go tool, the server's own answer wins.
+        /// Server family; accepted from files of the Go tool, but the agent detects the real version.
         "version" version: String = "mysql57".to_owned(),
         /// Folder of the server's installation.
         "basedir" basedir: PathBuf = PathBuf::from("/u01/mysql_20160606/"),
-        /// The mysqld binary; without it the one under `basedir`.
+        /// The mysqld binary. Defaults to the one under `basedir`.
         "mysqld" mysqld: Option<PathBuf> = None,
-        /// More arguments for mysqld, behind the agent's own.
+        /// Additional arguments for mysqld, passed after the agent's own.
         "mysqld-args" mysqld_args: Vec<String> = Vec::new(),
         /// System user that runs mysqld when the agent runs as root.
         "user" user: Option<String> = None,
         /// The server's option file.
         "defaults-file" defaults_file: PathBuf = PathBuf::from("/etc/my3306.cnf"),
-        /// Pause between two probes of mysqld, milliseconds; a probe may take as long, but at least a second.
+        /// Interval between probes of mysqld, milliseconds. It is also a probe's timeout, with a minimum of one second.
         "ping-timeout" ping_timeout_ms: u64 = 250,
-        /// So many probes in a row must fail before mysqld counts as dead.
+        /// Number of consecutive failed probes after which mysqld counts as dead.
         "admit-defeat-ping-count" admit_defeat_ping_count: u32 = 2,
         /// Accepted from files of the Go tool, not used: a primary of two nodes goes on without the other when that
         /// has missed its heartbeats, after about a second.
@@ -142,13 +143,13 @@ section! {
 section! {
     /// The account and address that nodes replicate from each other with.
     Replication = "replication" {
-        /// Account that replicas connect with; made if it is missing.
+        /// Account that replicas connect with. The agent creates it if it is missing.
         "user" user: String = "repl".to_owned(),
         /// Password of `user`.
         "passwd" passwd: Secret = Secret::from("repl"),
         /// A file that holds the password instead of `passwd`. A relative path starts at the directory of xenon.json.
         "passwd-file" passwd_file: Option<PathBuf> = None,
-        /// Accepted from files of the Go tool, not used: a copy of another node's data brings its own.
+        /// Accepted from files of the Go tool, not used: a copy of another node's data includes its GTID set.
         "gtid-purged" gtid_purged: String = String::new(),
         /// Replicas connect with TLS.
         "ssl" ssl: bool = true,
@@ -158,7 +159,7 @@ section! {
         /// MySQL 5.7 replicates without TLS from a source that has no certificate. The default is `false` if the file
         /// sets `ssl` or `ssl-ca`.
         "ssl-fallback" ssl_fallback: bool = true,
-        /// Host where the other nodes reach this node's mysqld, at `mysql.port`; without it the endpoint's host.
+        /// Host where the other nodes reach this node's mysqld, at `mysql.port`. Defaults to the endpoint's host.
         "host" host: Option<String> = None,
     }
 }
@@ -178,24 +179,25 @@ section! {
     Client = "client" {
         /// Where clients reach the primary through this agent: `host:port` or `:port`.
         "listen" listen: Option<ListenAddress> = None,
-        /// Where they reach a replica to read from; the primary, while no replica is fresh enough.
+        /// Where clients reach a replica for reads. The port falls back to the primary if all replicas lag.
         "read-listen" read_listen: Option<ListenAddress> = None,
-        /// A replica that is further behind is not read from, milliseconds.
+        /// Maximum lag of a replica that serves the read port, milliseconds.
         "read-lag" read_lag_ms: u64 = 5000,
         /// How long a client waits for a primary, milliseconds.
         "wait" wait_ms: u64 = 10_000,
         /// How long a planned switchover or a stopping agent waits for open transactions at the client ports,
         /// milliseconds, at most 5000. New transactions are held meanwhile. A switchover uses the leader's value.
         "drain" drain_ms: u64 = 2000,
-        /// Clients at once, at both ports together.
+        /// Maximum number of connections, for both ports together.
         "max-connections" max_connections: u32 = 2000,
-        /// PEM file with the certificate for clients; together with `tls-key`. Without it one is made at every start.
+        /// PEM file with the certificate for clients; together with `tls-key`. By default the agent generates one at
+        /// every start.
         /// Relative to the folder of xenon.json.
         "tls-cert" tls_cert: Option<PathBuf> = None,
         /// PEM file with the private key of `tls-cert`.
         "tls-key" tls_key: Option<PathBuf> = None,
-        /// Tell the servers where each client is, by the PROXY protocol. Only for MariaDB whose `proxy_protocol_networks` has
-        /// the addresses of all nodes: with these, Percona Server lets no replica in.
+        /// Pass client addresses to the servers with the PROXY protocol. Use it only on MariaDB, with all nodes in
+        /// `proxy_protocol_networks`. Percona Server rejects replicas from those networks.
         "proxy-protocol" proxy_protocol: bool = false,
         /// Let clients on other hosts use accounts that are restricted to this node's address or to `localhost`.
         "allow-node-accounts" allow_node_accounts: bool = false,
@@ -223,7 +225,7 @@ section! {
         "backup-iops-limits" backup_iops_limits: u64 = 100_000,
         /// Memory for preparing a copy that came by stream: `2GB`, `512M`.
         "backup-use-memory" backup_use_memory: String = "2GB".to_owned(),
-        /// Threads that read while a copy is served by stream.
+        /// Number of the backup tool's reader threads.
         "backup-parallel" backup_parallel: u32 = 2,
         /// Default limit of this node's backups and rebuilds, automatic ones too, in MiB a second; 0 = no limit.
         "throttle-mib-s" throttle_mib_s: u32 = 0,
@@ -258,7 +260,7 @@ section! {
     Webhook = "webhook" {
         /// Where messages go, `http://…` or `https://…`. Only the host is ever shown, since the rest may be a secret.
         "url" url: Option<WebhookUrl> = None,
-        /// What they are about: `primary` (a new one), `trouble` (warnings and their end), or any other kind of event.
+        /// Events to send: `primary` (a new one), `trouble` (warnings and their end), or any other kind of event.
         "events" events: Vec<WebhookEvent> = vec![WebhookEvent::PRIMARY, WebhookEvent::TROUBLE],
         /// A file with a token that is sent along as `Authorization: Bearer …`. Readable by the agent's user only. Relative
         /// to the folder of xenon.json.

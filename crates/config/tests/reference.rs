@@ -58,22 +58,22 @@ fn reference() -> String {
     let mut text = "\
 # The configuration file
 
-`/etc/xenon/xenon.json`, or what `xenon -c FILE` names: JSON with comments, trailing commas and keys without quotes allowed (JSON5), in UTF-8, or
-in UTF-16 with its mark. No key is required. `xenoncli init` writes one ([a sample](../samples/xenon.json)), and editors can check it against
+The agent reads `/etc/xenon/xenon.json`, or the file given with `xenon -c FILE`. The format is JSON5, which allows comments, trailing commas
+and unquoted keys. The encoding is UTF-8, or UTF-16 with a byte order mark. No key is required. `xenoncli init` writes one ([a sample](../samples/xenon.json)), and editors can check it against
 [xenon.schema.json](xenon.schema.json).
 
-| what stands in it | what the agent does |
+| the file contains | the agent |
 |---|---|
-| a note as a key: `\"_why\"`, `\"//\"`, `\"#\"`, `\"comment\"`, `\"port-note\"`, a sentence, a key in another script than Latin | ignores it |
-| a key that is not known | starts, and warns in its log and in `xenoncli doctor` |
-| one that is probably meant for a key that the Go tool never had (`server.secert`, `raft.witnes`) | does not start: left out, it could leave a door open |
+| a key used as a comment: `\"_why\"`, `\"//\"`, `\"#\"`, `\"comment\"`, `\"port-note\"`, a sentence, non-Latin text | ignores it |
+| an unknown key | starts, and warns in its log and in `xenoncli doctor` |
+| a likely misspelling of a key that the Go tool never had (`server.secert`, `raft.witnes`) | does not start, because ignoring it could disable a safety setting |
 | a key or a section that is given twice | takes the last one, and warns |
-| a value that cannot work, or of another kind than the key's | does not start |
+| an invalid value, or one of the wrong type | does not start |
 
-The file holds passwords: it belongs to the agent's user, mode 0600. A change takes effect when the agent is restarted; `xenon --check FILE` says
-beforehand whether it would start, and touches nothing.
+The file holds passwords, so give it to the agent's user with mode 0600. Changes take effect when the agent restarts. `xenon --check FILE`
+validates a file without changing anything.
 
-A value is of the kind of its default; where there is none it is text, except for `webhook.body`. Files that the sections `server`, `client`
+Each value has the type of its default. Keys without a default take a string, except for `webhook.body`. Files that the sections `server`, `client`
 and `webhook` name are relative to the folder of `xenon.json`.
 
 <!-- Written from crates/config: XENON_UPDATE=1 cargo test -p xenon-config reference:: -->

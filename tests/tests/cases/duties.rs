@@ -19,7 +19,7 @@ const APPLIES: &str = "SELECT CAST(SERVICE_STATE AS CHAR) FROM performance_schem
 cases! {
     events_after_a_failover: Case {
         setting: "Scheduled events (`CREATE EVENT`)",
-        outcome: "The new primary runs those that were enabled on the old one.",
+        outcome: "The new primary runs the events that were enabled on the old one.",
         options: &["event-scheduler=ON"],
         steps: &[
             Sql(On::Primary, EVENTS),
@@ -35,7 +35,7 @@ cases! {
         ],
     },
     events_and_channels_after_a_switchover: Case {
-        setting: "Replication from another system by a channel of its own (`FOR CHANNEL 'legacy'`)",
+        setting: "Replication from another system through a separate channel (`FOR CHANNEL 'legacy'`)",
         outcome: "A planned switchover's `--dry-run` names it, and so does the status of the new primary until it is set up there.",
         options: &["event-scheduler=ON"],
         steps: &[
@@ -54,7 +54,7 @@ cases! {
     },
     a_channel_that_runs: Case {
         setting: "Such a channel while it applies",
-        outcome: "Its applier is stopped before writes are closed for a switchover, and started again if that is given up.",
+        outcome: "Its applier is stopped before writes are closed for a switchover, and restarted if the switchover is aborted.",
         options: &[],
         steps: &[
             Only(MySql),
@@ -68,7 +68,7 @@ cases! {
     },
     an_event_disabled_a_moment_before: Case {
         setting: "`ALTER EVENT … DISABLE` just before a switchover",
-        outcome: "It stays disabled. Before a crash the last five seconds may not be known.",
+        outcome: "The event stays disabled. A change in the last five seconds before a crash may be missed.",
         options: &["event-scheduler=OFF"],
         steps: &[
             Sql(On::Primary, EVENTS),

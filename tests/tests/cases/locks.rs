@@ -15,7 +15,7 @@ const REPORT: &str =
     "CREATE TABLE app.report (id INT PRIMARY KEY, n INT); INSERT INTO app.report VALUES (1, 1)";
 const ROWS: &str = "SELECT CAST(COUNT(*) AS CHAR) FROM app.report";
 pub(crate) const ENDED: &str =
-    "Its session is ended only if the promotion of a new primary waits for it. The events name it.";
+    "The agent kills the session only if the promotion of a new primary waits for it. The events name it.";
 
 cases! {
     a_read_lock_on_all_replicas: Case {
@@ -98,7 +98,7 @@ cases! {
     },
     a_read_lock_on_the_primary: Case {
         setting: "`FLUSH TABLES WITH READ LOCK` on the primary",
-        outcome: "Writes wait until it is released. `cluster status` names the session, and nobody ends it.",
+        outcome: "Writes wait until it is released. `cluster status` names the session, and the agent does not kill it.",
         options: &[],
         steps: &[
             Hold(On::Primary, "FLUSH TABLES WITH READ LOCK; SELECT SLEEP(15)"),

@@ -8,9 +8,9 @@ use std::path::Path;
 const WRITE: &str = "XENON_UPDATE";
 /// A heading and its table.
 const TABLES: &[(&str, &[Case])] = &[
-    ("What a primary does beside taking writes", crate::duties::CASES),
-    ("Lines of option files", crate::settings::CASES),
-    ("What people and their tools run", crate::statements::CASES),
+    ("Scheduled events and external channels", crate::duties::CASES),
+    ("Server settings", crate::settings::CASES),
+    ("Administrative statements", crate::statements::CASES),
     ("Locks that clients hold", crate::locks::CASES),
     ("On MariaDB", crate::mariadb::CASES),
 ];
@@ -21,7 +21,7 @@ const MARK: &str = "<!-- Written from tests/tests/cases: XENON_UPDATE=1 cargo ne
 fn tables() -> Result<String> {
     let mut text = String::new();
     for (heading, cases) in TABLES {
-        write!(text, "\n### {heading}\n\n| what | what happens |\n|---|---|\n")?;
+        write!(text, "\n### {heading}\n\n| case | result |\n|---|---|\n")?;
         let mut last = "";
         for case in *cases {
             let outcome = if case.outcome == last { "As above." } else { case.outcome };

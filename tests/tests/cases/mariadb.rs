@@ -28,7 +28,7 @@ cases! {
     },
     strict_mode_switched_off: Case {
         setting: "`SET GLOBAL gtid_strict_mode = OFF`",
-        outcome: "Such a node is not elected: an error of `xenoncli doctor`.",
+        outcome: "Such a node is not elected, and `xenoncli doctor` reports an error.",
         options: &[],
         steps: &[
             Only(MariaDb),

@@ -1,4 +1,4 @@
-//! Lines of option files.
+//! Server settings.
 
 use crate::Step::{DoctorError, Gives, Kill, Only, Rebuilt, Refused, Served, Sql};
 use crate::{Case, On, cases};
@@ -7,25 +7,25 @@ use xenon_testkit::Family::MySql;
 cases! {
     databases_left_out_of_the_binary_log: Case {
         setting: "`binlog-do-db`, or `binlog-ignore-db` of an application's database",
-        outcome: "What clients write there would be on one node only. Such a node is never elected.",
+        outcome: "Writes to the unlogged databases would exist on one node only. Such a node is never elected.",
         options: &["binlog-ignore-db=mysql", "binlog-ignore-db=stock"],
         steps: &[Refused("Binlog_Ignore_DB=mysql,stock")],
     },
     errors_passed_over: Case {
         setting: "`replica-skip-errors`, `replica_exec_mode=IDEMPOTENT`",
-        outcome: "Such a replica may lack rows that its GTIDs promise. It is never elected.",
+        outcome: "Such a replica may lack rows that its GTID set includes. It is never elected.",
         options: &["loose-replica-skip-errors=1062", "loose-slave-skip-errors=1062"],
         steps: &[Refused("_skip_errors=1062")],
     },
     databases_left_out_by_the_applier: Case {
         setting: "`replicate-ignore-db`, and the other filters of the applier",
-        outcome: "`cluster add` refuses it. A member that gets one later is never elected: an error of `xenoncli doctor`.",
+        outcome: "`cluster add` refuses it. A member that gets one later is never elected, and `xenoncli doctor` reports an error.",
         options: &["replicate-ignore-db=stock"],
         steps: &[Refused("=stock")],
     },
     a_filter_that_comes_later: Case {
         setting: "`CHANGE REPLICATION FILTER`",
-        outcome: "`cluster add` refuses it. A member that gets one later is never elected: an error of `xenoncli doctor`.",
+        outcome: "`cluster add` refuses it. A member that gets one later is never elected, and `xenoncli doctor` reports an error.",
         options: &[],
         steps: &[
             Only(MySql),
@@ -42,19 +42,19 @@ cases! {
     nothing_measured: Case {
         setting: "`performance_schema=OFF`",
         outcome: "Not seen then: replicas outside the cluster that acknowledge in a voter's place, who holds a lock, commits that \
-            hang. An error of `xenoncli doctor`.",
+            hang. `xenoncli doctor` reports an error.",
         options: &["performance-schema=OFF"],
         steps: &[Only(MySql), DoctorError(On::All, "performance_schema is OFF"), Kill(On::Primary), Served],
     },
     the_servers_own_schema_left_out: Case {
         setting: "`binlog-ignore-db=mysql`",
-        outcome: "Accounts made after that line are on one node only; rows are on all. Nothing is refused.",
+        outcome: "New accounts exist on one node only. Application data is replicated, so the setting is accepted.",
         options: &["binlog-ignore-db=mysql"],
         steps: &[Served],
     },
     passwords_that_expire: Case {
         setting: "`default_password_lifetime`",
-        outcome: "The replication account is excepted from it, and repaired where it has expired all the same.",
+        outcome: "The replication account is exempt, and the agent repairs it if it has expired anyway.",
         options: &["default-password-lifetime=90"],
         steps: &[
             Only(MySql),
@@ -69,7 +69,7 @@ cases! {
     },
     the_agents_own_password_expires: Case {
         setting: "A password of `mysql.admin` that expires",
-        outcome: "An error of `xenoncli doctor`.",
+        outcome: "`xenoncli doctor` reports an error.",
         options: &[],
         steps: &[
             Sql(On::Primary, "ALTER USER CURRENT_USER() PASSWORD EXPIRE INTERVAL 90 DAY"),
@@ -78,7 +78,7 @@ cases! {
     },
     commits_that_begin_the_next_transaction: Case {
         setting: "`completion_type=CHAIN`, `binlog_error_action=IGNORE_ERROR`",
-        outcome: "The agent's sessions go by their own settings, and it starts mysqld with `ABORT_SERVER`.",
+        outcome: "The agent's sessions use their own settings, and it starts mysqld with `ABORT_SERVER`.",
         options: &["completion-type=CHAIN", "binlog-error-action=IGNORE_ERROR"],
         steps: &[
             Only(MySql),
@@ -88,8 +88,8 @@ cases! {
         ],
     },
     errors_that_were_skipped_for_a_while: Case {
-        setting: "A filter or skipped errors on a member, taken back later",
-        outcome: "The node lacks rows all the same: it is rebuilt, and not elected before.",
+        setting: "A filter or skipped errors on a member, removed later",
+        outcome: "The node still lacks rows. It is not elected until it has been rebuilt.",
         options: &[],
         steps: &[
             Sql(On::Replica, "SET GLOBAL slave_exec_mode = IDEMPOTENT"),
@@ -111,7 +111,7 @@ cases! {
     },
     binary_logs_not_synced: Case {
         setting: "`sync_binlog` or `innodb_flush_log_at_trx_commit` other than 1",
-        outcome: "A [loss of power](crash-recovery.md#loss-of-power) costs a rebuild. An error of `xenoncli doctor` on the primary.",
+        outcome: "A [loss of power](crash-recovery.md#loss-of-power) costs a rebuild. `xenoncli doctor` reports an error on the primary.",
         options: &["sync-binlog=0"],
         steps: &[DoctorError(On::Primary, "sync_binlog is 0"), Kill(On::Primary), Served],
     },

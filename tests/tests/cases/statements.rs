@@ -1,4 +1,4 @@
-//! What people and their tools run.
+//! Administrative statements.
 
 use crate::Step::{Gives, Kill, NoRebuild, Only, Served, Sql};
 use crate::{Case, On, cases};
@@ -18,7 +18,7 @@ cases! {
     },
     flush_of_what_is_written_down: Case {
         setting: "`FLUSH STATUS`, `TABLES`, `PRIVILEGES`, `ERROR LOGS` and the like, `mysqladmin refresh` on replicas",
-        outcome: "MySQL writes transactions for them that change no rows. Nobody is INVALID or rebuilt.",
+        outcome: "MySQL writes transactions for them that change no rows. No node becomes INVALID or is rebuilt.",
         options: &[],
         steps: &[
             Sql(On::Replicas, "FLUSH STATUS; FLUSH TABLES; FLUSH PRIVILEGES; FLUSH ERROR LOGS; FLUSH SLOW LOGS"),
@@ -29,7 +29,7 @@ cases! {
     },
     a_primary_that_is_persisted_as_open: Case {
         setting: "`SET PERSIST read_only = 0`, by a person or by MySQL Shell",
-        outcome: "The server starts read-only all the same, and its agent opens the primary.",
+        outcome: "The server still starts read-only, and its agent opens the primary.",
         options: &[],
         steps: &[
             Only(MySql),

@@ -19,7 +19,7 @@ families! {
     BUILD: Gauge "xenon_build_info" ["version"] "Always 1; the agent's version.";
     NODE: Gauge "xenon_node_info" ["node", "cluster"] "Always 1; who the node is and the UUID of its cluster (empty: member of none).";
     NAME: Gauge "xenon_name_info" ["name", "cluster_name"] "Always 1; the short names of the node and of its cluster (server.name, server.cluster-name), to join with other metrics on instance. Absent without both.";
-    UPTIME: Gauge "xenon_uptime_seconds" [] "Since the agent started.";
+    UPTIME: Gauge "xenon_uptime_seconds" [] "Time since the agent started.";
 
     CLUSTER_OK: Gauge "xenon_cluster_ok" [] "1 if xenoncli status --check on this node would exit with 0.";
     CLUSTER_STATE: Gauge "xenon_cluster_state" ["state"] "1 for the headline state of xenoncli status on this node, 0 for the others: healthy, no_failover, node_down and so on.";
@@ -27,7 +27,7 @@ families! {
     FINDINGS: Gauge "xenon_cluster_findings" ["code", "member"] "Findings and notes of xenoncli status, by code and member (empty for the whole cluster). Absent without any.";
 
     STATE: Gauge "xenon_state" ["state"] "1 for the node's state, 0 for the others: leader, candidate, follower, learner, idle, invalid, stopped.";
-    STATE_AGE: Gauge "xenon_state_age_seconds" [] "Since the node took on its state.";
+    STATE_AGE: Gauge "xenon_state_age_seconds" [] "Time since the node's last state change.";
     IS_LEADER: Gauge "xenon_is_leader" [] "1 while this node leads.";
     HAS_LEADER: Gauge "xenon_has_leader" [] "1 while this node leads or hears a leader.";
     LEADER: Gauge "xenon_leader_info" ["leader"] "Always 1; the leader that this node is or hears. Absent without one.";
@@ -35,17 +35,17 @@ families! {
     TERM: Gauge "xenon_term" [] "Raft term.";
     CONFIG: Gauge "xenon_config_version" [] "Version of the member list; 0 = member of no cluster.";
     MEMBER: Gauge "xenon_member_info" ["member", "standing"] "Always 1; a member and what it may do: voter, joining, leaving or idle.";
-    PRIORITY: Gauge "xenon_member_priority" ["member"] "Preference among equally recent nodes; 0 never leads.";
-    HEARD: Gauge "xenon_member_heard_age_seconds" ["member"] "Since a message of this other member came in. A leader hears all, a follower its leader; absent if never.";
-    SERVER_REPLICATES: Gauge "xenon_member_server_replicating" ["member"] "On the leader, of a member whose agent it does not hear while its server answers: 1 if that still replicates from here.";
-    WITNESS: Gauge "xenon_witness" [] "1 if this node has no mysqld and only votes; then there are no metrics of one.";
-    PAUSED: Gauge "xenon_paused" [] "1 while elections are held off by an operator.";
-    MAINTENANCE: Gauge "xenon_maintenance" [] "1 while an operator has taken this node out until a time.";
-    DEGRADED: Gauge "xenon_degraded" [] "On the leader: 1 while commits wait for no replica, for none is there.";
+    PRIORITY: Gauge "xenon_member_priority" ["member"] "Preference among equally recent nodes; a node with 0 leads only if no other has all acknowledged transactions.";
+    HEARD: Gauge "xenon_member_heard_age_seconds" ["member"] "Time since the last message from this member. Followers hear only the leader. Absent before the first message.";
+    SERVER_REPLICATES: Gauge "xenon_member_server_replicating" ["member"] "On the leader: 1 if the member's server still replicates. Present only while that server answers and its agent does not.";
+    WITNESS: Gauge "xenon_witness" [] "1 if this node has no mysqld and only votes. A witness has no server metrics.";
+    PAUSED: Gauge "xenon_paused" [] "1 while elections are paused by an operator.";
+    MAINTENANCE: Gauge "xenon_maintenance" [] "1 while this node is in maintenance.";
+    DEGRADED: Gauge "xenon_degraded" [] "On the leader: 1 while commits are not waiting for acknowledgements because no replica is available.";
     MAY_LEAD: Gauge "xenon_may_lead" [] "1 if this node might be elected now; its status says why not.";
-    POSSIBLE_LOSS: Gauge "xenon_in_doubt" [] "1 while this node may lack what it has acknowledged (after a loss of power, say).";
+    POSSIBLE_LOSS: Gauge "xenon_in_doubt" [] "1 while this node may lack transactions that it acknowledged, for example after a power loss.";
     WARNINGS: Gauge "xenon_troubles" [] "Warnings in this node's status.";
-    ADDRESS: Gauge "xenon_address_here" [] "1 while the service address is here; where commands move it, as far as the start and stop commands tell.";
+    ADDRESS: Gauge "xenon_address_here" [] "1 while the service address is on this node. With hooks, the value follows the results of the start and stop commands.";
 
     MYSQLD_UP: Gauge "xenon_mysqld_up" [] "1 while the process of mysqld runs.";
     MYSQLD_ANSWERS: Gauge "xenon_mysqld_answers" [] "1 while mysqld answers its probes and the last observation \
@@ -55,7 +55,7 @@ families! {
     MYSQL: Gauge "xenon_mysql_info" ["version", "server_uuid"] "Always 1; the server's version and UUID.";
     WRITABLE: Gauge "xenon_mysql_writable" [] "1 while clients may write here.";
     READ_ONLY: Gauge "xenon_mysql_read_only" [] "The server's read_only.";
-    SUPER_READ_ONLY: Gauge "xenon_mysql_super_read_only" [] "The server's super_read_only, in force.";
+    SUPER_READ_ONLY: Gauge "xenon_mysql_super_read_only" [] "1 while super_read_only is in effect.";
     OFFLINE: Gauge "xenon_mysql_offline_mode" [] "The server's offline_mode.";
 
     EXECUTED: Gauge "xenon_gtid_executed_transactions" [] "Transactions in gtid_executed.";
@@ -73,49 +73,49 @@ families! {
     SOURCE: Gauge "xenon_replication_source_info" ["source"] "Always 1; whom this replica replicates from.";
 
     SEMI_SOURCE: Gauge "xenon_semi_sync_source_on" [] "1 while commits here wait for acknowledgements.";
-    SEMI_WAIT: Gauge "xenon_semi_sync_acknowledgements_wanted" [] "How many acknowledgements a commit here waits for when that is on.";
+    SEMI_WAIT: Gauge "xenon_semi_sync_acknowledgements_wanted" [] "Acknowledgements that a commit needs while semi-sync is on.";
     SEMI_CLIENTS: Gauge "xenon_semi_sync_clients" [] "Replicas connected that acknowledge.";
     SEMI_SESSIONS: Gauge "xenon_semi_sync_waiting_sessions" [] "Sessions that wait for an acknowledgement now.";
     SEMI_REPLICA: Gauge "xenon_semi_sync_replica_on" [] "1 while this replica is set to acknowledge.";
 
     PRE_VOTES_ASKED: Counter "xenon_pre_votes_asked_total" [] "Times this node asked for pre-votes.";
     ELECTIONS_BEGUN: Counter "xenon_elections_begun_total" [] "Times this node was a candidate.";
-    ELECTIONS_WON: Counter "xenon_elections_won_total" [] "Times it was elected.";
-    ELECTIONS_LOST: Counter "xenon_elections_lost_total" [] "Times it was not.";
-    RESUMED: Counter "xenon_leaderships_resumed_total" [] "Times it took up its own leadership again after a restart of the agent.";
+    ELECTIONS_WON: Counter "xenon_elections_won_total" [] "Elections that this node won.";
+    ELECTIONS_LOST: Counter "xenon_elections_lost_total" [] "Elections that this node lost.";
+    RESUMED: Counter "xenon_leaderships_resumed_total" [] "Times this node resumed its leadership after a restart of the agent.";
     VOTES_GRANTED: Counter "xenon_votes_granted_total" [] "Votes of this node for others.";
     VOTES_REFUSED: Counter "xenon_votes_refused_total" ["reason"] "Votes and pre-votes that this node refused to others: old-term, old-config, leader-alive, already-voted, behind, not-voter, doubtful, unreadable.";
     VOTES_RECEIVED: Counter "xenon_votes_received_total" [] "Votes of others for this node.";
     REFUSALS: Counter "xenon_vote_refusals_received_total" ["reason"] "Votes and pre-votes that others refused to this node, by the same reasons.";
     PROMOTIONS: Counter "xenon_promotions_total" [] "Times the server here was opened as the primary.";
-    DEMOTIONS: Counter "xenon_demotions_total" [] "Times it was the primary and stopped being it.";
+    DEMOTIONS: Counter "xenon_demotions_total" [] "Times this node stopped being the primary.";
     HANDOVERS_BEGUN: Counter "xenon_handovers_begun_total" [] "Planned handovers that this leader began.";
-    HANDOVERS_DONE: Counter "xenon_handovers_done_total" [] "Of them those after which it leads no more.";
+    HANDOVERS_DONE: Counter "xenon_handovers_done_total" [] "Planned handovers that ended this node's leadership.";
     PROMOTION_WAIT: Gauge "xenon_promotion_wait_seconds" [] "How long this leader has waited for its applier before it can accept writes. Absent at other times.";
     PROMOTION_APPLIED: Gauge "xenon_promotion_applied_transactions" [] "Transactions applied during that wait.";
     PROMOTION_REMAINING: Gauge "xenon_promotion_remaining_transactions" [] "Transactions left to apply before that wait ends.";
     PROMOTION_TABLE: Gauge "xenon_promotion_table_info" ["table"] "Always 1; up to five tables that the applier is working on during that wait.";
-    LAST_PROMOTION: Gauge "xenon_last_promotion_timestamp_seconds" [] "When the server here was opened last, seconds since 1970. It and the next three are kept over restarts of the agent, and absent before the first time.";
+    LAST_PROMOTION: Gauge "xenon_last_promotion_timestamp_seconds" [] "Unix time of this node's last promotion. The last_promotion metrics survive agent restarts, and are absent before the first promotion.";
     LAST_CAUSE: Gauge "xenon_last_promotion_info" ["cause"] "Always 1; its cause: start, leader-lost, told (the old \
                                                              leader gave way), handover, mysqld, other.";
-    LAST_TOTAL: Gauge "xenon_last_promotion_seconds" [] "How long the last one took, from this node's first event of it.";
-    LAST_PHASE: Gauge "xenon_last_promotion_phase_seconds" ["phase"] "How long each phase of it took.";
+    LAST_TOTAL: Gauge "xenon_last_promotion_seconds" [] "Duration of the last promotion, from its first event on this node.";
+    LAST_PHASE: Gauge "xenon_last_promotion_phase_seconds" ["phase"] "Duration of each phase of the last promotion.";
     RESCUED: Counter "xenon_rescued_transactions_total" [] "Transactions fetched from the binary logs of dead servers.";
 
     REWINDS: Counter "xenon_rewinds_total" ["outcome"] "Rewinds of a crashed primary here: done or failed.";
     JOBS: Counter "xenon_jobs_total" ["kind", "outcome"] "Rebuilds, backups and restores of this node that ended: done, failed or cancelled.";
-    JOB_ACTIVE: Gauge "xenon_job_active" ["kind"] "1 while a rebuild, backup or restore goes on here.";
-    JOB_DONE: Gauge "xenon_job_copied_bytes" [] "What it has copied. Absent when none goes on.";
-    JOB_TOTAL: Gauge "xenon_job_size_bytes" [] "What it has to copy, as far as known. Absent when none goes on.";
-    JOB_TRIES: Gauge "xenon_job_tries" [] "Attempts begun. Absent when none goes on.";
+    JOB_ACTIVE: Gauge "xenon_job_active" ["kind"] "1 while a rebuild, backup or restore runs on this node.";
+    JOB_DONE: Gauge "xenon_job_copied_bytes" [] "Bytes that the running job has copied. Absent without a job.";
+    JOB_TOTAL: Gauge "xenon_job_size_bytes" [] "Estimated total bytes of the running job. Absent without a job.";
+    JOB_TRIES: Gauge "xenon_job_tries" [] "Attempts of the running job. Absent without a job.";
 
-    GIVEN_DONE: Gauge "xenon_given_copied_bytes" ["member", "method"] "What another member has copied of the data here so far. Absent when none does.";
-    GIVEN_TOTAL: Gauge "xenon_given_size_bytes" ["member", "method"] "What it has to copy, as far as known. Absent when none does.";
+    GIVEN_DONE: Gauge "xenon_given_copied_bytes" ["member", "method"] "Bytes that this node has sent as a donor. Absent while it is not a donor.";
+    GIVEN_TOTAL: Gauge "xenon_given_size_bytes" ["member", "method"] "Estimated total bytes to send as a donor. Absent while this node is not a donor.";
 
     BINLOG_BYTES: Gauge "xenon_binlog_bytes" [] "Size of the server's binary logs at the last round of purging.";
-    BINLOG_FILES: Gauge "xenon_binlog_files" [] "Their number.";
+    BINLOG_FILES: Gauge "xenon_binlog_files" [] "Number of binary log files.";
     BINLOG_PURGED: Counter "xenon_binlog_purged_files_total" [] "Files that the agent has purged.";
-    BINLOG_PURGE: Gauge "xenon_binlog_purge_on" [] "1 while the agent purges them.";
+    BINLOG_PURGE: Gauge "xenon_binlog_purge_on" [] "1 while the agent purges binary logs.";
     BINLOG_HELD: Gauge "xenon_binlog_held_members" [] "Members for which files are kept.";
 
     EVENTS: Counter "xenon_events_total" ["kind"] "Events by kind: election, step, mysqld, config, handover, operator, hook, job, trouble, agent.";
@@ -123,8 +123,8 @@ families! {
                                                               are checked from that address, nor counted, until it is \
                                                               over.";
 
-    CLIENTS: Gauge "xenon_client_sessions" [] "Clients connected to the client ports. These four are absent without such a port.";
-    CLIENTS_MOVED: Counter "xenon_client_sessions_moved_total" [] "Sessions taken to another server.";
+    CLIENTS: Gauge "xenon_client_sessions" [] "Clients connected to the client ports. The client metrics are absent without such a port.";
+    CLIENTS_MOVED: Counter "xenon_client_sessions_moved_total" [] "Sessions moved to another server.";
     CLIENTS_REPEATED: Counter "xenon_client_statements_repeated_total" [] "Statements sent again since a server had refused them.";
     CLIENTS_LOST: Counter "xenon_client_statements_lost_total" [] "Statements whose server was lost while they ran: the client got an error.";
 

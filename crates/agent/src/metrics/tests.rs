@@ -321,12 +321,12 @@ fn reference() -> String {
     let mut text = "\
 # Metrics
 
-`GET /metrics` of [the HTTP API](http-api.md) answers in Prometheus' text format or, on request, OpenMetrics, with what the agent has
-observed last: it costs mysqld nothing.
-Counters restart with the agent. What is not known is absent, not 0: while mysqld does not answer there are no positions.
+`GET /metrics` of [the HTTP API](http-api.md) answers in Prometheus' text format or, on request, OpenMetrics, with the agent's latest
+observation. A scrape sends no query to mysqld.
+Counters restart with the agent. Unknown values are absent instead of 0, such as positions while mysqld does not answer.
 
-Names that end in `_total` are counters, all others gauges. Those that end in `_info` are always 1: the meaning is that of their
-labels, which stand in braces.
+Names that end in `_total` are counters, all others gauges. Those that end in `_info` are always 1, and carry their data in
+labels, which are shown in braces.
 
 <!-- Written from crates/agent/src/metrics/names.rs: XENON_UPDATE=1 cargo test -p xenon-agent metrics -->
 
