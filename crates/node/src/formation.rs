@@ -1,8 +1,7 @@
-//! Nodes that are to join or form a cluster are inspected first: their names, whether their servers can replicate at
-//! all, and their data. A new cluster starts with the data of the node whose history has everything that is wanted
-//! (C4).
+//! C4: forms a cluster, or adds nodes to one, after inspecting their names, settings and data.
 //!
-//! `xenoncli` checks that first, too; callers of the HTTP API may not.
+//! A new cluster starts with the data of the node that has the complete history. `xenoncli` makes the same checks, but
+//! callers of the HTTP API may not.
 
 pub(crate) mod inspection;
 mod messages;
@@ -17,13 +16,13 @@ use xenon_election::{NodeId, Request as Ask};
 /// The time allowed for a new cluster's first election. Voters are staggered, so that only one of them inspects.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 const STAGGER_DELAY: Duration = Duration::from_secs(4);
-/// Between two inspections of a cluster without a leader.
+/// The interval between inspections of a cluster without a leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The largest number of voters for which the primary and one acknowledgement make a quorum.
 const SINGLE_ACK_VOTERS_MAX: usize = 3;
 
-/// A cluster that has never had a leader, and why that is so.
+/// Tracks a cluster that has never elected a leader.
 #[derive(Default)]
 pub(crate) struct Formation {
     /// The time of the next inspection.

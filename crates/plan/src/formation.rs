@@ -34,7 +34,7 @@ pub struct Server {
     pub may_lead: bool,
 }
 
-/// How a cluster begins.
+/// The procedure by which a cluster is formed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Beginning {
     /// All nodes vote from the start, and elect one that has all transactions.
@@ -53,7 +53,7 @@ pub enum Beginning {
     },
 }
 
-/// An operator must say whose data is to be kept.
+/// The reason why an operator must choose the initial data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Undecided {
     /// These nodes have data, and their histories have diverged.

@@ -89,7 +89,7 @@ pub struct PurgeWarning {
     pub text: String,
 }
 
-/// How much of the limit has passed for a member that is gone.
+/// The stage of an absent member's timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PurgeStage {
     /// Half the limit has passed.

@@ -1,4 +1,4 @@
-//! Asks the nodes that are to join a cluster, and determines how they may join, or why not.
+//! Queries prospective members, and decides whether and how they may join.
 
 use super::messages::{around, choose};
 use super::seen::{Seen, misfits};
@@ -13,16 +13,16 @@ use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::formation::{Beginning, Server, begin};
 
-/// A node that does not answer within this counts as new: it gets the config when it is up.
+/// A node that does not answer in this time counts as new, and gets the config when it starts.
 const ANSWER: Duration = Duration::from_millis(900);
-/// The same for facts that its server must be asked for.
+/// The timeout for facts that need a query to the node's server.
 const FACTS: Duration = Duration::from_millis(1500);
-/// How long a server that is still starting is waited for, and how often it is asked.
+/// The wait for a server that is still starting.
 const STARTS: Duration = Duration::from_millis(1500);
 const AGAIN: Duration = Duration::from_millis(200);
-/// How long another node may take to do its part.
+/// The timeout for another node to form or leave a cluster.
 const DONE: Duration = Duration::from_secs(3);
-/// Members that are compared with a newcomer at most.
+/// The most members that are compared with a new node.
 const COMPARED: usize = 64;
 
 /// Inspects nodes that are to join or form a cluster, and returns the result as an input for the node.
@@ -40,19 +40,19 @@ struct Inspection<'a, H> {
     known: KnownCluster,
 }
 
-/// The nodes that are to join.
+/// The replies of the prospective members.
 #[derive(Default)]
 struct Asked {
-    /// By the names that they give themselves, each once.
+    /// Their configured endpoints, without duplicates.
     nodes: Vec<NodeId>,
-    /// What they are called by others, with the name that they give themselves.
+    /// Maps each name in the request to that node's configured endpoint.
     names: BTreeMap<NodeId, NodeId>,
-    /// Those that answer.
+    /// The nodes that answered.
     seen: Vec<Seen>,
 }
 
 impl<H: Host> Inspection<'_, H> {
-    /// The names by which the nodes join, and how; or the answer to the caller, when they do not, or another node
+    /// Returns the nodes' endpoints and how they join. `Err` is the final reply, if they are refused or another node
     /// forms the cluster.
     async fn entry(
         &self,
@@ -82,7 +82,7 @@ impl<H: Host> Inspection<'_, H> {
         Ok((asked.nodes, entry))
     }
 
-    /// Whoever joins a cluster gets its data.
+    /// Refuses `--keep` for any node but the leader, because a joining node gets the cluster's data.
     fn keeps_its_data(&self, keep: &NodeId) -> Result<(), Refusal> {
         if self.known.leader.as_ref() == Some(keep) {
             return Ok(());
@@ -99,7 +99,7 @@ impl<H: Host> Inspection<'_, H> {
         ))
     }
 
-    /// With whose data a new cluster begins; another node than this one forms it then.
+    /// Chooses a new cluster's initial data. If another node has that data, asks it to form the cluster.
     async fn beginning(&self, asked: &Asked, idle: bool, keep: Option<&NodeId>) -> Result<Entry, Reply> {
         let Asked { nodes, seen, .. } = asked;
         let old: BTreeSet<Uuid> =
@@ -112,8 +112,8 @@ impl<H: Host> Inspection<'_, H> {
             if !old.is_empty() {
                 return Err(wait_for_leader(asked));
             }
-            // Nobody is elected who lacks what a majority has. But a majority of replicas may lack what clients have
-            // written to a primary (C4).
+            // An election preserves the majority's transactions, but a majority of replicas may lack the writes of a
+            // primary in use (C4).
             if !servers.iter().any(Server::is_in_use) {
                 return Ok(Entry::Together);
             }
@@ -129,7 +129,7 @@ impl<H: Host> Inspection<'_, H> {
             Beginning::Together { .. } if !old.is_empty() && !is_misnamed => {
                 return Err(wait_for_leader(asked));
             }
-            // Offers of a new cluster are older than what these nodes have promised in another.
+            // Nodes with a term from an earlier cluster would reject the new cluster's offers as outdated.
             Beginning::Together { best } => (best, GtidSet::new(), Vec::new()),
             Beginning::Around { keep, accepted, rebuilt } => (keep, accepted, rebuilt),
         };
@@ -151,7 +151,7 @@ impl<H: Host> Inspection<'_, H> {
         }))
     }
 
-    /// The clusters that these belonged to have never had a leader, and none of their members is left in one.
+    /// Dissolves the nodes' earlier clusters, which never had a leader. All of their members must answer.
     async fn disband(&self, asked: &Asked) -> Result<(), Refusal> {
         let members: Vec<&Seen> = asked.seen.iter().filter(|node| node.is_member()).collect();
         for id in members.iter().flat_map(|node| &node.status.members).map(|member| &member.id) {
@@ -194,8 +194,8 @@ impl<H: Host> Inspection<'_, H> {
         Ok(asked)
     }
 
-    /// The name of a node by its own configuration, and its answer, if it gives one. Operators may write the name in
-    /// other letters, or give an address: under that name the node's messages would not be accepted.
+    /// Returns a node's configured endpoint and, if it answers, its report. The operator may have used another spelling
+    /// or an IP address, under which the node's messages would be rejected.
     async fn inspect(&self, named: &NodeId) -> Result<(NodeId, Option<Seen>), Refusal> {
         let mut answer = self.host.call(named, Request::Status, ANSWER).await;
         let mut id = named.clone();
@@ -218,7 +218,7 @@ impl<H: Host> Inspection<'_, H> {
             Ok(_) | Err(CallError::NoAnswer(_)) => {
                 return Ok((id, None));
             }
-            // It could never be a member.
+            // An incompatible agent can never be a member.
             Err(error) => {
                 return Err(Refusal::new(
                     error.to_string(),
@@ -252,7 +252,7 @@ impl<H: Host> Inspection<'_, H> {
         node.is_able(idle)
     }
 
-    /// A leader takes them in.
+    /// Checks nodes that join an existing cluster.
     async fn may_join(&self, mut newcomers: Vec<Seen>, idle: bool) -> Result<(), Refusal> {
         newcomers.retain(|node| !self.known.members.contains(&node.status.id));
         for node in &newcomers {
@@ -268,20 +268,20 @@ impl<H: Host> Inspection<'_, H> {
         if newcomers.is_empty() {
             return Ok(());
         }
-        // One that was made by copying a member's data folder or machine.
+        // Detect a node that was created by copying a member's data directory or host.
         let inspections = self.known.members.iter().take(COMPARED).map(|id| self.inspect(id)).collect();
         let members = self.host.join(inspections).await;
         let members: Vec<Seen> = members.into_iter().flatten().filter_map(|(_, node)| node).collect();
         if misfits(&members).is_some() {
-            // A newcomer changes nothing about that.
+            // The members already conflict, which is no reason to refuse the new node.
             return Ok(());
         }
         newcomers.extend(members);
         misfits(&newcomers).map_or(Ok(()), Err)
     }
 
-    /// With these transactions, empty ones here, its replicas have nothing any more that this server lacks (F2). What
-    /// is done of it when it breaks off harms nobody.
+    /// F2: commits the replicas' local GTIDs as empty transactions, so that they are not errant. A partial run is
+    /// harmless.
     async fn accept(&self, own: &GtidSet) -> Result<(), Refusal> {
         if own.is_empty() {
             return Ok(());

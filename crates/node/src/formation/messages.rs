@@ -1,4 +1,4 @@
-//! Sentences about the data that a new cluster begins with.
+//! Formats the messages about a new cluster's initial data.
 
 use super::seen::Seen;
 use xenon_api::Refusal;
@@ -16,7 +16,7 @@ fn holds(node: &Seen) -> String {
     }
 }
 
-/// The answer when one node begins alone.
+/// Describes a cluster that one node starts alone.
 pub(super) fn around(keep: &str, accepted: &GtidSet, rebuilt: &[String], seen: &[Seen]) -> String {
     let of = |id: &str| seen.iter().find(|node| node.status.id.as_str() == id).map(holds);
     let mut text =
@@ -40,11 +40,12 @@ pub(super) fn around(keep: &str, accepted: &GtidSet, rebuilt: &[String], seen: &
     text
 }
 
-/// An operator has to choose whose data is kept: by this command, given on the node `me`.
+/// Asks the operator to choose the data to keep, with the command to run on the node `me`.
 pub(super) fn choose(undecided: &Undecided, me: &NodeId, seen: &[Seen]) -> Refusal {
     let others: Vec<&str> =
         seen.iter().map(|node| node.status.id.as_str()).filter(|id| *id != me.as_str()).collect();
-    // A receiver that has lost its source tries again after a minute, and one that an agent has started waits for a person.
+    // Replication may only be interrupted: a receiver retries after a minute, and the agent starts mysqld with it
+    // stopped.
     let stopped: Vec<&str> = seen
         .iter()
         .filter(|node| node.data().is_some_and(|data| data.is_replica && data.source.is_none()))

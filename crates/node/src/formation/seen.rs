@@ -1,34 +1,34 @@
-//! What a node reports before it joins a cluster.
+//! A prospective member's status and data.
 
 use xenon_api::{Answered, CheckUp, FormationFacts, Level, NodeStatus, Refusal, ServerData, compare_nodes};
 use xenon_plan::formation::Server;
 
-/// Findings of [`compare_nodes`] that keep a node out: replication between such servers breaks, or never begins.
+/// The findings of [`compare_nodes`] that prevent replication, and therefore membership.
 const MISFITS: [&str; 4] = ["server-ids", "server-uuids", "server-families", "table-names"];
 
 pub(super) struct Seen {
     pub(super) status: NodeStatus,
-    /// `None` of an older agent.
+    /// `None` for an older agent.
     pub(super) facts: Option<FormationFacts>,
 }
 
 impl Seen {
-    /// A node that was let go still knows of its old cluster.
+    /// Returns whether the node is in its own member list. A removed node still has that list.
     pub(super) fn is_member(&self) -> bool {
         self.status.members.iter().any(|member| member.id == self.status.id)
     }
 
-    /// Its cluster has never had a leader, so it can be given up.
+    /// Returns whether the node's cluster never had a leader, and so may be dissolved.
     pub(super) fn is_free(&self) -> bool {
         self.facts.as_ref().is_some_and(|facts| facts.never_led)
     }
 
-    /// Its data is known, or there is none.
+    /// Returns whether the node has reported its data, or is a witness.
     pub(super) fn is_known(&self) -> bool {
         self.data().is_some() || self.facts.as_ref().is_some_and(|facts| facts.wish.witness)
     }
 
-    /// Its server can do what is wanted of it, now or after a start.
+    /// Checks that the server's settings allow it to replicate and, unless it is idle, to lead.
     pub(super) fn is_able(&self, idle: bool) -> Result<(), Refusal> {
         let Some(facts) = &self.facts else { return Ok(()) };
         let never = match facts.never_leads.as_ref().filter(|_| !idle && !facts.wish.idle) {
@@ -43,7 +43,7 @@ impl Seen {
         })
     }
 
-    /// Its data; of an older agent, as far as its status shows it.
+    /// Returns the node's data summary. For an older agent it is derived from the status.
     pub(super) fn data(&self) -> Option<ServerData> {
         if let Some(facts) = &self.facts {
             return facts.server.clone();
@@ -59,7 +59,7 @@ impl Seen {
         })
     }
 
-    /// `None` where none answers.
+    /// Returns the planner's input, or `None` if the server does not answer.
     pub(super) fn server(&self, idle: bool) -> Option<Server> {
         let data = self.data()?;
         let (databases, tables) = data.holds.map(|holds| (holds.databases, holds.tables)).unzip();
@@ -77,7 +77,7 @@ impl Seen {
     }
 }
 
-/// Servers that cannot replicate from each other.
+/// Returns a refusal if the servers cannot replicate from each other.
 pub(super) fn misfits(seen: &[Seen]) -> Option<Refusal> {
     let answers: Vec<Answered> = seen
         .iter()

@@ -160,8 +160,8 @@ impl Node {
     }
 }
 
-/// The answer when there is nothing to add, or when another node has to be asked. `None`: this node leads, belongs
-/// to no cluster, or to one that has never had a leader.
+/// Returns the reply if there is nothing to add or the leader must be asked. Returns `None` if this node leads, has no
+/// cluster, or has one that never elected a leader.
 fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
     if let Some(bad) = nodes.iter().find(|id| id.as_str().parse::<xenon_config::Endpoint>().is_err()) {
         return Some(Reply::refused(format!("{bad:?} is not an endpoint"), "give each node as host:port"));

@@ -92,8 +92,7 @@ pub struct Node {
     reports: Reports,
 }
 
-/// The checks at the end of every turn: whatever came in, the same ones follow (level-triggered). If the record is
-/// being saved after one of them, that one runs again when it is on disk.
+/// The level-triggered checks that end every turn. A check that causes a save of the record runs again after the save.
 const CHECKS: &[fn(&mut Node)] = &[
     |node| node.server.on_time(&server_context!(node)),
     |node| node.peers.note_account_hosts(&node.core, &node.config),

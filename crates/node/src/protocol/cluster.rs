@@ -15,7 +15,7 @@ use xenon_plan::{SqlError, Work};
 pub struct KnownCluster {
     /// This node.
     pub me: NodeId,
-    /// The cluster that they are to join; `None`: they are to form one.
+    /// The cluster that the nodes join, or `None` if they form a new one.
     pub joins: Option<Uuid>,
     /// The leader.
     pub leader: Option<NodeId>,
@@ -26,9 +26,9 @@ pub struct KnownCluster {
 /// Nodes that are to join or form a cluster.
 #[derive(Debug, Clone)]
 pub struct Newcomers {
-    /// Their names.
+    /// The nodes' endpoints.
     pub nodes: Vec<NodeId>,
-    /// They replicate for ever, and never lead.
+    /// The nodes become permanent replicas that never lead.
     pub idle: bool,
     /// The node whose data a new cluster starts with, if an operator has named one.
     pub keep: Option<NodeId>,
@@ -36,42 +36,42 @@ pub struct Newcomers {
     pub reply: Caller,
 }
 
-/// How nodes come into a cluster.
+/// The procedure by which nodes become members.
 #[derive(Debug, Clone)]
 pub enum Entry {
-    /// They join the cluster that this node leads.
+    /// The nodes join the cluster that this node leads.
     Join,
-    /// They form a cluster with this node, and all vote at once.
+    /// The nodes form a cluster with this node, and all vote from the start.
     Together,
-    /// This node forms a cluster alone, and they join it.
+    /// This node forms a cluster alone, and the others join it.
     Around {
         /// A description of the cluster's initial data.
         what: String,
-        /// The newest term that one of them has been in.
+        /// The highest term of any of the nodes.
         after: Term,
     },
 }
 
-/// What an operator has asked for.
+/// An operator's `force-majority` request.
 #[derive(Debug, Clone)]
 pub struct SurvivorQuestion {
-    /// The members that are to be given up.
+    /// The members to remove.
     pub(crate) lost: Vec<NodeId>,
-    /// Only the plan is wanted.
+    /// Return the plan without executing it.
     pub(crate) dry_run: bool,
-    /// Who asks.
+    /// The operator's name.
     pub(crate) by: String,
     pub(crate) caller: Caller,
 }
 
-/// What came of asking a member.
+/// The result of querying a member after a loss of quorum.
 #[derive(Debug, Clone)]
 pub enum SurvivorAnswer {
-    /// It is left, and knows this.
+    /// The member has survived, and reports these facts.
     Facts(Box<SurvivorFacts>),
-    /// Its agent does not answer, and how that shows.
+    /// The agent is unreachable, with this error.
     Silent(String),
-    /// It answers, and does not understand the question.
+    /// The agent is too old to understand the request.
     Older,
 }
 

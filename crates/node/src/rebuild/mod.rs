@@ -208,7 +208,7 @@ impl Rebuild {
         self.work(cx, out, Work::Copy { own });
     }
 
-    /// A test makes the rebuild wait here.
+    /// Returns whether a test pauses the rebuild in this phase.
     fn pauses_here(&mut self) -> bool {
         let Some(job) = &mut self.job else { return false };
         let here = self.held_at.iter().any(|word| word == job.journal.phase.word());

@@ -157,7 +157,7 @@ impl Rebuild {
     #[must_use]
     pub(crate) fn may_follow(&mut self, cx: &Context, out: &mut Out, is_saving: bool) -> bool {
         if !cx.core.is_saved() {
-            // It is tried again when the record is on disk, or a little later.
+            // Retry after the pending save, or after a delay if the save failed.
             let pause = if is_saving { Duration::ZERO } else { SAVE_RETRY_INTERVAL };
             if let Some(job) = &mut self.job {
                 (job.again, job.proof_is_told) = (Some(cx.now + pause), is_saving);

@@ -55,7 +55,7 @@ pub(crate) struct FaultWatch {
     /// F3: detects a writable server that should be read-only.
     pub(super) closed: ClosedWatch,
     found_open: Option<Instant>,
-    /// Why this node leads though it cannot serve.
+    /// The reason why this node keeps leading although it cannot serve.
     pub(super) stays: Option<String>,
 }
 

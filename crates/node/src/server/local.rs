@@ -59,11 +59,11 @@ pub(crate) struct Local {
     pub(super) start_at: Option<Instant>,
     /// The earlier start time that applies while the cluster has no writable primary.
     pub(super) start_if_needed_at: Option<Instant>,
-    /// W2: until then mysqld is not started, for its log is being read.
+    /// W2: mysqld is not started before this time, because its log is being read.
     pub(super) start_held: Option<Instant>,
     /// W2: until this time, each vote refused because of this server's transactions delays its start again.
     pub(super) hold_until: Option<Instant>,
-    /// W2: a channel may be left over that goes on applying what a rescue fetched.
+    /// W2: a rescue may have left a replication channel that is still applying.
     pub(super) rescue_left: bool,
     pub(super) restarts: RestartPolicy,
     pub(super) mysqld_error: String,

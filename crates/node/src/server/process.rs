@@ -93,11 +93,11 @@ impl Server {
         }
     }
 
-    /// The process was not found. It is looked for again later; until then only probes notice its death.
+    /// Schedules another search for the process. Until then, only probes detect its exit.
     pub(crate) fn on_not_found(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.end_transit();
         self.local.find_again = Some(cx.now + FIND_INTERVAL);
-        // It was seen answering, so probes count from now on.
+        // The server has answered, so probes count from now on.
         self.local.health.on_start();
         ask_paths(out);
         out.log(

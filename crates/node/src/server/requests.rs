@@ -31,7 +31,7 @@ impl Server {
         self.local.restarts.reset();
         self.local.monitor = true;
         if !self.local.is_in_transit() && !self.local.is_running() {
-            // Not left to the plan: a node that takes no part (raft disable) plans nothing.
+            // Start directly, because a disabled node (`raft disable`) makes no plans.
             self.start_mysqld(cx, out);
         }
         done("mysqld is being started; the monitor is on")
@@ -146,7 +146,7 @@ impl Server {
             let why = "mysqld was not shut down: the preceding handover was aborted";
             return out.log(EventKind::Warning, why);
         }
-        // Its sessions are ended as part of the fence: only then is it a replica like any other.
+        // Wait until fencing has killed the former primary's sessions.
         if self.local.sessions_killed && self.local.op.is_none() {
             self.local.shutdown_after_handover = false;
             self.terminate_mysqld(out);

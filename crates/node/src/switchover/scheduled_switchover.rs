@@ -30,7 +30,7 @@ struct Note {
 
 /// The state of a switchover whose time has come.
 enum UnderWay {
-    /// It waits for its blockers, or is about to be answered.
+    /// The request is waiting for its blockers to clear.
     Asked,
     /// Leadership is being handed over.
     HandingOver,
@@ -57,7 +57,7 @@ enum Standing {
     Gone,
 }
 
-/// What is to be done about a scheduled switchover.
+/// The next action for a scheduled switchover.
 #[derive(Debug, PartialEq, Eq)]
 enum Due {
     Wait,

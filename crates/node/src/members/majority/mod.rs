@@ -1,5 +1,7 @@
-//! C6: a majority is gone for good. The members that are left are asked what they have, then an operator decides, and
-//! the election core goes on without the lost ones.
+//! C6: recovery from the permanent loss of a quorum (`cluster force-majority`).
+//!
+//! The node collects the survivors' positions for the operator. After the operator confirms, the election core
+//! continues without the lost members.
 
 mod plan;
 
@@ -15,32 +17,32 @@ use xenon_api::{
 use xenon_election::{Message, NodeId, Request as Ask, Term};
 use xenon_gtid::GtidSet;
 
-/// So many terms ahead of all that are known: more than the lost can have reached, with an election a second for eleven
-/// days.
+/// The term jumps by this much, which the lost members would reach only after eleven days of one election per second.
 const TERMS_AHEAD: Term = 1_000_000;
 /// The margin when every member has reported its term. MariaDB's markers have room for only a few million terms (L3).
 const TERMS_AHEAD_OF_ALL: Term = 1_000;
-/// Without a majority for so long, an operator is told of the way on.
+/// The status suggests `force-majority` after this long without a quorum.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(300);
-/// A node that was given up runs again if it was heard within this. It asks every second or two, until it knows.
+/// A forcibly removed node counts as running if it was heard within this time. It sends a message every second or two
+/// until it learns of its removal.
 const RETURNED_WINDOW: Duration = Duration::from_secs(60);
 
-/// An operator goes on without the lost members.
+/// A confirmed `force-majority` request, for the failover report.
 pub(crate) struct Decision {
     pub(crate) plan: MajorityPlan,
-    /// Their names, for a sentence.
+    /// The comma-separated names of the removed members.
     pub(crate) lost: String,
     pub(crate) by: String,
 }
 
-/// What the node remembers for the day on which a majority is gone.
+/// Tracks the facts that a recovery from quorum loss needs.
 #[derive(Default)]
 pub(crate) struct MajorityWatch {
-    /// What the last primary elsewhere had committed when it was heard last.
+    /// The last other primary, with the GTID set of its last heartbeat.
     primary: Option<(NodeId, GtidSet)>,
-    /// Since when no leader is heard.
+    /// The time since which no leader is known.
     leaderless: Option<Instant>,
-    /// Nodes that were given up and have been heard since.
+    /// The forcibly removed nodes that have sent messages since.
     returned: BTreeMap<NodeId, Instant>,
 }
 
@@ -53,7 +55,7 @@ impl MajorityWatch {
         };
     }
 
-    /// Notes what an open primary has committed.
+    /// Records the GTID set in a writable primary's heartbeat.
     fn on_message(&mut self, envelope: &Envelope) {
         let Message::Heartbeat { info, .. } = &envelope.message else { return };
         let is_known = self
@@ -67,8 +69,7 @@ impl MajorityWatch {
 }
 
 impl Members {
-    /// What this node has, and knows of members that may be lost.
-    /// `primary`: the last one that is known of.
+    /// Returns this node's position and its last contact with other members. `primary` is the last known primary.
     pub(crate) fn survivor_facts(
         &self,
         cx: &Context,
@@ -114,7 +115,7 @@ impl Members {
         LastPrimary { node, received }
     }
 
-    /// Called with every message of another agent. Notes a node that was given up and speaks all the same.
+    /// Warns if a message comes from a forcibly removed node.
     pub(crate) fn on_message(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
         self.majority.on_message(envelope);
         let from = &envelope.from;
@@ -128,7 +129,7 @@ impl Members {
         }
     }
 
-    /// Lost members that run again, and members that are missing for long.
+    /// Returns warnings about removed members that run again, and about a lasting loss of quorum.
     pub(crate) fn majority_warnings(&self, cx: &Context) -> Vec<Warning> {
         let config = cx.core.config();
         let runs = move |(id, at): &(&NodeId, &Instant)| {
@@ -142,10 +143,10 @@ impl Members {
         back.chain(self.missing_majority(cx).map(|text| Code::NoQuorum.warning(text))).collect()
     }
 
-    /// Only a node that asks for votes would hear the others if they were there.
+    /// Describes a lasting loss of quorum. Only a node that requests votes can tell that the others are absent.
     pub(crate) fn missing_majority(&self, cx: &Context) -> Option<String> {
         let config = cx.core.config()?;
-        // Before that followers heard nobody but the leader.
+        // Silence counts from the loss of the leader, because followers do not message each other.
         let leaderless = self.majority.leaderless.filter(|_| cx.core.unfit().is_none())?;
         let silent = |id: &NodeId| {
             let heard = cx.peers.heard().get(id).copied().unwrap_or(leaderless);
@@ -166,7 +167,7 @@ impl Members {
     }
 }
 
-/// The others are asked first, and the answer comes then.
+/// Starts `force-majority` by querying the other members. The caller is answered in [`on_survivors`].
 pub(crate) fn force_majority(
     cx: &Context,
     out: &mut Out,
@@ -185,7 +186,7 @@ pub(crate) fn force_majority(
     out.act(Action::AskSurvivors { others, question });
 }
 
-/// `own`: the facts of this node.
+/// Answers a dry run or refusal, or returns the request for the election core. `own` has this node's facts.
 #[must_use]
 pub(crate) fn on_survivors(
     cx: &Context,

@@ -1,4 +1,4 @@
-//! Who is left, who has the most, and what may be lost.
+//! Plans `force-majority`: chooses the most recent survivor, and describes the data that may be lost.
 
 use super::names;
 use crate::SurvivorAnswer;
@@ -10,12 +10,12 @@ use xenon_election::{GroupConfig, NodeId, Position, Term};
 use xenon_gtid::GtidSet;
 use xenon_plan::brief;
 
-/// The members that answer, with what they know, and those that do not.
+/// The members' replies, split into survivors and lost members.
 pub(super) struct Left<'a> {
     config: &'a GroupConfig,
     me: &'a NodeId,
     facts: BTreeMap<NodeId, SurvivorFacts>,
-    /// How it shows that each of them does not answer.
+    /// The lost members, each with the reason why it counts as lost.
     lost: BTreeMap<NodeId, String>,
     older: Option<NodeId>,
 }
@@ -46,12 +46,12 @@ impl<'a> Left<'a> {
         left
     }
 
-    /// The last term that one of those that are left has been in.
+    /// Returns the highest term among the survivors.
     pub(super) fn last_term(&self) -> Term {
         self.facts.values().map(|facts| facts.term.max(facts.config.term)).max().unwrap_or(0)
     }
 
-    /// `wanted`: the node that is to go on first; without it the best one.
+    /// Plans the recovery with `wanted` as the new primary, or by default with the best survivor.
     pub(super) fn plan(&self, wanted: Option<&NodeId>) -> Result<MajorityPlan, Refusal> {
         self.ensure_deadlock()?;
         let keep = self.first(wanted)?;
@@ -146,7 +146,7 @@ impl<'a> Left<'a> {
     }
 
     fn with_data(&self) -> Result<Vec<(&NodeId, &SurvivorFacts, &Position)>, Refusal> {
-        // A node that was set up again knows nothing of this cluster.
+        // A reinstalled node has no data of this cluster.
         let has_data = |facts: &SurvivorFacts| !facts.is_witness && facts.cluster.is_some();
         let with_data = self.facts.iter().filter(|(_, facts)| has_data(facts));
         let found = with_data.map(|(id, facts)| {
@@ -162,7 +162,7 @@ impl<'a> Left<'a> {
         found.collect()
     }
 
-    /// None that is left has more than this one, and it can be the primary.
+    /// Returns the new primary: a node that can lead, and is at least as recent as every survivor.
     fn first(&self, wanted: Option<&NodeId>) -> Result<&NodeId, Refusal> {
         let with_data = self.with_data()?;
         let survivors = self.survivors();
@@ -341,7 +341,7 @@ mod tests {
         format!("{PRIMARY}:1-{last}").parse().unwrap()
     }
 
-    /// A replica of n1 that has so many of its transactions, and heard of 9.
+    /// Returns a replica that has `has` of n1's nine transactions.
     fn replica(has: u64) -> SurvivorFacts {
         SurvivorFacts {
             cluster: Some(CLUSTER),
@@ -354,7 +354,7 @@ mod tests {
         }
     }
 
-    /// Asks n`me` of so many voters; who is not named does not answer.
+    /// Plans on node `me` of `count` voters. Only the listed nodes answer.
     fn asked(
         count: usize,
         me: usize,
@@ -446,7 +446,7 @@ mod tests {
             let refused = told(&asked(3, 2, &left, false));
             assert!(refused.starts_with(words), "{refused}");
         }
-        // S3: without the third one their votes do not count.
+        // S3: with a possible loss, an election needs all three votes.
         assert!(asked(3, 2, &[(2, doubt()), (3, replica(5))], false).is_ok());
         assert!(asked(3, 2, &[(2, replica(5)), (3, foreign)], false).is_ok(), "it will never vote here");
     }
