@@ -136,7 +136,7 @@ export class Actions {
       if (change.problem.status === 0 && changes) {
         change.problem = new Problem({
           title: 'No answer',
-          detail: `${change.problem.message} It may have been done all the same.`,
+          detail: `${change.problem.message} The change may still have been applied.`,
           hint: 'check the topology before you try again',
         });
       }

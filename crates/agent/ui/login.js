@@ -80,7 +80,7 @@ function render(parent, onDone) {
         { class: 'aside', key: 'hint' },
         byPassword
           ? 'The agents’ own MySQL account: mysql.admin and mysql.passwd of xenon.json.'
-          : 'One that the agent’s configuration names.',
+          : 'A token from the agent’s server.api-tokens-file.',
       ),
       h(
         'label',
@@ -151,7 +151,7 @@ async function submit(event, parent, onDone) {
         : null
       : basic(text('user'), text('password'));
   if (header === null) {
-    state.problem = 'A token has letters, digits and signs only, and no spaces.';
+    state.problem = 'A token has letters, digits and punctuation only, and no spaces.';
     render(parent, onDone);
     return;
   }

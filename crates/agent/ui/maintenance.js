@@ -42,7 +42,7 @@ export function beginMaintenance(actions, { id }) {
               : `${id} does not lead any more: clients notice nothing.`,
           ),
           hindrances.length > 0 &&
-            h('p', { class: 'note bad' }, `In the way now, and waited for for 10 s: ${hindrances.join('; ')}`),
+            h('p', { class: 'note bad' }, `Current blockers (the switchover waits up to 10 s): ${hindrances.join('; ')}`),
         ],
         buttons: [actions.back(), actions.confirm(`Take ${id} out until ${minute(until())}`, begin)],
       });
@@ -53,7 +53,7 @@ export function beginMaintenance(actions, { id }) {
       h(
         'p',
         null,
-        'Until then it leads only if nobody else can, and its warnings are kept back. A server that you shut down stays down. It votes and acknowledges commits as ever, so take out one node at a time.',
+        'Until then it leads only if nobody else can, and its warnings are suppressed. A server that you shut down stays down. It still votes and acknowledges commits, so take out one node at a time.',
       ),
       spanField('For how long', form.minutes, (minutes) => actions.edit(form, { minutes })),
     ],

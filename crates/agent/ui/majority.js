@@ -36,7 +36,7 @@ export function forceMajority(actions) {
     content: h(
       'p',
       null,
-      'For when a majority is gone for good, with its disks. Nothing happens before you have seen what every node has, and what may be lost.',
+      'Use this only if a majority of the nodes and their disks are permanently lost. Nothing happens before you have seen what every node has, and what may be lost.',
     ),
     buttons: actions.next('Show what may be lost (dry run)', ask),
   }));
@@ -81,7 +81,7 @@ function planView(actions, { keep, lost, nodes, losses }, typed) {
         'p',
         { class: 'note bad' },
         h('strong', null, 'The consequence: '),
-        `${lost.join(', ')} ${lost.length === 1 ? 'is' : 'are'} removed from the cluster. Switch off what still runs there: where one runs with its old data and cannot reach ${keep}, clients may write to it, too, and this cluster never gets that.`,
+        `${lost.join(', ')} ${lost.length === 1 ? 'is' : 'are'} removed from the cluster. Switch off what still runs there: a node that runs with its old data and cannot reach ${keep} can accept writes that this cluster never receives (split brain).`,
       ),
       actions.typedName(keep, typed),
     ],

@@ -86,7 +86,7 @@ function plannedIn(cluster) {
 /** @param {PlannedSwitchover} planned */
 function sentenceStart(planned) {
   const by = planned.by ? ` by ${planned.by}` : '';
-  const target = planned.target ?? 'the best node then';
+  const target = planned.target ?? 'the best node at that time';
   return `The switchover to ${target}, scheduled for ${moment(planned.at_unix_ms)}${by}`;
 }
 

@@ -138,7 +138,7 @@ function planView(actions, id, form, plan, typed) {
         { class: 'note warn' },
         h('strong', null, 'The consequence: '),
         `${id} is down until the copy is there. Its own data is removed once it replicates again; `,
-        `what only it has is quarantined.${has}`,
+        `its errant transactions are quarantined.${has}`,
       ),
       actions.typedName(id, typed),
     ],
@@ -162,7 +162,7 @@ function progress(actions, id) {
     'p',
     null,
     isActive(job)
-      ? `Now: ${job.phase}${copied}. It goes on when this is closed.`
+      ? `Now: ${job.phase}${copied}. It continues if you close this dialog.`
       : `It is ${job.state}.${job.last_error ? ` ${job.last_error}` : ''}`,
   );
 }
@@ -195,7 +195,7 @@ export function cancelRebuild(actions, node) {
     content: h(
       'p',
       null,
-      'The copy stops, and the node keeps its data. Once that has been touched, this is refused.',
+      'The copy stops, and the node keeps its data. A rebuild cannot be stopped while the data is being replaced.',
     ),
     buttons: actions.confirm('Stop the rebuild', cancel),
   }));

@@ -33,7 +33,7 @@ export function restartServers(actions) {
       h(
         'p',
         null,
-        'For a changed option file. Each server restarts when the one before has caught up, the primary’s last. Nothing happens before you have seen the steps.',
+        'Use this to apply a changed option file. Each server restarts when the one before has caught up, the primary’s last. Nothing happens before you have seen the steps.',
       ),
       h(
         'label',
@@ -63,7 +63,7 @@ export function setVariables(actions) {
       h(
         'p',
         null,
-        'They outlast restarts. Every server is asked first whether it takes the values; nothing happens before you have seen the steps.',
+        'The values are persisted. Every server validates them first; nothing happens before you have seen the steps.',
       ),
       h(
         'label',
@@ -113,7 +113,7 @@ function planView(actions, task, plan) {
             { class: 'note bad' },
             h('h3', null, 'Blockers now'),
             h('ul', null, items(plan.hindrances)),
-            h('p', null, 'It is not begun while there are any.'),
+            h('p', null, 'The operation cannot start until these are resolved.'),
           )
         : h('p', { class: 'note ok' }, '✓ No blockers.'),
       plan.notes.length > 0 && h('ul', { class: 'lines' }, items(plan.notes)),
@@ -139,7 +139,7 @@ function begin(actions, task, plan) {
   const progress = () => {
     const work = actions.rolling();
     if (!work || work.began_unix_ms === before) return h('p', { class: 'note', role: 'status' }, 'It has begun…');
-    if (!work.ended) return [lines(work), h('p', null, 'It goes on when this is closed.')];
+    if (!work.ended) return [lines(work), h('p', null, 'It continues if you close this dialog.')];
     return work.ended.ok ? done(work.ended.message) : stopped(work);
   };
   actions.send('Beginning…', task.path, { method: 'POST', body, changes: true }, (change, answer) =>
@@ -198,7 +198,7 @@ export function stopRolling(actions) {
       }),
     );
   actions.begin('Stop the work on all servers', () => ({
-    content: h('p', null, 'No further server is touched. One that restarts just now comes back by itself.'),
+    content: h('p', null, 'No further server is touched. A restart that is in progress will finish.'),
     buttons: actions.confirm('Stop it', stop),
   }));
 }
