@@ -95,7 +95,7 @@ pub enum CopyError {
         source: io::Error,
     },
     /// A scratch mysqld did not start, or ended by itself.
-    #[error("{what}: the scratch mysqld ended by itself: {said}")]
+    #[error("{what}: the scratch mysqld exited unexpectedly: {said}")]
     Scratch {
         /// The operation that failed.
         what: String,

@@ -184,7 +184,7 @@ impl Swap {
         let data = &self.layout.data;
         let Some(pid) = works_in_folder(data) else { return Ok(()) };
         let why = format!(
-            "a mysqld works in it, process {pid}, that this agent has not started; stop what starts it"
+            "it is in use by a mysqld, process {pid}, that this agent did not start; stop the service that starts it"
         );
         Err(CopyError::incomplete(data, why))
     }
@@ -217,8 +217,8 @@ impl Swap {
                 return Err(CopyError::incomplete(
                     data,
                     format!(
-                        "something has made this folder while {} was to take its place; move it away if it is not \
-                         wanted",
+                        "another program created this folder before {} could be moved there; move it away if you do \
+                         not need it",
                         new.display()
                     ),
                 ));
@@ -291,7 +291,10 @@ impl Swap {
         if data.exists() {
             return Err(CopyError::incomplete(
                 data,
-                format!("something has made this folder; move it away, {} is to come back", old.display()),
+                format!(
+                    "another program created this folder; move it away, so that {} can be restored",
+                    old.display()
+                ),
             ));
         }
         rename(old, data)

@@ -57,8 +57,10 @@ impl WorkFolder {
         if path.symlink_metadata().is_err() || is_empty(&path) || path.join(MARK).is_file() {
             return Ok(());
         }
-        let source =
-            io::Error::new(io::ErrorKind::AlreadyExists, "it is there and not made by Xenon; move it away");
+        let source = io::Error::new(
+            io::ErrorKind::AlreadyExists,
+            "it exists and was not created by Xenon; move it away",
+        );
         Err(CopyError::io("cannot use", &path, source))
     }
 
@@ -128,7 +130,7 @@ impl WorkFolder {
             Err(error) => return Err(CopyError::io("cannot read", &self.path, error)),
         };
         if !self.path.join(MARK).is_file() {
-            let source = io::Error::other("it has lost its mark, so it is not removed");
+            let source = io::Error::other("its marker file is missing, so it is not removed");
             return Err(CopyError::io("cannot remove", &self.path, source));
         }
         for entry in entries {

@@ -139,8 +139,8 @@ async fn a_donors_tool_that_fails_in_any_way_gives_nothing() {
     for (mode, says) in [
         ("exit1", "exit status: 1"),
         ("unfinished", "is not \"completed OK!\""),
-        ("hang", "has given no byte for 700 ms"),
-        ("chatter", "has given no byte"),
+        ("hang", "has written no data for 700 ms"),
+        ("chatter", "has written no data"),
     ] {
         let campaign = TimeoutNow::new(mode).await;
         let error = campaign.given().await.expect_err(mode).to_string();
@@ -168,8 +168,7 @@ async fn a_stream_that_is_none_is_not_unpacked() {
 
 #[tokio::test]
 async fn an_unpacker_that_fails_says_why() {
-    for (mode, says) in
-        [("full", "No space left on device"), ("unpack-hangs", "has taken no byte for 700 ms")]
+    for (mode, says) in [("full", "No space left on device"), ("unpack-hangs", "has read no data for 700 ms")]
     {
         let campaign = TimeoutNow::new(mode).await;
         let stream = campaign.given().await.unwrap();
@@ -184,7 +183,7 @@ async fn a_preparation_that_fails_in_any_way_is_none() {
     for (mode, says) in [
         ("prepare-fails", "is in the future"),
         ("prepare-unfinished", "is not \"completed OK!\""),
-        ("prepare-waits", "has said nothing for 700 ms"),
+        ("prepare-waits", "has printed nothing for 700 ms"),
     ] {
         let campaign = TimeoutNow::new(mode).await;
         let prepared =

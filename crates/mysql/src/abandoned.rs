@@ -116,7 +116,7 @@ impl Abandoned {
     /// acknowledgement, or behind another commit that does ("closing tables", seen on 9.7.4). KILL does not release it
     /// (D2), but it does nothing more afterwards: the server runs no further statement of a killed session.
     pub(crate) async fn end_all(&self, link: &mut Link, until: Instant) -> Result<(), SqlError> {
-        let what = "ending statements that were given up";
+        let what = "killing abandoned statements";
         let started = Instant::now();
         let mut owners: Option<Owners> = None;
         loop {
@@ -149,7 +149,7 @@ impl Abandoned {
             }
             if Instant::now() + OBSERVE_AGAIN_INTERVAL >= until {
                 let after_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-                let what = format!("{what}: KILL was sent, and they are still there");
+                let what = format!("{what}: the sessions are still running after KILL");
                 return Err(SqlError::Timeout { what, after_ms });
             }
             tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;

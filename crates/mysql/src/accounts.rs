@@ -295,7 +295,7 @@ fn identifier(what: &str, name: &str) -> Result<String, SqlError> {
 async fn run(link: &mut Link, what: &str, sql: String, until: Instant) -> Result<(), SqlError> {
     link.run(what, sql, until).await.map_err(|error| match error {
         SqlError::Server { code: SYNTAX, .. } => {
-            SqlError::unsupported(what, "the server cannot read the statement")
+            SqlError::unsupported(what, "the server cannot parse the statement")
         }
         other => other,
     })
@@ -306,7 +306,7 @@ impl AccountError {
     pub fn hint(&self) -> &'static str {
         match self {
             Self::Exists(_) => "xenoncli mysql changepassword, or xenoncli mysql dropuser first",
-            Self::Missing(_) => "see which there are, with their hosts: xenoncli mysql getuser",
+            Self::Missing(_) => "list the accounts and their hosts: xenoncli mysql getuser",
             Self::NotPrimary(_) => "try again in a moment",
             Self::Sql(error) => match error.code() {
                 Some(1819) => {
@@ -317,16 +317,16 @@ impl AccountError {
                 }
                 Some(1470) => "a user's name has at most 32 characters, a host's 255",
                 Some(1044 | 1045 | 1142 | 1227 | 1410) => {
-                    "the agent's account (mysql.admin) needs CREATE USER, and WITH GRANT OPTION what it is to grant; \
-                     see xenoncli doctor"
+                    "the agent's account (mysql.admin) needs CREATE USER, and the requested privileges WITH GRANT \
+                     OPTION; see xenoncli doctor"
                 }
                 Some(1146) => {
                     "there is no such table; create it first, or grant on the whole database with --table '*'"
                 }
                 Some(1144) => "this privilege cannot be granted on a single database or table",
                 Some(1290 | 1836) => "the primary has changed meanwhile: repeat the command",
-                Some(ACCOUNT) => "see which accounts there are: xenoncli mysql getuser",
-                Some(_) => "fix what the server names, and repeat the command",
+                Some(ACCOUNT) => "list the accounts: xenoncli mysql getuser",
+                Some(_) => "correct the cause of the MySQL error above, and repeat the command",
                 None => {
                     "check whether it was done: xenoncli mysql getuser; and the state of the nodes: xenoncli cluster \
                      status"

@@ -11,7 +11,7 @@ use crate::link::{Rows, text};
 use crate::mariadb::log_readers;
 use crate::mariadb::log_readers::LogReader;
 
-const WHAT: &str = "asking who acknowledges";
+const WHAT: &str = "listing the semi-sync replicas";
 
 /// Always returns a row with `gtid_owned`. A connecting replica sets both user variables, also under their old names.
 const LIST: &str = "SELECT DISTINCT o.owned, r.id, r.uuid, r.host FROM (SELECT @@global.gtid_owned AS owned) o LEFT JOIN (\

@@ -78,7 +78,7 @@ impl FromDriver for SqlError {
             Error::Driver(DriverError::UnexpectedPacket { .. }) => Self::lost(what, "unexpected packet"),
             Error::Driver(e) => Self::lost(what, e.to_string()),
             Error::Other(e) => Self::lost(what, e.to_string()),
-            Error::Url(_) => Self::unsupported(what, "the address is not understood"),
+            Error::Url(_) => Self::unsupported(what, "the address is invalid"),
         }
     }
 }

@@ -53,7 +53,7 @@ impl MysqlClient {
         };
         Ok(ServerFacts {
             version: column(0),
-            executed: executed.ok_or_else(|| SqlError::decode(what, "its GTIDs are not understood"))?,
+            executed: executed.ok_or_else(|| SqlError::decode(what, "its GTID set cannot be parsed"))?,
             server_uuid,
             page_bytes: column(3).parse().unwrap_or(0),
             tables: column(4).parse().unwrap_or(0),

@@ -196,7 +196,10 @@ impl Link {
         let outcome = {
             let Some(conn) = call.link.conn.as_mut() else {
                 call.answered = true;
-                return Err(SqlError::lost(what, "an earlier call on it was given up; open another"));
+                return Err(SqlError::lost(
+                    what,
+                    "an earlier call on this connection was aborted; open another",
+                ));
             };
             timeout_at(until, collect(conn, sql)).await
         };

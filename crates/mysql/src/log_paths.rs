@@ -45,7 +45,7 @@ fn decode(sets: &[Rows]) -> Result<LogPaths, SqlError> {
     let column = |index: usize| text(row, index).unwrap_or_default();
     let data_dir = PathBuf::from(column(0));
     let is_on = |value: String| value == "1" || value.eq_ignore_ascii_case("ON");
-    let bad = |name: &str| SqlError::decode(WHAT, format!("{name} is not understood"));
+    let bad = |name: &str| SqlError::decode(WHAT, format!("{name} has an unexpected value"));
     let (purged, server) = (column(5), column(6));
     let server_uuid = server.parse().ok().or_else(|| Some(uuid_of(0, server.parse().ok()?)));
     Ok(LogPaths {

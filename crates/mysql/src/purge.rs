@@ -172,7 +172,7 @@ async fn list(link: &mut Link, until: Instant) -> Result<Vec<File>, SqlError> {
     }
     let sets = link.ask(WHAT, "SHOW BINARY LOGS", until).await?;
     let rows: Rows = sets.into_iter().next().unwrap_or_default();
-    let bad = || SqlError::decode(WHAT, "the list of binary logs is not understood");
+    let bad = || SqlError::decode(WHAT, "the list of binary logs cannot be parsed");
     rows.iter()
         .map(|row| {
             let bytes = text(row, 1).and_then(|bytes| bytes.parse().ok()).ok_or_else(bad)?;
@@ -223,7 +223,7 @@ async fn search(
 /// Returns the GTIDs logged before this file.
 async fn previous(link: &mut Link, file: &File, until: Instant) -> Result<GtidSet, SqlError> {
     let bad =
-        |why: &str| SqlError::decode(WHAT, format!("{} does not say what was before it: {why}", file.name));
+        |why: &str| SqlError::decode(WHAT, format!("cannot read the previous GTIDs of {}: {why}", file.name));
     if let Some(path) = &file.path {
         match before_file(path, until.saturating_duration_since(Instant::now())).await {
             Err(error) if error.is_encrypted() => {}

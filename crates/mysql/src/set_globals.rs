@@ -48,11 +48,11 @@ pub enum GlobalTo {
 
 /// Beside [`OURS`], for operators: variables whose change would mislead the agent about the server.
 const OURS_TOO: [(&str, &str); 13] = [
-    ("gtid_mode", "elections rest on GTIDs: without them no node can tell what it has"),
+    ("gtid_mode", "elections need GTIDs to compare the nodes' data"),
     ("enforce_gtid_consistency", "a transaction without a GTID could be lost unnoticed"),
-    ("gtid_executed", "elections rest on GTID sets"),
+    ("gtid_executed", "elections depend on GTID sets"),
     ("server_id", "replicas tell their sources apart by it; change it in the option file, and restart"),
-    ("server_uuid", "GTIDs are named by it"),
+    ("server_uuid", "it is part of every GTID"),
     ("offline_mode", "the agent disconnects clients with it when a primary is deposed"),
     ("binlog_format", "only rows can be compared and rescued after a crash"),
     (
@@ -63,17 +63,23 @@ const OURS_TOO: [(&str, &str); 13] = [
     // Of MariaDB.
     ("gtid_strict_mode", "a transaction out of order would go unnoticed"),
     ("gtid_domain_id", "elections compare servers by the numbers of one domain"),
-    ("gtid_slave_pos", "elections rest on positions"),
-    ("gtid_binlog_state", "elections rest on positions"),
+    ("gtid_slave_pos", "elections depend on GTID positions"),
+    ("gtid_binlog_state", "elections depend on GTID positions"),
 ];
 
 /// For operators who keep a variable over a restart: what the next start must find as it is.
 const FIXED: [(&str, &str); 6] = [
     ("log_replica_updates", "without it no replica could take over"),
     ("log_slave_updates", "without it no replica could take over"),
-    ("lower_case_table_names", "the data folder is made with it: the server would not start"),
-    ("innodb_page_size", "the data folder is made with it: the server would not start"),
-    ("innodb_data_file_path", "the data folder is made with it: the server would not start"),
+    (
+        "lower_case_table_names",
+        "it is fixed when the data folder is initialized, and the server would not start",
+    ),
+    ("innodb_page_size", "it is fixed when the data folder is initialized, and the server would not start"),
+    (
+        "innodb_data_file_path",
+        "it is fixed when the data folder is initialized, and the server would not start",
+    ),
     (
         "disabled_storage_engines",
         "a replica that has it before the primary could not apply what is written there; put it into the option files, \
@@ -229,8 +235,9 @@ fn is_plain(number: &str) -> bool {
 fn why_kept(name: &str) -> Option<&'static str> {
     let starts = startup_names().any(|ours| ours == name);
     let fixed = FIXED.iter().find(|(fixed, _)| *fixed == name).map(|(_, why)| *why);
-    fixed.or(starts
-        .then_some("the agent keeps how the server starts: read-only, following nobody, with its relay logs"))
+    fixed.or(starts.then_some(
+        "the agent makes the server start read-only, with replication stopped and its relay logs intact",
+    ))
 }
 
 fn why_ours(name: &str) -> Option<&'static str> {

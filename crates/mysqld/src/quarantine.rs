@@ -228,16 +228,16 @@ fn fill(folder: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<
 /// The kind of a transaction, for operators.
 pub fn kind_in_words(transaction: &Transaction) -> &'static str {
     match transaction.kind {
-        TransactionKind::Empty => "empty, as a term's marker is",
+        TransactionKind::Empty => "empty, such as a term marker",
         TransactionKind::Ddl if transaction.is_two_phase => "a statement such as DDL",
-        TransactionKind::Ddl => "a statement such as DDL, without part in crash recovery",
+        TransactionKind::Ddl => "a statement such as DDL, which crash recovery does not undo",
         TransactionKind::Dml if transaction.compressed => "changes of rows, compressed",
         TransactionKind::Dml if transaction.is_two_phase => "changes of rows",
         TransactionKind::Dml => "changes in tables without transactions",
         TransactionKind::XaPrepare => "XA PREPARE",
         TransactionKind::XaCommit => "XA COMMIT",
         TransactionKind::XaRollback => "XA ROLLBACK",
-        TransactionKind::Incident => "the server's word that its binlog lacks something",
+        TransactionKind::Incident => "an incident event: the binary log is missing changes",
     }
 }
 
@@ -288,10 +288,8 @@ fn commands(summary: &QuarantineSummary) -> String {
         true => (
             format!("mariadb-binlog {LOOSE} --verbose --base64-output=decode-rows {files}"),
             match summary.mixed {
-                true => {
-                    "(these files have others between them, too: write again by hand what is listed here)"
-                        .to_owned()
-                }
+                true => "(these files also contain other transactions: replay only the listed ones, by hand)"
+                    .to_owned(),
                 false => format!(
                     "mariadb-binlog {LOOSE} {files} |\n        grep -av 'SET @@session.\\(gtid_seq_no\\|server_id\\)=' |\n        \
                      mariadb --host=PRIMARY --user=…"

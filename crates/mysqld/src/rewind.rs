@@ -251,11 +251,11 @@ impl Rewind {
         match behind {
             Some([]) => {}
             Some(later) if later == self.later_files => {}
-            _ => return changed(&self.index, "it names other files than it did"),
+            _ => return changed(&self.index, "its list of files has changed"),
         }
         let bytes = std::fs::metadata(&self.file).map_err(io_error("read", &self.file))?.len();
         if bytes != self.start && bytes != self.file_bytes {
-            return changed(&self.file, "its length is another one");
+            return changed(&self.file, "its size has changed");
         }
         Ok(())
     }

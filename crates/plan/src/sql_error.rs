@@ -5,7 +5,8 @@
 pub enum SqlError {
     /// Nothing listens there: the server is down, starting, or elsewhere.
     #[error(
-        "{what}: no server answers at {address} ({cause}); is mysqld running, and do mysql.host and mysql.port fit?"
+        "{what}: no server answers at {address} ({cause}); is mysqld running, and are mysql.host and mysql.port \
+         correct?"
     )]
     Unreachable {
         /// The attempted operation.
@@ -60,7 +61,10 @@ pub enum SqlError {
         message: String,
     },
     /// The connection ended in the middle; whether the statement took effect is unknown.
-    #[error("{what}: the connection to mysqld was lost ({cause}); check before repeating it")]
+    #[error(
+        "{what}: the connection to mysqld was lost ({cause}); check whether the statement took effect before \
+         repeating it"
+    )]
     Lost {
         /// The attempted operation.
         what: String,

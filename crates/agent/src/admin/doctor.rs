@@ -62,7 +62,9 @@ pub(super) async fn check_up(
     others: Vec<NodeId>,
     known: Snapshot,
 ) -> Reply {
-    let Ok(_turn) = turns.try_acquire() else { return busy("two doctor runs are under way here already") };
+    let Ok(_turn) = turns.try_acquire() else {
+        return busy("two doctor runs are already in progress on this node");
+    };
     let members = known.members.iter().map(|(id, _)| id.clone());
     let wanted = others.into_iter().filter(|id| id.as_str().parse::<Endpoint>().is_ok());
     let peers: BTreeSet<NodeId> = members.chain(wanted).filter(|id| *id != context.me).collect();
@@ -161,12 +163,9 @@ impl DoctorRun {
         }
         match &host {
             Ok(host) => judge::host(host, &beside, &mut found),
-            Err(why) => found.add(
-                "host",
-                Level::Unknown,
-                why.clone(),
-                "find the disk or the name server that does not answer",
-            ),
+            Err(why) => {
+                found.add("host", Level::Unknown, why.clone(), "check this host's disks and DNS server")
+            }
         }
         if host.is_ok() {
             self.check_next_start(known, &mut found).await;
@@ -208,7 +207,7 @@ impl DoctorRun {
                 "option-file",
                 Level::Unknown,
                 "reading the option file timed out",
-                "check its disk",
+                "check the disk that holds the option file",
             ),
         }
     }
@@ -329,7 +328,7 @@ impl DoctorRun {
                 found.add(
                     "reach-agent",
                     Level::Error,
-                    format!("{peer} sends {} an answer of another kind", self.context.me),
+                    format!("{peer} sent {} an unexpected reply", self.context.me),
                     "install the same version on all hosts",
                 );
                 return found;
@@ -354,7 +353,10 @@ impl DoctorRun {
             Err(error) => found.add(
                 "reach-agent",
                 Level::Warn,
-                format!("the agent of {peer} answered {} once, and then not: {error}", self.context.me),
+                format!(
+                    "the agent of {peer} stopped answering {} during the check: {error}",
+                    self.context.me
+                ),
                 "check the network, and run xenoncli doctor again",
             ),
         }

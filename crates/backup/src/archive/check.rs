@@ -34,11 +34,11 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupDestinati
     let shown = to.display();
     if !to.is_absolute() {
         return no(format!(
-            "{shown} is a relative path; the agent has another working folder than you: give it in full"
+            "{shown} is a relative path; give an absolute path, because the agent has a different working folder"
         ));
     }
     if to.components().any(|part| matches!(part, Component::ParentDir)) {
-        return no(format!("{shown} has '..' in it; give the path itself"));
+        return no(format!("{shown} has '..' in it; give the resolved path"));
     }
     let (Some(parent), Some(name)) = (to.parent(), to.file_name().and_then(|name| name.to_str())) else {
         return no(format!("{shown} is not a valid folder name in UTF-8"));
@@ -68,7 +68,8 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupDestinati
     }
     if to.starts_with(&layout.data) {
         return no(format!(
-            "{shown} is inside the data folder {}: mysqld would take it for its own, and it would be lost with it",
+            "{shown} is inside the data folder {}: mysqld would treat it as a database, and it would be lost with \
+             the data",
             layout.data.display()
         ));
     }

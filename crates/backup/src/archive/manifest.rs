@@ -106,7 +106,7 @@ impl Manifest {
             Err(error) => return Err(CopyError::io("cannot read", &path, error)),
         };
         if meta.len() > BYTES_MAX {
-            return Err(CopyError::incomplete(&path, "it is too long for a manifest"));
+            return Err(CopyError::incomplete(&path, "the manifest is too large"));
         }
         let text = std::fs::read(&path).map_err(|error| CopyError::io("cannot read", &path, error))?;
         let sum = folder.join(MANIFEST_SUM);
@@ -121,7 +121,7 @@ impl Manifest {
         let manifest: Self = serde_json::from_slice(&text).map_err(|error| {
             CopyError::incomplete(
                 &path,
-                format!("it is not understood ({error}); was it made by a newer Xenon?"),
+                format!("it cannot be parsed ({error}); was it made by a newer Xenon?"),
             )
         })?;
         manifest.check(&path)?;

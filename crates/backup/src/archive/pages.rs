@@ -64,8 +64,8 @@ impl PageCheck {
             let is_sound = if *of_whole_page { is_sound_as_whole } else { is_sound };
             if page.len() == *page_bytes && !is_sound(page) {
                 return Err(format!(
-                    "page {number} is damaged: its checksum is wrong; the source's disk may be at fault (CHECK TABLE there \
-                     tells the table)"
+                    "page {number} is damaged: its checksum is wrong; the source's disk may be at fault (CHECK \
+                     TABLE there identifies the table)"
                 ));
             }
             *number += 1;

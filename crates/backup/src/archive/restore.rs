@@ -26,7 +26,7 @@ pub async fn read_backup(folder: &Path) -> Result<Manifest, CopyError> {
         if !folder.is_absolute() {
             return Err(CopyError::impossible(
                 "reading a backup",
-                format!("{} is a relative path; give it in full", folder.display()),
+                format!("{} is a relative path; give an absolute path", folder.display()),
             ));
         }
         let manifest = Manifest::read(&folder)?;

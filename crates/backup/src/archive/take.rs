@@ -289,7 +289,7 @@ async fn unless_cancelled<T>(
     tokio::select! {
         outcome = work => outcome,
         Ok(_) = cancel.wait_for(|cancel| *cancel) => {
-            Err(CopyError::Cancelled { what: "proving the backup".to_owned() })
+            Err(CopyError::Cancelled { what: "verifying the backup".to_owned() })
         }
     }
 }

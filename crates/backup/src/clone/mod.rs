@@ -194,7 +194,7 @@ pub async fn clone_data(
             Ok(Cloned { progress: last, took })
         }
         (_, Some(Ending::Cancelled)) => Err(CopyError::Cancelled { what }),
-        (_, Some(Ending::Stalled)) => Err(too_slow(what, "no byte has moved", limits.stalled_after)),
+        (_, Some(Ending::Stalled)) => Err(too_slow(what, "no data was transferred", limits.stalled_after)),
         (_, Some(Ending::Late)) => Err(too_slow(what, "it is not finished", limits.deadline)),
         (Some(Err(error)), None) => Err(explained(what, error)),
         (None, None) => Err(too_slow(what, "it does not end", took)),
@@ -290,7 +290,7 @@ async fn restore_limits(link: &mut Link, before: &str) {
         return;
     }
     if let Err(error) = link.run("restoring the limits of CLONE", before, until(QUERY_TIMEOUT)).await {
-        tracing::warn!(%error, "the clone_… variables stay as this copy had them");
+        tracing::warn!(%error, "cannot restore the clone_… variables after the copy");
     }
 }
 
@@ -358,8 +358,8 @@ fn explained(what: String, error: SqlError) -> CopyError {
         code if NOT_ALIKE.contains(&code) => CopyError::impossible(
             &what,
             format!(
-                "{cause} (error {code}); a stream may do (xenoncli mysql rebuildme --method xtrabackup, with Percona \
-                 XtraBackup on both hosts), or another donor"
+                "{cause} (error {code}); try a streamed copy (xenoncli mysql rebuildme --method xtrabackup, with \
+                 Percona XtraBackup on both hosts), or another donor"
             ),
         ),
         code if FILE_ERRORS.contains(&code) && (tells(&cause, NO_SPACE) || cause.starts_with("Disk ")) => {

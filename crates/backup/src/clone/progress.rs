@@ -6,7 +6,7 @@ use xenon_mysql::MysqlClient;
 use xenon_mysql::link::{Rows, named};
 use xenon_plan::SqlError;
 
-const WHAT: &str = "asking how far the copy is";
+const WHAT: &str = "reading the copy's progress";
 
 /// The stages in which bytes move, in order.
 const STAGES: [&str; 3] = ["FILE COPY", "PAGE COPY", "REDO COPY"];

@@ -62,7 +62,7 @@ fn close_copy(copy: &Path) -> Result<(), CopyError> {
     }
     let Err(error) = close_at_start(copy) else { return Ok(()) };
     // mysqld cannot start with a damaged file, and this rebuild may be meant to repair that.
-    tracing::warn!(%error, "what SET PERSIST had kept is left out of the copy");
+    tracing::warn!(%error, "the copy omits the variables saved by SET PERSIST");
     let path = copy.join(PERSISTED);
     std::fs::remove_file(&path).map_err(|error| CopyError::io("cannot remove", &path, error))?;
     Ok(close_at_start(copy)?)

@@ -66,5 +66,8 @@ impl Frame {
 }
 
 pub(super) fn malformed() -> CopyError {
-    CopyError::impossible(WHAT, "the donor's stream is not understood; use agents of one version")
+    CopyError::impossible(
+        WHAT,
+        "the donor's stream is invalid; install the same version of xenon on both hosts",
+    )
 }

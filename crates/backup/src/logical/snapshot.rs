@@ -184,5 +184,5 @@ async fn position(connection: &mut Connection) -> Result<GtidSet, SqlError> {
             strings(&connection.row("SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos)").await?);
         set_of(&text)
     };
-    position.ok_or_else(|| SqlError::decode(WHAT, "the GTID position is not understood"))
+    position.ok_or_else(|| SqlError::decode(WHAT, "the GTID position cannot be parsed"))
 }

@@ -249,7 +249,7 @@ impl Scratch {
         let below = folder.to_owned();
         let stale = blocking(move || Ok(hold_all_below(&below))).await?;
         for mysqld in &stale {
-            tracing::warn!(pid = mysqld.pid(), folder = %folder.display(), "ending a mysqld that was left there");
+            tracing::warn!(pid = mysqld.pid(), folder = %folder.display(), "stopping a leftover mysqld");
             kill(mysqld).await?;
         }
         Ok(!stale.is_empty())
@@ -266,7 +266,7 @@ fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
     let path = options.work.path().join("s");
     if path.as_os_str().len() > SOCKET_BYTES_MAX {
         let why = format!(
-            "{} is longer than the {SOCKET_BYTES_MAX} bytes that a socket's name may have; use a folder nearer to /",
+            "{} is longer than the {SOCKET_BYTES_MAX} bytes that a socket's name may have; use a shorter path",
             path.display()
         );
         return Err(CopyError::impossible("starting a scratch mysqld", why));

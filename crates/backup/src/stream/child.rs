@@ -246,7 +246,7 @@ pub async fn end_marked(folder: &Path) -> Result<(), StreamError> {
         }
         if Instant::now() >= until {
             let source =
-                std::io::Error::other(format!("{} programs work for it and do not end", found.len()));
+                std::io::Error::other(format!("{} of its helper processes do not exit", found.len()));
             return Err(StreamError::io("cannot clear", folder, source));
         }
         for (_, process) in found {

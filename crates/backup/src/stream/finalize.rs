@@ -78,8 +78,9 @@ pub async fn finalize_copy(
     };
     let here = program.flavor;
     if is_of != here {
-        let why =
-            format!("it is of a {is_of} server, and this node's is {here}: copy from a node of its kind");
+        let why = format!(
+            "it is of a {is_of} server, and this node's is {here}: copy from a node of the same server type"
+        );
         return Err(CopyError::incomplete(copy, why).into());
     }
     let scratch = Scratch::start_on(options, copy, START_TIMEOUT).await?;
@@ -128,7 +129,7 @@ async fn add_executed(
             format!("SET GLOBAL gtid_purged = {}", quoted(&format!("+{lacks}")))
         }
     };
-    link.run("noting what the copy has", sql, until).await
+    link.run("recording the copy's GTID set", sql, until).await
 }
 
 #[cfg(test)]

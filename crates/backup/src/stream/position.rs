@@ -40,7 +40,7 @@ impl CopyPosition {
 pub fn read_position(folder: &Path) -> Result<CopyPosition, StreamError> {
     let path = FILES.iter().map(|name| folder.join(name)).find(|path| path.is_file());
     let Some(path) = path else {
-        return Err(wrong(folder.join(FILES[0]), "it is missing: the copy does not say what it has"));
+        return Err(wrong(folder.join(FILES[0]), "it is missing, so the copy's GTID set is unknown"));
     };
     let mut text = String::new();
     let file = std::fs::File::open(&path).map_err(|error| StreamError::io("cannot read", &path, error))?;
@@ -64,7 +64,7 @@ fn parse(text: &str) -> Result<CopyPosition, String> {
     if let Some(set) = set_of(&set).filter(|set| !set.is_empty()) {
         return Ok(CopyPosition::MariaDb(set));
     }
-    let set: GtidSet = set.parse().map_err(|_| "its GTIDs are not understood".to_owned())?;
+    let set: GtidSet = set.parse().map_err(|_| "its GTID set cannot be parsed".to_owned())?;
     if set.is_empty() {
         return Err("it holds no GTID".to_owned());
     }

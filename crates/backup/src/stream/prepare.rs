@@ -47,7 +47,7 @@ pub async fn prepare_copy(
     loop {
         let silent = running.silent_for() >= limits.prepare_silence;
         if silent {
-            return Err(running.hangs("has said nothing", limits.prepare_silence));
+            return Err(running.hangs("has printed nothing", limits.prepare_silence));
         }
         if began.elapsed() >= limits.total {
             return Err(running.hangs("has not finished", limits.total));
@@ -67,7 +67,7 @@ pub async fn prepare_copy(
 pub fn memory_bytes(text: &str) -> Result<u64, StreamError> {
     let wrong = || StreamError::Setting {
         setting: "backup.backup-use-memory",
-        why: format!("{text:?} is no size; write 2GB, 512M or a number of bytes"),
+        why: format!("{text:?} is not a valid size; write 2GB, 512M or a number of bytes"),
     };
     let word = text.trim();
     let digits = word.find(|c: char| !c.is_ascii_digit()).unwrap_or(word.len());

@@ -62,10 +62,10 @@ impl BackupReceiver {
                 self.stdin = None;
                 // Why it has closed its input is in how it ends.
                 self.running.ended(self.limits.ends_within, false).await?;
-                let early = "it has ended, without an error, before its stream did";
+                let early = "it exited without an error before the end of the stream";
                 Err(self.broken(std::io::Error::other(early)))
             }
-            Err(_) => Err(self.running.hangs("has taken no byte", self.limits.idle)),
+            Err(_) => Err(self.running.hangs("has read no data", self.limits.idle)),
         }
     }
 

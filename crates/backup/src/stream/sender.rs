@@ -124,7 +124,7 @@ impl BackupSender {
                 let (program, said) = (self.running.name(), self.running.said());
                 Err(StreamError::Pipe { doing: "read from", program, source, said })
             }
-            Err(_) => Err(self.running.hangs("has given no byte", self.limits.idle)),
+            Err(_) => Err(self.running.hangs("has written no data", self.limits.idle)),
         }
     }
 

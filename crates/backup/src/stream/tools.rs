@@ -115,7 +115,7 @@ pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<B
     let said = capture_output(&program, &["--no-defaults", "--version"]).await?;
     let version = version_in(tool, &said).ok_or_else(|| {
         let said: String = said.chars().filter(|c| !c.is_control()).take(200).collect();
-        format!("{} says no version of {}: {said}", program.display(), tool.word())
+        format!("{} does not report a version of {}: {said}", program.display(), tool.word())
     })?;
     let guard = match find(&[], "setpriv") {
         Some(setpriv) if runs(&setpriv).await => Some(setpriv),
@@ -151,7 +151,7 @@ async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, St
     };
     let said = timeout(QUERY_TIMEOUT, asked).await;
     let said = said.map_err(|_| {
-        format!("{} does not say its version within {} s", program.display(), QUERY_TIMEOUT.as_secs())
+        format!("{} did not report its version within {} s", program.display(), QUERY_TIMEOUT.as_secs())
     })??;
     Ok(String::from_utf8_lossy(&said).into_owned())
 }

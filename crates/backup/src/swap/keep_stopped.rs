@@ -29,7 +29,7 @@ pub fn while_kept_down<T>(
     let kill_all = || {
         for mysqld in folders().filter_map(|folder| hold_by_folder(folder)) {
             if let Err(error) = mysqld.kill() {
-                tracing::warn!(%error, pid = mysqld.pid(), "a mysqld that something else has started cannot be ended");
+                tracing::warn!(%error, pid = mysqld.pid(), "cannot stop a mysqld that another program started");
             }
         }
     };

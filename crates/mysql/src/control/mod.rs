@@ -110,5 +110,5 @@ impl Drop for Control {
 }
 
 fn spent() -> SqlError {
-    SqlError::lost("using the control connection", "it is spent")
+    SqlError::lost("using the control connection", "the connection is no longer usable")
 }

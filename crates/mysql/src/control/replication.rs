@@ -225,7 +225,7 @@ impl Control {
     ///
     /// When a firewall silently drops the connection, commits on the primary wait until this timeout expires.
     async fn limit_net_timeout(&mut self, until: Instant) -> Result<(), SqlError> {
-        let what = "bounding how long the receiver waits for its source";
+        let what = "setting the receiver's network timeout";
         let link = self.link()?;
         if std::mem::replace(&mut link.silence_is_bounded, true) {
             return Ok(());
@@ -325,7 +325,7 @@ impl Control {
 
     /// Forgets the source and **throws the relay logs away**: only when all that was received is executed (S3).
     pub async fn reset_replication_all(&mut self, deadline: Duration) -> Result<(), SqlError> {
-        let what = "forgetting the source";
+        let what = "resetting the replication source";
         if self.dialect()?.is_mariadb() {
             self.mariadb_settled_threads(what, until(deadline)).await?;
         }

@@ -70,7 +70,7 @@ impl Control {
     /// This server's applier may commit in another order than the source: then what an applier that was stopped has
     /// executed can have holes, which a later marker would hide (V3).
     pub async fn rescue_files(&mut self, deadline: Duration) -> Result<RescueFiles, SqlError> {
-        let what = "asking for the places of relay logs";
+        let what = "locating the relay logs";
         let sql = "SELECT @@global.relay_log_basename, @@global.relay_log_index, @@global.relay_log; \
              SHOW GLOBAL VARIABLES WHERE Variable_name IN ('replica_preserve_commit_order', \
              'slave_preserve_commit_order') AND Value IN ('OFF', '0'); \

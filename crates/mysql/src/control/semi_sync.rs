@@ -66,10 +66,7 @@ impl Control {
     ) -> Result<(), SqlError> {
         let what = "switching semi-sync on";
         if wait_for == 0 {
-            return Err(SqlError::unsupported(
-                what,
-                "a commit cannot wait for no acknowledgement; semi-sync wants at least 1",
-            ));
+            return Err(SqlError::unsupported(what, "semi-sync must wait for at least 1 acknowledgement"));
         }
         let dialect = self.dialect()?;
         if !dialect.has_semi_sync_wait_count() && wait_for > 1 {

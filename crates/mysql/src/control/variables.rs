@@ -17,7 +17,7 @@ pub(crate) const OURS: [(&str, &str); 8] = [
     ("rpl_semi_sync_source_timeout", "a commit must wait for its acknowledgement"),
     ("rpl_semi_sync_source_wait_for_replica_count", "the agent computes it from the voters"),
     ("rpl_semi_sync_source_wait_no_replica", "a commit must wait for its acknowledgement"),
-    ("gtid_purged", "elections rest on GTID sets"),
+    ("gtid_purged", "elections depend on GTID sets"),
 ];
 
 impl Control {
@@ -65,7 +65,7 @@ impl Control {
     /// Sets `offline_mode` (D4), which disconnects and rejects clients without CONNECTION_ADMIN. Commits that wait for
     /// an acknowledgement keep waiting.
     pub async fn set_offline(&mut self, on: bool, deadline: Duration) -> Result<(), SqlError> {
-        let what = if on { "sending clients away" } else { "letting clients in" };
+        let what = if on { "disconnecting clients" } else { "accepting clients again" };
         if !self.dialect()?.has_offline_mode() {
             return self.mariadb_set_offline(what, on, deadline).await;
         }

@@ -16,7 +16,7 @@ use crate::control::Control;
 use crate::link::{Purpose, text, until};
 use crate::literal::quoted;
 
-const CONTINUING: &str = "giving the copy the log that it goes on with";
+const CONTINUING: &str = "initializing the copy's binary log";
 
 /// Reconstructs each server's last GTID at the time of the copy. `position` has the copy's last GTID per domain; `seen`
 /// has binlog states from other times, including one after the copy.
@@ -92,7 +92,7 @@ impl Control {
         let sets = link.ask(CONTINUING, "SELECT @@global.gtid_binlog_state", until).await?;
         let state = sets.first().and_then(|rows| text(rows.first()?, 0)).and_then(|state| set_of(&state));
         let state =
-            state.ok_or_else(|| SqlError::decode(CONTINUING, "gtid_binlog_state is not understood"))?;
+            state.ok_or_else(|| SqlError::decode(CONTINUING, "gtid_binlog_state cannot be parsed"))?;
         let wanted = had.iter().fold(GtidSet::new(), |mut set, position| {
             insert(&mut set, *position);
             set

@@ -36,7 +36,7 @@ impl Control {
     /// # Errors
     /// See [`SqlError`].
     pub async fn forget_own(&mut self, gtids: &GtidSet, deadline: Duration) -> Result<(), SqlError> {
-        let what = "forgetting transactions that this replica has written itself";
+        let what = "removing this replica's local transactions from its binary log";
         let until = until(deadline);
         self.finish_crash_recovery(what, until).await?;
         let link = self.link()?;
@@ -55,7 +55,7 @@ impl Control {
         if gtids.intervals().any(|own| kept.last_number(&own.uuid) > Some(own.first))
             || ends_with_local_write(&kept, &position, gtids)
         {
-            return Err(SqlError::unsupported(what, "it has written others behind them"));
+            return Err(SqlError::unsupported(what, "other transactions follow them in the binary log"));
         }
         // Where it cannot be written, a crash within the next moment costs a rebuild. That is no reason to do nothing.
         write(&position.data_dir, &kept).await;

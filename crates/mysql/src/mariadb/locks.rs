@@ -114,7 +114,7 @@ pub(crate) async fn load_plugin(mut link: Link, until: Instant) {
         return;
     }
     if let Err(error) = link.run(what, LOAD_PLUGIN, until.min(Instant::now() + LOAD_TIMEOUT)).await {
-        tracing::debug!(%error, "who locks tables is not known on this server");
+        tracing::debug!(%error, "cannot identify the holders of table locks on this server");
     }
 }
 

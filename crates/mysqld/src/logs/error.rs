@@ -15,13 +15,13 @@ pub enum DiskError {
         received: xenon_gtid::GtidSet,
     },
     /// This server's binary log does not hold all that it has.
-    #[error("the files of this mysqld do not show what it has: {why}")]
+    #[error("cannot determine this server's GTID set from its files: {why}")]
     NotInTheFiles {
         /// Why not, and what to do about it.
         why: String,
     },
     /// A mysqld works in the directory: then it is to be asked, and its files change while they are read.
-    #[error("mysqld runs in {data_dir} (process {pid}): query it, or wait for its end")]
+    #[error("mysqld runs in {data_dir} (process {pid}): query it, or wait until it exits")]
     Running {
         /// Its data directory.
         data_dir: PathBuf,
@@ -30,7 +30,8 @@ pub enum DiskError {
     },
     /// The directory belongs to another server than the one that was last seen.
     #[error(
-        "{data_dir} belongs to the server {found}, and {wanted} was last seen there; start mysqld once to be seen again"
+        "{data_dir} belongs to the server {found}, and {wanted} was last seen there; start mysqld so that the agent \
+         can identify it"
     )]
     OtherServer {
         /// The data directory.
@@ -82,8 +83,8 @@ pub enum DiskError {
     },
     /// A file was closed cleanly by its server, and is shorter now.
     #[error(
-        "{path} was closed in order and ends in the middle of an event or transaction at offset {at}: something was \
-         lost from it; rebuild this node"
+        "{path} was closed in order and ends in the middle of an event or transaction at offset {at}: the file is \
+         truncated; rebuild this node"
     )]
     ClosedAndTorn {
         /// The file.

@@ -94,7 +94,7 @@ pub(crate) fn trusted_binlog(places: &LogPaths) -> Result<&Path, DiskError> {
     match places.log_replica_updates {
         true => Ok(index),
         false => Err(not_in_the_files(
-            "what it applies is not in its binary log; set log_replica_updates=ON in its options",
+            "it does not log replicated transactions; set log_replica_updates=ON in its options",
         )),
     }
 }
@@ -116,7 +116,7 @@ fn held(
     }
     Err(DiskError::BadIndex {
         path: index.to_owned(),
-        what: "none of the last files that it names says which transactions were before it",
+        what: "none of the latest log files has a header with the previous GTIDs",
     })
 }
 

@@ -67,8 +67,10 @@ fn ranges(tail: &BinlogTail) -> Result<Vec<Vec<FileRange>>, DiskError> {
                 // The server died while it created the file.
                 continue;
             }
-            let why =
-                format!("{} does not begin as a binary log file does; rebuild the others", path.display());
+            let why = format!(
+                "{} does not begin with a binary log header; rebuild the other nodes",
+                path.display()
+            );
             return Err(DiskError::NotInTheFiles { why });
         };
         let start = if number == 0 { tail.start.max(head) } else { head };

@@ -76,7 +76,7 @@ fn correct_file(path: &Path, adds: bool) -> Result<Option<Vec<String>>, StartErr
     let mut corrected = Vec::new();
     correct_group(&mut persisted, &mut corrected);
     let added =
-        adds && add_read_only(&mut persisted).ok_or_else(|| failed("its form is not known".to_owned()))?;
+        adds && add_read_only(&mut persisted).ok_or_else(|| failed("its format is unknown".to_owned()))?;
     if !corrected.is_empty() || added {
         let text = serde_json::to_vec(&persisted).map_err(|error| failed(error.to_string()))?;
         replace_file(path, &text, like.as_ref()).map_err(|error| failed(error.to_string()))?;
@@ -87,7 +87,7 @@ fn correct_file(path: &Path, adds: bool) -> Result<Option<Vec<String>>, StartErr
 fn read(path: &Path) -> std::io::Result<(Vec<u8>, std::fs::Metadata)> {
     let meta = std::fs::metadata(path)?;
     if !meta.is_file() || meta.len() > BYTES_MAX {
-        return Err(std::io::Error::other("it is no file that mysqld has written"));
+        return Err(std::io::Error::other("mysqld did not write this file"));
     }
     Ok((std::fs::read(path)?, meta))
 }

@@ -45,8 +45,7 @@ impl Mysqld {
             let mut mysqld = by_pid_file.or_else(|| hold_by_folder(data_dir.as_deref()?))?;
             let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
             if let Err(error) = record.save(&options.record_path()) {
-                tracing::warn!(%error, path = %options.record_path().display(), "cannot note which mysqld is the \
-                                                                                 agent's");
+                tracing::warn!(%error, path = %options.record_path().display(), "cannot record the process ID of mysqld");
             }
             mysqld.log = Some((log, 0));
             Some(mysqld)

@@ -309,7 +309,7 @@ pub fn spawn(
     let child = without_capabilities(move || command.spawn()).map_err(program_error)?;
     let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
     let Some(pid) = pid else {
-        return Err(program_error(io::Error::other("it ended at once")));
+        return Err(program_error(io::Error::other("it exited immediately")));
     };
     // Held before it can be reaped, so that the number cannot have been given to another process.
     let mut mysqld = Mysqld::hold(pid).map_err(program_error)?;
@@ -422,7 +422,7 @@ async fn note(options: &MysqldOptions, mysqld: &Mysqld) {
     let path = options.record_path();
     let saved = tokio::task::spawn_blocking(move || record.save(&path)).await;
     if let Err(error) = saved.unwrap_or_else(|e| Err(io::Error::other(e))) {
-        tracing::warn!(%error, path = %options.record_path().display(), "cannot note which mysqld is the agent's");
+        tracing::warn!(%error, path = %options.record_path().display(), "cannot record the process ID of mysqld");
     }
 }
 

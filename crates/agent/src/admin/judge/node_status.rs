@@ -13,7 +13,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
             check,
             Level::Warn,
             format!("{} belongs to no cluster", status.id),
-            "xenoncli cluster add, when all nodes are checked",
+            "run xenoncli cluster add after checking all nodes",
         );
     } else if let Some(leader) = &status.leader {
         found.ok(check, format!("{leader} leads"));
@@ -22,7 +22,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
             check,
             Level::Error,
             format!("{} knows of no leader", status.id),
-            "xenoncli explain says why nobody is elected",
+            "run xenoncli explain to see why no leader is elected",
         );
     }
     let check = "replication";
@@ -39,7 +39,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
             check,
             Level::Error,
             format!("{} has errant transactions: {}", status.id, status.errant),
-            "xenoncli mysql rebuildme there; what they did is kept in the quarantine",
+            "run xenoncli mysql rebuildme on that node; the errant transactions are saved in the quarantine",
         );
     } else if let Some(threads) = stopped {
         let text = format!("{} does not replicate: {}", status.id, threads.last_error);
@@ -47,7 +47,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
             check,
             Level::Error,
             text,
-            "fix what the error says; docs/troubleshooting.md has the usual ones",
+            "correct the replication error above; docs/troubleshooting.md lists common causes",
         );
     } else if replication.is_some() {
         found.ok(check, "it replicates, and has no errant transactions");
@@ -59,7 +59,7 @@ pub(in crate::admin) fn hint_of_server(status: &NodeStatus) -> &'static str {
     match (status.repair.is_some(), status.mysqld.monitor) {
         (true, _) => "nothing: its agent repairs its data and starts it (xenoncli status)",
         (false, true) => "its agent starts it; if it stays down, check its error log",
-        (false, false) => "xenoncli mysql start: its monitor is off, so its agent does not start it",
+        (false, false) => "run xenoncli mysql start: the monitor is off, so the agent does not start mysqld",
     }
 }
 

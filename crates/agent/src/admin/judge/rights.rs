@@ -142,7 +142,7 @@ fn report_privileges(
         check,
         level,
         format!("{whose} lacks{roles}: {}", lacks.join(", ")),
-        format!("on the primary: GRANT {} ON *.* TO it", lacks.join(", ")),
+        format!("on the primary: GRANT {} ON *.* TO that account", lacks.join(", ")),
     );
 }
 
