@@ -115,8 +115,7 @@ impl Cluster<'_> {
             true => {
                 "no primary: no node may lead, because every applier has stopped on an error (see below) that no command \
                  can repair. Bring back the old primary, or correct the \
-                     cause on one node, with sql_log_bin=0, and do not skip the transaction (\"Repair a stopped applier\" in \
-                 docs/node-not-back.md)"
+                     cause on one node, with sql_log_bin=0, and do not skip the transaction (docs/stopped-applier.md)"
             }
             false => "no primary: no node may lead; see below why, and what to do",
         }))

@@ -364,8 +364,7 @@ pub(crate) fn warn_broken_applier(seen: &Seen, plan: &mut Plan) {
     if let Some(error) = broken_applier(seen) {
         plan.warnings.push(Code::ApplierStopped.warning(format!(
             "the applier has stopped: {error}. This node falls behind and may not lead until the cause is repaired \
-             (the applier is tried again every few seconds) or the node is rebuilt. See \"Repair a stopped applier\" in \
-             docs/node-not-back.md"
+             (the applier is tried again every few seconds) or the node is rebuilt. See docs/stopped-applier.md"
         )));
     }
 }

@@ -167,5 +167,5 @@ impl Control {
 }
 
 fn needs_sql(cause: impl std::fmt::Display) -> SqlError {
-    SqlError::unsupported(WHAT, format!("{cause}. See \"Repair a stopped applier\" in docs/node-not-back.md"))
+    SqlError::unsupported(WHAT, format!("{cause}. See docs/stopped-applier.md"))
 }

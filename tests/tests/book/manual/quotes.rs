@@ -54,8 +54,10 @@ fn quoted_messages_exist_in_source() {
     for folder in std::fs::read_dir(root().join("crates")).unwrap() {
         sources(&folder.unwrap().path().join("src"), &mut source).unwrap();
     }
-    for page in ["docs/troubleshooting.md", "docs/node-not-back.md"] {
-        let text = std::fs::read_to_string(root().join(page)).unwrap();
+    for page in ["troubleshooting", "node-not-back", "damaged-record", "failover"]
+        .map(|name| format!("docs/{name}.md"))
+    {
+        let text = std::fs::read_to_string(root().join(&page)).unwrap();
         let wrong = missing_quotes(&text, &source);
         assert!(wrong.is_empty(), "{page} quotes messages that are not in the source:\n{}", wrong.join("\n"));
     }

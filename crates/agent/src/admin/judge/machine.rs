@@ -179,8 +179,8 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
              this port controls the cluster",
         ),
     };
-    let hint = "server.secret: the same random text on every node (openssl rand -hex 16); docs/operate.md, Change \
-                secrets";
+    let hint =
+        "server.secret: the same random text on every node (openssl rand -hex 16); see docs/secrets.md";
     found.is("cluster-secret", level == Level::Ok, level, text.to_owned(), hint);
 }
 
