@@ -10,13 +10,13 @@ use xenon_config::Name;
 /// The environment variable that names a context.
 const ENVIRONMENT: &str = "XENON_CONTEXT";
 
-/// What the command line says of it.
+/// The global options that select a cluster and a node.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct Access {
-    /// The configuration (xenon.json) of this host's agent.
+    /// Path of the local agent's configuration file (xenon.json).
     #[arg(short, long, global = true, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Another cluster, kept by xenoncli context add.
+    /// Use a cluster that was saved with xenoncli context add.
     #[arg(long, global = true, value_name = "CONTEXT", value_hint = clap::ValueHint::Other)]
     pub(crate) context: Option<Name>,
     /// Run the command on this node instead of this host's.
@@ -50,7 +50,7 @@ impl Access {
         }
         let config = set(xenon_config::ENVIRONMENT);
         match (&config, set(ENVIRONMENT)) {
-            // Taking one of them could stop the wrong server.
+            // Refuse to guess, because the command could stop a server of the wrong cluster.
             (Some(_), Some(_)) => {
                 let both = format!(
                     "{} and {ENVIRONMENT} are both set, and name two clusters",

@@ -15,10 +15,10 @@ pub(crate) use cluster::{
 };
 pub(crate) use daily::{Confirmed, StatusArguments};
 pub(crate) use mysql::{
-    BackupArguments, MethodWord, MysqlCommand, RebuildArguments, RebuildNodeArguments, RestoreArguments,
+    BackupArguments, MethodArgument, MysqlCommand, RebuildArguments, RebuildNodeArguments, RestoreArguments,
 };
 pub(crate) use rolling::{
-    EndArguments, MaintenanceArguments, PaceArguments, RollingCommand, RollingRestartArguments,
+    EndArguments, MaintenanceArguments, RollingCommand, RollingOptions, RollingRestartArguments,
     RollingSetArguments,
 };
 
@@ -34,7 +34,7 @@ use crate::playground::PlaygroundArguments;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// Forms, shows and operates clusters of MySQL servers that have an agent (xenon) beside each.
+/// Create, inspect and operate MySQL clusters that are managed by xenon agents.
 #[derive(Debug, Parser)]
 #[command(
     name = "xenoncli",
@@ -57,7 +57,7 @@ use std::path::PathBuf;
 pub(crate) struct Arguments {
     #[command(flatten)]
     pub(crate) access: Access,
-    /// Output format; without it a table or a sentence.
+    /// Output format. The default is a table or plain text.
     #[arg(short, long, global = true, value_enum)]
     pub(crate) output: Option<Output>,
     #[command(subcommand)]
@@ -66,7 +66,7 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Who leads and since when, every node, and what is wrong with what to do.
+    /// Show the cluster's health, its nodes, and any problems with their remedies.
     #[command(after_help = "Examples:\n  \
         xenoncli status\n  \
         xenoncli status --watch\n  \
@@ -92,7 +92,7 @@ pub(crate) enum Command {
         Long transactions and statements, DDL and LOCK TABLES on the primary are blockers. If the switchover fails, \
         the old primary accepts writes again and no data is lost.")]
     Switchover(Confirmed<SwitchoverArguments>),
-    /// Events of all nodes, by time; with --follow, as they happen.
+    /// Show the events of all nodes in time order.
     #[command(after_help = "Examples:\n  \
         xenoncli events --follow\n  \
         xenoncli events --since 1h --kind trouble\n\n\
@@ -120,7 +120,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: RollingCommand,
     },
-    /// Take a node out until a time: others lead, and its warnings are kept back.
+    /// Put a node into maintenance: other nodes lead, and its warnings are suppressed.
     #[command(after_help = "Examples:\n  \
         xenoncli maintenance 192.168.0.13:8801 --for 2h\n  \
         xenoncli maintenance --until 15:00\n  \
@@ -129,42 +129,42 @@ pub(crate) enum Command {
         automatically. If you shut mysqld down, it stays down until the maintenance ends or you run xenoncli mysql \
         start.")]
     Maintenance(Confirmed<MaintenanceArguments>),
-    /// Members, priorities and pauses of the cluster, and its tables of old.
+    /// Manage members, priorities and pauses, and show detailed status tables.
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
     },
-    /// Other clusters that this host commands, without a node's configuration.
+    /// Manage saved connections to remote clusters.
     Context {
         #[command(subcommand)]
         command: ContextCommand,
     },
-    /// This node in elections: state, leadership, enable and disable.
+    /// Inspect and control this node's part in elections.
     Raft {
         #[command(subcommand)]
         command: RaftCommand,
     },
-    /// This host's MySQL server: start and stop, rebuild, backup, accounts.
+    /// Manage this host's MySQL server: start, stop, rebuild, backups and accounts.
     Mysql {
         #[command(subcommand)]
         command: MysqlCommand,
     },
-    /// This host's agent.
+    /// Check this host's agent.
     Xenon {
         #[command(subcommand)]
         command: XenonCommand,
     },
-    /// Reports of failovers and switchovers.
+    /// Show reports of past failovers and switchovers.
     Failover {
         #[command(subcommand)]
         command: FailoverCommand,
     },
-    /// Why each node leads, may lead, or may not, and who would be elected if the primary died now.
+    /// Explain which nodes can lead, and which would take over if the primary failed now.
     #[command(after_help = "Examples:\n  xenoncli explain\n  xenoncli explain 192.168.0.12:8801")]
     Explain(ExplainArguments),
     /// Write a configuration for this host's agent.
     Init(Box<InitArguments>),
-    /// Check every node: server, settings, host, and connections to the others. Before production, and at any time.
+    /// Check each node's server, settings, host and network connections.
     #[command(after_help = "Examples:\n  \
         xenoncli doctor\n  \
         xenoncli doctor --nodes 192.168.0.12:8801,192.168.0.13:8801   before the cluster is formed\n  \
@@ -173,14 +173,14 @@ pub(crate) enum Command {
         {\"ok\":\u{2026},\"errors\":N,\"warnings\":N,\"unknown\":N,\
         \"findings\":[{node, check, level, text, cure}]}, node null for the cluster as a whole")]
     Doctor(DoctorArguments),
-    /// All nodes, live: roles, lag, commits, jobs, warnings and events.
+    /// Show a live view of roles, lag, commits, jobs, warnings and events.
     #[command(after_help = "Examples:\n  \
         xenoncli top\n  \
         xenoncli top --interval 5\n  \
         xenoncli top --once\n\n\
         Press q or Ctrl-C to quit. When standard output is not a terminal, one frame is printed.")]
     Top(TopArguments),
-    /// Diagnostics of this host's mysqld.
+    /// Diagnose this host's mysqld.
     Perf {
         #[command(subcommand)]
         command: PerfCommand,
@@ -190,29 +190,29 @@ pub(crate) enum Command {
         xenoncli completions zsh > \"${fpath[1]}/_xenoncli\"\n  \
         xenoncli completions fish > ~/.config/fish/completions/xenoncli.fish")]
     Completions {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: Shell,
     },
     /// Write the manual pages, one file per command.
     #[command(after_help = "Example:\n  xenoncli man --dir /usr/local/share/man/man1")]
     Man {
-        /// The folder for them, created if missing.
+        /// Output folder, created if missing.
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
     },
-    /// What can stand at the end of a command line, of names that only the agents know: for the completion scripts.
+    /// List node and context names for the completion scripts.
     #[command(name = completion::COMMAND, hide = true, after_help = "Example:\n  xenoncli __complete -- switchover d")]
     Complete {
         /// The command line up to the cursor.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// All commands as one document.
+    /// Print the command reference as Markdown.
     #[command(hide = true, after_help = "Example:\n  xenoncli reference > docs/reference/xenoncli.md")]
     Reference,
-    /// A real cluster on this machine, to look at and to break.
+    /// Run a disposable test cluster on this machine.
     Playground(PlaygroundArguments),
-    /// The versions of xenoncli and of this host's agent.
+    /// Print the versions of xenoncli and of this host's agent.
     #[command(after_help = "Example:\n  xenoncli version --output json")]
     Version,
 }
@@ -220,7 +220,7 @@ pub(crate) enum Command {
 /// `json` as a last word, as scripts for the Go tool write it.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct FormatArguments {
-    /// JSON as the Go tool prints it; `--output json` has more.
+    /// Print JSON in the Go tool's format. `--output json` includes more fields.
     #[arg(value_enum, value_name = "json")]
     format: Option<Json>,
 }
@@ -242,12 +242,12 @@ impl FormatArguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RaftCommand {
-    /// State, leader and nodes, as JSON.
+    /// Print this node's state, the leader and the members as JSON.
     #[command(after_help = "Example:\n  \
         xenoncli raft status\n\n\
         {\"state\":\"LEADER\",\"leader\":\"192.168.0.11:8801\",\"nodes\":[\"192.168.0.11:8801\",\u{2026}]}")]
     Status,
-    /// The members of the cluster.
+    /// List the members of the cluster.
     #[command(after_help = "Example:\n  xenoncli raft nodes")]
     Nodes,
     /// Make this node the leader, and its server the primary.
@@ -255,30 +255,30 @@ pub(crate) enum RaftCommand {
         xenoncli raft trytoleader\n\n\
         Nothing is lost: the old primary stops writes, this node applies everything, then takes writes.")]
     Trytoleader {
-        /// Return once it is accepted, without waiting until this node takes writes.
+        /// Return when the request is accepted, without waiting for the promotion.
         #[arg(long)]
         no_wait: bool,
-        /// For an INVALID node, when every node that could lead is lost for good: its errant transactions become the
-        /// cluster's.
+        /// Promote this INVALID node and keep its errant transactions. Use only if every eligible node is permanently
+        /// lost.
         #[arg(long)]
         with_errant: bool,
     },
-    /// Take part in elections again.
+    /// Let this node vote and lead again.
     #[command(after_help = "Example:\n  xenoncli raft enable")]
     Enable,
-    /// Take no part in elections: this node neither votes nor leads until it is enabled. A leader hands over first.
+    /// Stop this node from voting and leading until it is enabled. A leader hands over first.
     #[command(after_help = "Example:\n  xenoncli raft disable")]
     Disable,
-    /// Add nodes: the same as cluster add.
+    /// Add nodes to the cluster (alias of cluster add).
     #[command(after_help = "Example:\n  xenoncli raft add 192.168.0.13:8801")]
     Add(AddArguments),
-    /// Remove nodes: the same as cluster remove.
+    /// Remove nodes from the cluster (alias of cluster remove).
     #[command(after_help = "Example:\n  xenoncli raft remove 192.168.0.13:8801")]
     Remove(ChangeArguments),
-    /// Without effect, for scripts of the Go tool: the agent always manages semi-sync.
+    /// Do nothing (kept for Go tool scripts): the agent always manages semi-sync.
     #[command(after_help = "Example:\n  xenoncli raft enablechecksemisync")]
     Enablechecksemisync,
-    /// Without effect, for scripts of the Go tool: commits still wait for their acknowledgement.
+    /// Do nothing (kept for Go tool scripts): commits still wait for their acknowledgement.
     #[command(after_help = "Example:\n  xenoncli raft disablechecksemisync")]
     Disablechecksemisync,
     /// Purge binary logs on this node as soon as no member can need them.
@@ -286,7 +286,7 @@ pub(crate) enum RaftCommand {
         xenoncli raft enablepurgebinlog\n\n\
         To see which members hold back purging, read detail.purge in xenoncli cluster status --output json")]
     Enablepurgebinlog,
-    /// Purge no binary logs on this node, until it is enabled again or the agent restarts.
+    /// Stop purging binary logs on this node until purging is enabled again or the agent restarts.
     #[command(after_help = "Example:\n  \
         xenoncli raft disablepurgebinlog\n\n\
         To disable purging permanently, set raft.purge-binlog-disabled in xenon.json.")]

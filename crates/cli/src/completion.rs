@@ -1,5 +1,4 @@
-//! Completion of names that only the agents know. The generated scripts complete commands and options by themselves; here
-//! they get a function that asks this program for the rest.
+//! Shell completion of node and context names. Extends clap's static scripts with a call to `xenoncli __complete`.
 
 use crate::access::Access;
 use clap::{Arg, Command};
@@ -64,7 +63,7 @@ pub(crate) fn wanted<'a>(root: &Command, words: &'a [String]) -> Option<(Wanted<
     Some((Wanted { kind, before, typed }, access))
 }
 
-/// The option of this name that takes a value.
+/// Finds an option that takes a value, by its name.
 fn named<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
     let is_it = |argument: &&Arg| match name.strip_prefix("--") {
         Some(long) => argument.get_long() == Some(long),
@@ -84,7 +83,7 @@ fn note(access: &mut Access, option: &Arg, value: &str) {
     }
 }
 
-/// The hidden command that the scripts ask.
+/// The hidden command that the completion scripts call.
 pub(crate) const COMMAND: &str = "__complete";
 
 /// The Bash function that queries names. It must work in Bash 3.2, which macOS ships.
@@ -139,7 +138,7 @@ pub(crate) fn with_names(script: &str, shell: clap_complete::Shell) -> String {
         }
         _ => {
             let script = without(script, &format!("-a \"{COMMAND}\""));
-            // For the value of an option, fish asks that option alone.
+            // For an option's value, fish consults only that option's completion rule.
             script.replace(" -r -f\n", " -r -f -a '(__fish_xenoncli_names)'\n") + FISH
         }
     }
@@ -195,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_the_one_that_the_line_names() {
+    fn uses_the_cluster_from_the_command_line() {
         let mut root = Arguments::command();
         root.build();
         for line in ["--context=shop -c x.json switchover ", "switchover --context shop -c x.json "] {

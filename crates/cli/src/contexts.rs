@@ -9,12 +9,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use xenon_config::{Config, Endpoint, Name, Secret};
 
-/// The format of the files.
+/// The version of the context file format.
 const VERSION: u32 = 1;
-/// The longest file, bytes: a thousand endpoints fit.
+/// The size limit of a context file in bytes, enough for a thousand endpoints.
 const LENGTH_MAX: u64 = 1 << 20;
 
-/// How to reach a cluster.
+/// The endpoints and credentials of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Context {
     /// Endpoints of agents.
@@ -34,7 +34,7 @@ pub(crate) enum Credentials {
 /// The file format of a context. It has no `Debug`, because it holds the secret.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-struct Kept {
+struct ContextFile {
     version: u32,
     nodes: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,7 +55,7 @@ struct Versioned {
 
 impl Context {
     /// Builds a context from a node's configuration.
-    pub(crate) fn of_host(config: &Config, nodes: Vec<String>) -> Outcome<Self> {
+    pub(crate) fn from_config(config: &Config, nodes: Vec<String>) -> Outcome<Self> {
         if config.server.tls_key.is_some() {
             return Err(Failure::new("this node has its certificate from an authority of your own (server.tls-ca)")
                 .hint(
@@ -82,7 +82,7 @@ impl Context {
                 ));
         }
         // Report only the position: serde's type errors can quote a value from the file.
-        let kept: Kept = serde_json::from_str(&text)
+        let kept: ContextFile = serde_json::from_str(&text)
             .map_err(|error| damaged(format!("line {}, column {}", error.line(), error.column())))?;
         if kept.nodes.is_empty() {
             return Err(damaged("it names no nodes".to_owned()));
@@ -106,7 +106,7 @@ impl Context {
 
     /// Writes the context to a file that only its owner can read.
     pub(crate) fn write(&self, path: &Path, replace: bool) -> Outcome {
-        let mut kept = Kept {
+        let mut kept = ContextFile {
             version: VERSION,
             nodes: self.nodes.clone(),
             secret: None,

@@ -5,7 +5,7 @@ use std::process::{ExitCode, Termination};
 /// An exit code. Scripts rely on them, so a code keeps its meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// Done, or shown.
+    /// The command succeeded.
     Done = 0,
     /// Refused or failed.
     Failed = 1,
@@ -13,7 +13,7 @@ pub(crate) enum Exit {
     Usage = 2,
     /// No server takes writes, or more than one does.
     NoPrimary = 3,
-    /// Writes go on, and the next failure may end them.
+    /// Writes work, but another failure could stop them.
     Weakened = 4,
     /// Every node serves, and something needs attention.
     Attention = 5,

@@ -31,13 +31,13 @@ impl Failure {
         Self { what: what.into(), hint: None, shown: false, exit: Exit::Failed, silence: false, cause: None }
     }
 
-    /// Adds what to try.
+    /// Adds a hint that suggests the next step.
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Marks that the answer, as far as there is one, is on standard output already.
+    /// Records that a result is already on standard output.
     pub(crate) fn shown(mut self) -> Self {
         self.shown = true;
         self
@@ -58,7 +58,7 @@ impl Failure {
     }
 
     /// Returns whether no agent answered. An invalid reply, or one from the wrong peer, counts as an answer.
-    pub(crate) fn is_silence(&self) -> bool {
+    pub(crate) fn is_unreachable(&self) -> bool {
         self.silence
     }
 
@@ -70,7 +70,7 @@ impl Failure {
         self.cause.as_ref()
     }
 
-    /// Marks that nobody has answered.
+    /// Records that no agent answered.
     pub(crate) fn silence(mut self) -> Self {
         self.silence = true;
         self
@@ -92,12 +92,12 @@ impl Failure {
         (!self.shown).then(|| Object::new(parts))
     }
 
-    /// An agent has refused the request.
+    /// Converts an agent's refusal.
     pub(crate) fn refused(node: &str, refusal: &Refusal) -> Self {
         Self::new(format!("{} (refused by {node})", refusal.what)).hint(refusal.hint.clone())
     }
 
-    /// The request has not reached the agent, or its answer has not come back.
+    /// Converts a transport error.
     pub(crate) fn call(error: &ChannelError) -> Self {
         let cause = match error {
             ChannelError::Unreachable { reason, host_silent: true, .. } => {

@@ -46,7 +46,7 @@ pub(crate) async fn events(session: &Session, nodes: &[String], query: &EventQue
     for node in nodes.iter().cloned() {
         let (session, query) = (session.clone(), query.clone());
         asked.spawn(async move {
-            let events = all_of(&session, &node, query).await;
+            let events = node_events(&session, &node, query).await;
             (node, events)
         });
     }
@@ -69,7 +69,7 @@ pub(crate) async fn events(session: &Session, nodes: &[String], query: &EventQue
 }
 
 /// A node's matching events, page by page unless only the last ones are wanted.
-async fn all_of(session: &Session, node: &str, mut query: EventQuery) -> Outcome<Vec<Event>> {
+async fn node_events(session: &Session, node: &str, mut query: EventQuery) -> Outcome<Vec<Event>> {
     let mut events: Vec<Event> = Vec::new();
     loop {
         let Response::Events(page) =

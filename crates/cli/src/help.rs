@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_stands_in_one_group() {
+    fn every_command_is_in_one_group() {
         let command = Arguments::command();
         let shown = command.get_subcommands().filter(|sub| !sub.is_hide_set());
         let mut all: Vec<&str> = shown.map(Command::get_name).collect();

@@ -64,8 +64,8 @@ impl Names {
         Self { clear: clear.collect(), members, cluster, context: None }
     }
 
-    /// Members of which nothing but their endpoints is known.
-    pub(crate) fn of_endpoints(endpoints: impl IntoIterator<Item = String>) -> Self {
+    /// Creates a member list without short names.
+    pub(crate) fn from_endpoints(endpoints: impl IntoIterator<Item = String>) -> Self {
         Self::new(endpoints.into_iter().map(|id| Member { id, name: None }).collect(), None)
     }
 
@@ -73,12 +73,13 @@ impl Names {
         Self { context: context.map(str::to_owned), ..self }
     }
 
-    /// The member that a word means: by its name, or by its host where only one member is there.
+    /// Resolves a short name, or a host that has exactly one member.
     ///
     /// # Errors
-    /// No member is called so, or several may be meant.
+    /// The name is unknown or ambiguous.
     pub(crate) fn find(&self, word: &str) -> Result<NodeId, Failure> {
-        let found: Vec<&Member> = self.members.iter().filter(|member| member.is_meant_by(word)).collect();
+        let found: Vec<&Member> =
+            self.members.iter().filter(|member| member.matches_argument(word)).collect();
         match found.as_slice() {
             [member] => Ok(NodeId::new(member.id.as_str())),
             [] => {
@@ -118,7 +119,7 @@ impl Names {
     }
 
     /// Whether any member has a name.
-    pub(crate) fn is_any(&self) -> bool {
+    pub(crate) fn has_names(&self) -> bool {
         !self.clear.is_empty()
     }
 
@@ -127,7 +128,7 @@ impl Names {
         self.name(id).map_or_else(|| id.to_owned(), |name| format!("{name} ({id})"))
     }
 
-    /// Which cluster this is: `cluster shop, context eu`. `None` when nobody has given it a name.
+    /// Returns a title such as `cluster shop, context eu`, or `None` if neither has a name.
     pub(crate) fn title(&self) -> Option<String> {
         match (self.cluster.as_deref(), self.context.as_deref()) {
             (Some(cluster), Some(context)) if cluster != context => {
@@ -152,7 +153,7 @@ impl Names {
         self.members.iter().map(|member| member.id.clone()).collect()
     }
 
-    /// All members, as they may be typed.
+    /// Lists the members for an error message.
     pub(crate) fn members(&self) -> String {
         list(&self.members)
     }
@@ -164,16 +165,16 @@ impl Names {
 
     /// Replaces member endpoints in `text` with short names.
     pub(crate) fn substitute(&self, text: &str) -> String {
-        let mut told = text.to_owned();
+        let mut result = text.to_owned();
         for (id, name) in &self.clear {
-            told = replaced(&told, id, name);
+            result = replace_endpoint(&result, id, name);
         }
-        told
+        result
     }
 
     /// Replaces member endpoints with short names in every string of a serializable value.
     pub(crate) fn substitute_all<T: Serialize + DeserializeOwned>(&self, thing: T) -> T {
-        if !self.is_any() {
+        if !self.has_names() {
             return thing;
         }
         let renamed = serde_json::to_value(&thing).map(|mut value| {
@@ -200,7 +201,7 @@ impl Names {
 }
 
 impl Member {
-    fn is_meant_by(&self, word: &str) -> bool {
+    fn matches_argument(&self, word: &str) -> bool {
         let words = [self.name.as_deref(), self.host(), Some(self.id.as_str())];
         words.into_iter().flatten().any(|own| own.eq_ignore_ascii_case(word)) || self.is_at(word)
     }
@@ -227,23 +228,23 @@ fn list<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
 }
 
 /// Replaces an endpoint unless it is part of a longer endpoint or a URL.
-fn replaced(text: &str, endpoint: &str, name: &str) -> String {
-    let mut told = String::with_capacity(text.len());
+fn replace_endpoint(text: &str, endpoint: &str, name: &str) -> String {
+    let mut result = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find(endpoint) {
         let (before, found) = rest.split_at(at);
         let after = found.get(endpoint.len()..).unwrap_or_default();
         let is_part = |letter: char| letter.is_alphanumeric() || "-_./@[".contains(letter);
-        let begins = !before.chars().next_back().or(told.chars().next_back()).is_some_and(is_part);
+        let begins = !before.chars().next_back().or(result.chars().next_back()).is_some_and(is_part);
         // Keep the endpoint in the event that announces a node's name.
         let ends = !after.starts_with(|letter: char| letter.is_alphanumeric() || letter == '/')
             && !after.starts_with(" is named ");
-        told.push_str(before);
-        told.push_str(if begins && ends { name } else { endpoint });
+        result.push_str(before);
+        result.push_str(if begins && ends { name } else { endpoint });
         rest = after;
     }
-    told.push_str(rest);
-    told
+    result.push_str(rest);
+    result
 }
 
 #[cfg(test)]
@@ -284,7 +285,7 @@ mod tests {
             ("DB1.example.com", one("db1.example.com:8801")),
             ("twin", unclear("twin (10.0.0.3:8801), TWIN (10.0.0.4:8801)")),
             ("10.0.0.5", unclear("10.0.0.5:8801, 10.0.0.5:8802")),
-            // The name of one is the host of another.
+            // One member's name is another member's host.
             ("db9.example.com", unclear("db9.example.com:8801, db9.example.com (db1.example.com:8801)")),
             (
                 "db",
@@ -311,15 +312,15 @@ mod tests {
             ("10.0.0.3:8801", "twin"),
             ("db1:8801", "db10"),
         ]);
-        for (text, told) in [
+        for (text, result) in [
             ("10.0.0.1:8801: lags behind db1:8801.", "10.0.0.1:8801: lags behind db10."),
             ("10.0.0.2:8801 and 10.0.0.3:8801", "10.0.0.2:8801 and 10.0.0.3:8801"),
         ] {
             // The name db1 is ambiguous, because it is also another member's host.
-            assert_eq!(names.substitute(text), told);
+            assert_eq!(names.substitute(text), result);
         }
         let names = self::names(&[("10.0.0.1:8801", "db1"), ("[fd00::1]:8801", "db2")]);
-        for (text, told) in [
+        for (text, result) in [
             ("10.0.0.1:8801: lags (10.0.0.1:8801)", "db1: lags (db1)"),
             ("10.0.0.1:8801,[fd00::1]:8801", "db1,db2"),
             ("10.0.0.1:88011, 110.0.0.1:8801", "10.0.0.1:88011, 110.0.0.1:8801"),
@@ -328,10 +329,10 @@ mod tests {
             ("10.0.0.1:8801 is named db1", "10.0.0.1:8801 is named db1"),
             ("", ""),
         ] {
-            assert_eq!(names.substitute(text), told);
+            assert_eq!(names.substitute(text), result);
         }
-        let told = names.substitute_all(vec![("10.0.0.1:8801".to_owned(), 5_u64, Some(0.1_f64))]);
-        assert_eq!(told, [("db1".to_owned(), 5, Some(0.1))]);
+        let result = names.substitute_all(vec![("10.0.0.1:8801".to_owned(), 5_u64, Some(0.1_f64))]);
+        assert_eq!(result, [("db1".to_owned(), 5, Some(0.1))]);
     }
 
     #[test]

@@ -7,10 +7,10 @@ use crate::views::Object;
 use serde_json::json;
 use std::io::{ErrorKind, IsTerminal, Write};
 
-/// How to print an answer.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Output {
-    /// A table or a sentence, for people.
+    /// Tables or plain text.
     Table,
     /// One JSON object, for programs.
     Json,

@@ -16,7 +16,7 @@ pub(crate) fn with_native_gtids(text: &str) -> Cow<'_, str> {
     }
     let mut shown = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(at) = rest.find(is_of_set) {
+    while let Some(at) = rest.find(is_gtid_char) {
         let (before, from) = rest.split_at(at);
         let (run, after) = from.split_at(end_of_set(from));
         shown.push_str(before);
@@ -27,7 +27,7 @@ pub(crate) fn with_native_gtids(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-fn is_of_set(c: char) -> bool {
+fn is_gtid_char(c: char) -> bool {
     c.is_ascii_hexdigit() || matches!(c, '-' | ':' | ',')
 }
 
@@ -35,7 +35,7 @@ fn is_of_set(c: char) -> bool {
 fn end_of_set(text: &str) -> usize {
     let mut before = ' ';
     for (at, c) in text.char_indices() {
-        if !is_of_set(c) && (c != '\n' || before != ',') {
+        if !is_gtid_char(c) && (c != '\n' || before != ',') {
             return at;
         }
         before = c;
@@ -70,7 +70,7 @@ mod tests {
     use xenon_gtid::mariadb::{set_of, uuid_of, with_terms};
 
     #[test]
-    fn sets_of_mariadb_are_shown_as_it_writes_them() {
+    fn formats_mariadb_gtids_natively() {
         assert!(uuid_of(0, 0).to_string().starts_with(PREFIX));
         let all = set_of("0-1-250,0-2-17,3-1-4").expect("positions");
         let text = format!("behind: it has {all}; the leader more");
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn the_markers_beside_them_are_left_out_and_everything_else_stays() {
+    fn omits_term_markers_and_keeps_other_text() {
         let markers = "3e11fa47-71ca-11e1-9e33-c80aa9429562".parse().expect("a UUID");
         let number = 5_u64 << 40;
         let set = with_terms(set_of(&format!("0-1-{number}")).expect("a position"), &markers);

@@ -1,5 +1,4 @@
-//! The terminal while `top` or `status --watch` runs: the alternate screen, no cursor, keys read as they are pressed.
-//! All is restored at the end, whatever ends it.
+//! Full-screen terminal mode for `top` and `status --watch`. The terminal is restored on exit and on signals.
 
 use crate::failure::{Failure, Outcome};
 use crate::paint::Paint;
@@ -55,8 +54,7 @@ fn size() -> Option<(usize, usize)> {
     (size.ws_col > 0 && size.ws_row > 0).then(|| (usize::from(size.ws_col), usize::from(size.ws_row)))
 }
 
-/// Whether these keys end the display. One read is one key, or several typed ahead; arrow keys are an escape and more
-/// bytes.
+/// Returns whether the input contains a quit key. One read may hold several keys and escape sequences.
 fn is_quit(keys: &[u8]) -> bool {
     let mut keys = keys.iter().copied();
     while let Some(key) = keys.next() {

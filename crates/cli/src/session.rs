@@ -20,11 +20,11 @@ use xenon_channel::{ChannelError, Client};
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
 
-/// A node that does not answer a read-only request within this counts as down.
+/// The timeout of read-only requests, after which a node counts as down.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
 /// Total time for the local agent's status and then the other members' statuses.
 const ANSWERS_TIMEOUT: Duration = Duration::from_millis(950);
-/// However long this host's agent took, the others get at least this.
+/// The minimum timeout for other members, even if the local agent was slow.
 const ANSWER_TIMEOUT_MIN: Duration = Duration::from_millis(50);
 /// Timeout of requests that change state or read stored data.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -205,7 +205,7 @@ impl Session {
         endpoints.into_iter().filter(|endpoint| *endpoint != self.local).collect()
     }
 
-    /// The status of these nodes in their order, all asked at once.
+    /// Fetches the nodes' statuses concurrently, and preserves their order.
     pub(crate) async fn ask_each(&self, nodes: &[String], deadline: Duration) -> Vec<Answer> {
         let mut asked = JoinSet::new();
         for (place, id) in nodes.iter().cloned().enumerate() {
@@ -250,8 +250,8 @@ impl Session {
         names
     }
 
-    /// The status of all members that this host's agent knows, in their order; without a cluster this node's alone.
-    /// While this host's agent is down, the stored list of members counts.
+    /// Fetches the status of every member, or only this node's if it is in no cluster. Uses the stored member list
+    /// while the local agent is down.
     pub(crate) async fn cluster(&self) -> Vec<Answer> {
         let begun = Instant::now();
         let status = self.status(&self.local).await;

@@ -4,7 +4,7 @@ use jiff::civil::Time;
 use jiff::{SignedDuration, Timestamp, Zoned};
 use std::fmt;
 
-/// Agents accept no later time.
+/// The longest delay that agents accept.
 const DELAY_MAX: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// A moment in the future.

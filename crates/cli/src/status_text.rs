@@ -7,7 +7,7 @@ pub(crate) use xenon_diagnosis::text::{gives, maintenance, span};
 /// Fills the cells of a node that does not answer.
 pub(crate) const UNKNOWN: &str = "UNKNOW";
 
-/// Removes protocol rule numbers from job messages such as `S1-S3  donor: …`.
+/// Removes the step prefix from job messages such as `S1-S3  donor: …`. Logs keep it for Go tool scripts.
 pub(crate) fn plain(text: &str) -> String {
     let is_rule =
         |word: &str| word.starts_with('S') && word.chars().all(|c| c.is_ascii_digit() || "S-".contains(c));
@@ -82,8 +82,8 @@ pub(crate) fn promoting(status: &NodeStatus) -> &'static str {
     if promotes { "WaitUntilAfterGTID" } else { "" }
 }
 
-/// Whether receiver and applier run. A primary has neither, and the Go tool says true of both; scripts that look for a
-/// broken replica rely on it.
+/// Returns whether the receiver and the applier run. Like the Go tool, it reports both as running on a primary, because
+/// scripts that look for broken replicas rely on that.
 pub(crate) fn threads(status: &NodeStatus) -> (bool, bool) {
     let mysql = &status.mysql;
     match &mysql.replication {
@@ -145,7 +145,7 @@ pub(crate) fn server(status: &NodeStatus) -> &'static str {
     }
 }
 
-/// How far a replica is behind in time, or why that is not known; empty for a primary.
+/// Formats a replica's lag, or the reason why it is unknown. Empty for a primary.
 pub(crate) fn delay(mysql: &MysqlStatus) -> String {
     match &mysql.replication {
         _ if !mysql.alive || mysql.writable => String::new(),
@@ -169,7 +169,7 @@ mod tests {
     use super::plain;
 
     #[test]
-    fn lines_of_jobs_have_no_numbers_of_rules() {
+    fn strips_step_prefixes() {
         for (line, wanted) in [
             ("S12-S15  mysqld serves", "mysqld serves"),
             (

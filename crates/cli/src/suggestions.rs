@@ -6,38 +6,37 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory};
 
 /// Options that people expect to take a node.
-const FOR_NODES: [&str; 5] = ["--to", "--node", "--target", "--host", "--primary"];
+const NODE_OPTIONS: [&str; 5] = ["--to", "--node", "--target", "--host", "--primary"];
 
-/// Makes the error suggest the group that has this subcommand, instead of commands that are spelled alike; or a node
-/// without an option.
+/// Suggests the full command for a subcommand without its group, or the positional form for a node option.
 pub(crate) fn add_suggestion(error: &mut clap::Error) {
     if error.kind() == ErrorKind::UnknownArgument {
-        return without_option(error);
+        return suggest_positional_node(error);
     }
     if error.kind() != ErrorKind::InvalidSubcommand {
         return;
     }
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return };
-    let found = places(word, &Arguments::command());
+    let found = full_commands(word, &Arguments::command());
     if !found.is_empty() {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(found));
     }
 }
 
-fn without_option(error: &mut clap::Error) {
+fn suggest_positional_node(error: &mut clap::Error) {
     let (Some(ContextValue::String(option)), Some(ContextValue::StyledStr(usage))) =
         (error.get(ContextKind::InvalidArg), error.get(ContextKind::Usage))
     else {
         return;
     };
-    if FOR_NODES.contains(&option.as_str()) && usage.to_string().contains("NODE") {
+    if NODE_OPTIONS.contains(&option.as_str()) && usage.to_string().contains("NODE") {
         let tip = StyledStr::from("pass the node as a positional argument, without an option");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
 }
 
-/// `cluster gtid` for `gtid`.
-fn places(word: &str, root: &Command) -> Vec<String> {
+/// Returns the full commands that end in `word`, such as `cluster gtid` for `gtid`.
+fn full_commands(word: &str, root: &Command) -> Vec<String> {
     let families = root.get_subcommands().filter(|family| !family.is_hide_set());
     let within = families.filter(|family| family.get_subcommands().any(|sub| sub.get_name() == word));
     let mut found: Vec<String> = within.map(|family| format!("{} {word}", family.get_name())).collect();
@@ -53,7 +52,7 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn a_command_that_stands_below_another_is_named() {
+    fn usage_errors_suggest_the_right_command() {
         for (line, tip) in [
             (&["xenoncli", "gtid"][..], "'cluster gtid'"),
             (&["xenoncli", "rebuildme"], "'mysql rebuildme'"),

@@ -37,7 +37,7 @@ impl fmt::Display for Table {
         table.load_style(STYLE).set_content_arrangement(ContentArrangement::Disabled);
         table.set_header(self.columns.iter().enumerate().map(|(place, name)| {
             let cells = rows.iter().filter_map(|row| row.get(place));
-            Cell::new(evened(name, cells)).set_alignment(CellAlignment::Center)
+            Cell::new(padded_header(name, cells)).set_alignment(CellAlignment::Center)
         }));
         for row in rows {
             table.add_row(row);
@@ -48,7 +48,7 @@ impl fmt::Display for Table {
 
 /// Pads a column's name so that it is centred as in the Go tool: where the padding is odd, the larger half is on the
 /// right.
-fn evened<'a>(name: &str, cells: impl Iterator<Item = &'a String>) -> String {
+fn padded_header<'a>(name: &str, cells: impl Iterator<Item = &'a String>) -> String {
     let widest = cells.flat_map(|cell| cell.lines()).map(|line| line.chars().count()).max().unwrap_or(0);
     let room = widest.saturating_sub(name.chars().count());
     if room % 2 == 1 { format!("{name} ") } else { name.to_owned() }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_looks_as_in_the_documents() {
+    fn matches_the_go_tool_format() {
         let table = Table::new(
             &["ID", "Raft", "Backup"],
             vec![

@@ -183,7 +183,7 @@ fn past_outage(leader: &NodeStatus) -> Option<Finding> {
         .then(|| Finding::of_cluster(State::Healthy, Code::RecentOutage.warning(text)))
 }
 
-/// Returns why no commit ends. The primary of two voters soon goes on alone.
+/// Returns why all commits hang. Ignores a missing replica in a two-voter cluster, whose primary soon continues alone.
 fn commits_blocked(primary: &NodeStatus) -> Option<String> {
     if primary.warns_of(&[Code::WritesLocked]) {
         return Some("a session has locked all tables; see below".to_owned());

@@ -27,7 +27,7 @@ impl Cluster<'_> {
         if own.cluster.is_none() || self.statuses().any(NodeStatus::takes_writes) {
             return None;
         }
-        // A leader that others hear and that does not answer here may take writes.
+        // A leader that is unreachable only from this host may still accept writes.
         let is_silent = |leader: &NodeId| self.status(leader.as_str()).is_none();
         if self.leader().is_none()
             && self.statuses().filter_map(|status| status.leader.as_ref()).any(is_silent)
@@ -66,7 +66,8 @@ impl Cluster<'_> {
         Some(self.deadlock().unwrap_or_else(|| NoPrimary::because(undecided)))
     }
 
-    /// Says how many servers must run before a commit can end (L4); `None` if enough do. One of two goes on alone (C5).
+    /// Describes how many servers must run for commits to be acknowledged (L4), or returns `None` if enough do. In a
+    /// two-node cluster one is enough (C5).
     fn servers_missing(&self, own: &NodeStatus) -> Option<String> {
         let servers: Vec<&str> = voters(own).filter(|it| !it.witness).map(|it| it.id.as_str()).collect();
         let runs = |id: &&&str| match self.status(id) {

@@ -5,7 +5,7 @@ use crate::{Cluster, Finding, Silence, State, Symptom, symptoms, text};
 use xenon_api::{AddressState, Code, Command, NodeState, NodeStatus, Severity, Warning};
 use xenon_election::{NodeId, Rejoin, Standing};
 
-/// A replica that has not received more transactions than this is behind, however much clients write.
+/// The number of unreceived transactions above which a replica counts as behind.
 const IN_FLIGHT_MAX: u64 = 10_000;
 
 /// Warnings that explain why mysqld is down or does not answer.

@@ -12,7 +12,7 @@ pub enum State {
     NoCluster,
     /// Clients can write to two servers.
     TwoWritable,
-    /// Clients can write to none.
+    /// No server accepts writes.
     NoPrimary,
     /// Commits wait for no replica.
     Degraded,
@@ -24,7 +24,7 @@ pub enum State {
     Invalid,
     /// A node's agent does not answer, and its server runs.
     AgentDown,
-    /// Nobody is elected.
+    /// An operator has paused elections.
     Paused,
     /// A rebuild is due and cannot proceed.
     RepairBlocked,
@@ -43,7 +43,7 @@ pub enum State {
 }
 
 impl State {
-    /// One state for each word.
+    /// All states that have distinct headline labels.
     pub const ALL: [State; 16] = [
         State::NoAnswer,
         State::NoCluster,

@@ -4,20 +4,20 @@ use crate::text;
 use xenon_api::{Code, NodeState, NodeStatus, Warning};
 use xenon_gtid::GtidSet;
 
-/// Something that is wrong with a node, or goes on there.
+/// A problem or an ongoing operation on one node.
 #[derive(Debug)]
 pub enum Symptom<'a> {
-    /// An operator has taken it out until a time.
+    /// The node is in a maintenance window.
     Maintenance(String),
     /// The agent repairs the server's data, or is about to.
     Repair(&'a str),
-    /// The node is no member any more.
+    /// The node was removed from the cluster.
     Removed,
     /// The node has transactions that the leader lacks.
     Errant(&'a GtidSet),
-    /// Why it may not lead.
+    /// The node may not lead, for the given reason.
     Unfit(&'a str),
-    /// The node lags by so much.
+    /// The node has significant replication lag.
     Lag(String),
     /// The node keeps a scheduled switchover.
     Planned(String),
@@ -38,11 +38,11 @@ pub fn symptoms(status: &NodeStatus) -> Vec<Symptom<'_>> {
     let mysql = &status.mysql;
     let warnings = || status.typed_warnings().into_owned().into_iter().map(Symptom::Warning);
     if let Some(maintenance) = status.own_maintenance().filter(|_| !status.leads()) {
-        let text = text::maintenance(maintenance, status.kept_back.len());
+        let text = text::maintenance(maintenance, status.suppressed.len());
         return std::iter::once(Symptom::Maintenance(text)).chain(warnings()).collect();
     }
     if let Some(repair) = &status.repair {
-        // Its agent repairs the server: advice how to do it by hand would only do harm.
+        // Hide other symptoms during an automatic repair, because a manual repair would interfere.
         return std::iter::once(Symptom::Repair(repair)).chain(warnings()).collect();
     }
     let mut found = Vec::new();

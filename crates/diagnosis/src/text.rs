@@ -1,20 +1,20 @@
-//! Sentences about a node's status.
+//! Formats parts of a node's status as text.
 
 use xenon_api::{Maintenance, NodeStatus};
 
-/// A lag from which on a replica is named, seconds.
-const LAG_NOTED_S: u64 = 10;
+/// The replication lag that triggers a finding, in seconds.
+const LAG_WARNING_S: u64 = 10;
 
-/// The lag of a replica, from ten seconds on.
+/// Describes a replica's lag if it is at least ten seconds.
 pub fn lag(status: &NodeStatus) -> Option<String> {
     let mysql = &status.mysql;
     let replication = mysql.replication.as_ref().filter(|_| mysql.alive && !mysql.writable)?;
-    let seconds = replication.seconds_behind.filter(|seconds| *seconds >= LAG_NOTED_S)?;
+    let seconds = replication.seconds_behind.filter(|seconds| *seconds >= LAG_WARNING_S)?;
     let unapplied = replication.retrieved.subtract(&mysql.executed).count();
     Some(format!("lags by {seconds} s: {unapplied} received transaction(s) not applied yet"))
 }
 
-/// The scheduled switchover that this node keeps as the leader.
+/// Describes the switchover that is scheduled on this leader.
 pub fn planned(status: &NodeStatus) -> Option<String> {
     let planned = status.planned_switchover.as_ref()?;
     let how = match planned.begun {
@@ -24,7 +24,7 @@ pub fn planned(status: &NodeStatus) -> Option<String> {
     Some(format!("{planned} {how}; to cancel it: xenoncli cluster switchover --cancel"))
 }
 
-/// The copy that this node serves as a donor; `None` when it serves none.
+/// Describes the copy that this node is serving as a donor, if any.
 pub fn gives(status: &NodeStatus) -> Option<String> {
     let copy = status.gives.as_ref()?;
     let (done, total) = (copy.bytes_done >> 20, copy.bytes_total >> 20);
@@ -36,15 +36,15 @@ pub fn gives(status: &NodeStatus) -> Option<String> {
     ))
 }
 
-/// Describes a node in maintenance. `kept_back`: how many of its warnings are not shown.
-pub fn maintenance(maintenance: &Maintenance, kept_back: usize) -> String {
+/// Describes a node in maintenance. `suppressed`: how many of its warnings are not shown.
+pub fn maintenance(maintenance: &Maintenance, suppressed: usize) -> String {
     let by = if maintenance.by.is_empty() { String::new() } else { format!(" by {}", maintenance.by) };
-    let kept_back = match kept_back {
+    let suppressed = match suppressed {
         0 => String::new(),
         1 => "; 1 warning is suppressed".to_owned(),
         count => format!("; {count} warnings are suppressed"),
     };
-    format!("{maintenance}{by}{kept_back}; to end it: xenoncli maintenance {} --end", maintenance.node)
+    format!("{maintenance}{by}{suppressed}; to end it: xenoncli maintenance {} --end", maintenance.node)
 }
 
 /// `12 s`, `2 min`, `3 h`, `5 days`.

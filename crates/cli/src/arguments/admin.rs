@@ -5,7 +5,7 @@ use clap::{Args, Subcommand, ValueEnum, ValueHint};
 use std::path::PathBuf;
 use xenon_api::StackTool;
 
-/// In capitals, as the Go tool writes them.
+/// A boolean argument, in upper case for compatibility with the Go tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "UPPER")]
 pub(crate) enum YesNo {
@@ -13,14 +13,14 @@ pub(crate) enum YesNo {
     No,
 }
 
-/// The ways to give a password.
+/// The sources of a password.
 #[derive(Args)]
 pub(crate) struct PasswordArguments {
-    /// The password, as in scripts of the Go tool. Every user of this host can read it in the process list: use one
-    /// of the options, or leave it out to be asked.
+    /// Password of the account. It is visible in the process list, so prefer --passwd-file or --passwd-stdin, or omit
+    /// it to be prompted.
     #[arg(value_name = "PASSWORD", conflicts_with_all = ["passwd_file", "passwd_stdin"])]
     pub(crate) password: Option<String>,
-    /// A file that holds the password on its first line.
+    /// Read the password from the first line of this file.
     #[arg(long, value_name = "FILE", conflicts_with = "passwd_stdin")]
     pub(crate) passwd_file: Option<PathBuf>,
     /// Read the password from standard input, one line.
@@ -39,15 +39,15 @@ pub(crate) struct NewAccountArguments {
     /// Name of the account.
     #[arg(value_name = "USER")]
     pub(crate) user: String,
-    /// Hosts that it may connect from: '%' for all, '10.0.0.%', localhost.
+    /// Host pattern of the account, such as '%', '10.0.0.%' or localhost.
     #[arg(value_name = "HOST")]
     pub(crate) host: String,
     #[command(flatten)]
     pub(crate) password: PasswordArguments,
-    /// Require TLS; the same as --ssl.
+    /// Whether the account requires TLS (positional form of --ssl).
     #[arg(value_name = "YES|NO", ignore_case = true, conflicts_with = "ssl")]
     pub(crate) require_ssl: Option<YesNo>,
-    /// Require TLS.
+    /// Whether the account requires TLS.
     #[arg(long, value_name = "YES|NO", ignore_case = true)]
     pub(crate) ssl: Option<YesNo>,
 }
@@ -57,28 +57,28 @@ pub(crate) struct GrantArguments {
     /// Name of the account.
     #[arg(long)]
     pub(crate) user: String,
-    /// Hosts that it may connect from.
+    /// Host pattern of the account.
     #[arg(long, default_value = "%")]
     pub(crate) host: String,
-    /// Its password. Every user of this host can read it in the process list: use one of the next two.
+    /// Password of the account. It is visible in the process list, so prefer --passwd-file or --passwd-stdin.
     #[arg(long, value_name = "PASSWORD", conflicts_with_all = ["passwd_file", "passwd_stdin"])]
     pub(crate) passwd: Option<String>,
-    /// A file that holds the password on its first line.
+    /// Read the password from the first line of this file.
     #[arg(long, value_name = "FILE", conflicts_with = "passwd_stdin")]
     pub(crate) passwd_file: Option<PathBuf>,
     /// Read the password from standard input, one line.
     #[arg(long)]
     pub(crate) passwd_stdin: bool,
-    /// The database; * = all.
+    /// Database to grant privileges on, or * for all.
     #[arg(long, default_value = "*")]
     pub(crate) database: String,
-    /// The table; * = all of the database.
+    /// Table to grant privileges on, or * for all tables of the database.
     #[arg(long, default_value = "*")]
     pub(crate) table: String,
-    /// Privileges in MySQL's words, separated by commas.
+    /// Comma-separated privileges, such as SELECT,INSERT.
     #[arg(long, value_name = "PRIVILEGE,…")]
     pub(crate) privs: String,
-    /// Require TLS.
+    /// Whether the account requires TLS.
     #[arg(long, value_name = "YES|NO", ignore_case = true, default_value = "NO")]
     pub(crate) ssl: YesNo,
 }
@@ -91,7 +91,7 @@ impl std::fmt::Debug for GrantArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArguments {
-    /// More nodes to check, beside the members of this host's cluster.
+    /// Additional nodes to check, such as those that are not members yet.
     #[arg(long, value_name = "NODE,…", value_hint = ValueHint::Other)]
     pub(crate) nodes: Vec<String>,
     /// Show the checks that passed, too.
@@ -111,7 +111,7 @@ pub(crate) struct TopArguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PerfCommand {
-    /// Stack and session of every thread of mysqld.
+    /// Print the stack and session of every mysqld thread.
     #[command(after_help = "Examples:\n  xenoncli perf quickstack\n  xenoncli perf quickstack json\n  \
         xenoncli perf quickstack --tool eu-stack --stop\n\n\
         eu-stack (package elfutils) stops one thread at a time, for milliseconds; every other tool stops the whole \
@@ -124,9 +124,9 @@ pub(crate) enum PerfCommand {
         #[command(flatten)]
         format: FormatArguments,
         /// The tool that reads the stacks.
-        #[arg(long, value_enum, default_value_t = ToolWord::Auto)]
-        tool: ToolWord,
-        /// Stop the server for a moment even if clients wait for it.
+        #[arg(long, value_enum, default_value_t = StackToolArgument::Auto)]
+        tool: StackToolArgument,
+        /// Allow the tool to pause mysqld briefly, even if that delays clients.
         #[arg(long)]
         stop: bool,
     },
@@ -134,10 +134,10 @@ pub(crate) enum PerfCommand {
 
 /// A tool that reads stacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ToolWord {
-    /// The best one that is installed and does not stop a server that clients wait for.
+pub(crate) enum StackToolArgument {
+    /// Use the best installed tool that does not delay clients.
     Auto,
-    /// Only /proc: stops nothing, and shows no functions.
+    /// Read /proc only, which pauses nothing but shows no function names.
     Proc,
     EuStack,
     Quickstack,
@@ -145,15 +145,15 @@ pub(crate) enum ToolWord {
     Pstack,
 }
 
-impl From<ToolWord> for StackTool {
-    fn from(word: ToolWord) -> Self {
+impl From<StackToolArgument> for StackTool {
+    fn from(word: StackToolArgument) -> Self {
         match word {
-            ToolWord::Auto => StackTool::Auto,
-            ToolWord::Proc => StackTool::Proc,
-            ToolWord::EuStack => StackTool::EuStack,
-            ToolWord::Quickstack => StackTool::Quickstack,
-            ToolWord::Gdb => StackTool::Gdb,
-            ToolWord::Pstack => StackTool::Pstack,
+            StackToolArgument::Auto => StackTool::Auto,
+            StackToolArgument::Proc => StackTool::Proc,
+            StackToolArgument::EuStack => StackTool::EuStack,
+            StackToolArgument::Quickstack => StackTool::Quickstack,
+            StackToolArgument::Gdb => StackTool::Gdb,
+            StackToolArgument::Pstack => StackTool::Pstack,
         }
     }
 }

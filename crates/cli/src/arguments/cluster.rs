@@ -23,7 +23,7 @@ pub(crate) enum ClusterCommand {
     /// Remove idle nodes from the cluster.
     #[command(after_help = "Example:\n  xenoncli cluster removeidle 192.168.0.14:8801")]
     Removeidle(ChangeArguments),
-    /// Choose a primary when a majority is gone for good, or when all nodes may lack rows.
+    /// Force a primary after a permanent loss of quorum, or when every node may lack rows.
     #[command(after_help = "Example:\n  \
         xenoncli cluster force-majority\n\n\
         The command shows each node's data and the possible loss, then asks you to type the surviving node's name \
@@ -65,7 +65,7 @@ pub(crate) enum ClusterCommand {
         The command applies to the current failover only."
     )]
     SkipFencing,
-    /// Change what the cluster stores: a node's priority, and what happens to nodes that cannot rejoin.
+    /// Set a node's priority, or the cluster's rebuild policy.
     #[command(after_help = "Examples, to make a node the last choice for primary, and to undo that:\n  \
         xenoncli cluster set 192.168.0.13:8801 --priority 0\n  \
         xenoncli cluster set 192.168.0.13:8801 --priority default\n\n\
@@ -73,31 +73,31 @@ pub(crate) enum ClusterCommand {
         xenoncli cluster set --rejoin ask\n  \
         xenoncli cluster set --rejoin auto")]
     Set {
-        /// The node: its name, its host, or the endpoint of its agent.
+        /// Name, host or endpoint of the node.
         #[arg(value_name = "NODE", value_hint = ValueHint::Other, requires = "priority")]
         node: Option<String>,
-        /// From 0 to 100: of equally up-to-date nodes the one with the highest leads, and 0 never leads. `default`:
-        /// as in the node's own config file.
+        /// Priority from 0 to 100. The highest wins among equally up-to-date nodes. A node with 0 leads only if no
+        /// other has the latest transactions, and then hands over. `default` restores the node's raft.priority.
         #[arg(long, value_name = "N|default", value_parser = priority, requires = "node", required_unless_present = "rejoin")]
         priority: Option<Priority>,
-        /// What happens to a node whose data is lost or that has errant transactions: its agent rebuilds it, or asks
-        /// an operator.
+        /// Policy for a node with lost data or errant transactions: `auto` rebuilds it, and `ask` waits for an
+        /// operator.
         #[arg(long, value_enum, value_name = "auto|ask", conflicts_with = "node")]
-        rejoin: Option<RejoinWord>,
+        rejoin: Option<RejoinArgument>,
     },
-    /// Events of all nodes, by time; with --follow, as they happen.
+    /// Show the events of all nodes in time order.
     #[command(after_help = "Examples:\n  \
         xenoncli cluster events --follow\n  \
         xenoncli cluster events --since 1h --kind trouble --kind operator\n\n\
         --output json prints one object per line: {seq, unix_ms, node, kind, text, since_start_ms}")]
     Events(EventsArguments),
-    /// All events that the agents keep on disk, by time.
+    /// Search the events that the agents have stored on disk.
     #[command(after_help = "Examples:\n  \
         xenoncli cluster log --start-datetime '2020-01-01 10:00:00' --stop-datetime '2020-01-01 11:00:00'\n  \
         xenoncli cluster log --grep disk\n\n\
         Each agent keeps its last events on disk, at most 16 MiB of them.")]
     Log(LogArguments),
-    /// Status of every node: Raft state, server, replication.
+    /// Show each node's Raft state, server and replication.
     #[command(after_help = "Example:\n  \
         xenoncli cluster status\n\n\
         Warnings appear below the table, on standard error. A node that does not answer within a second is \
@@ -107,28 +107,28 @@ pub(crate) enum ClusterCommand {
         --output json:  the same, and for each node detail (the full status, or null) and error (why there is no \
         detail, or null); server has the state of a mysqld whose agent is down")]
     Status(FormatArguments),
-    /// GTID sets of every node.
+    /// Show each node's GTID sets.
     #[command(after_help = "Example:\n  \
         xenoncli cluster gtid\n\n\
         gtid json:      {\"gtid\":[{id, raft, mysql, executed-gtid-set, retrieved-gtid-set}]}\n\
         --output json:  the same, and for each node detail (the full status, or null) and error (why there is no \
         detail, or null)")]
     Gtid(FormatArguments),
-    /// Replication on every node.
+    /// Show each node's replication position, lag and errors.
     #[command(after_help = "Example:\n  \
         xenoncli cluster mysql\n\n\
         json: {\"mysql\":[{id, raft, mysql, option, master-log-file-pos, io-sql-running, seconds-behind, \
         last-error}]}, all values are strings. --output json adds detail (the full status) and error (why a node \
         did not answer)")]
     Mysql(FormatArguments),
-    /// Election counters of every node.
+    /// Show each node's election counters.
     #[command(after_help = "Example:\n  \
         xenoncli cluster raft\n\n\
         json: {\"raft\":[{id, raft, idle-count, leader-promotes, leader-degrades, leader-get-heartbeats, \
         leader-get-votes, candidate-promotes, candidate-degrades, raft-mysql, state-uptimes}]}, all values are \
         strings. --output json adds detail (the full status) and error (why a node did not answer)")]
     Raft(FormatArguments),
-    /// The agent of every node: state, settings, uptime.
+    /// Show each agent's state, settings and uptime.
     #[command(after_help = "Example:\n  \
         xenoncli cluster xenon\n\n\
         json: {\"xenon\":[{id, status, config, uptimes}]}, all values are strings. --output json adds detail (the \
@@ -136,23 +136,23 @@ pub(crate) enum ClusterCommand {
     Xenon(FormatArguments),
 }
 
-/// What happens to a node that cannot rejoin with its data.
+/// The value of `--rejoin`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum RejoinWord {
+pub(crate) enum RejoinArgument {
     Auto,
     Ask,
 }
 
-impl From<RejoinWord> for Rejoin {
-    fn from(word: RejoinWord) -> Self {
+impl From<RejoinArgument> for Rejoin {
+    fn from(word: RejoinArgument) -> Self {
         match word {
-            RejoinWord::Auto => Rejoin::Auto,
-            RejoinWord::Ask => Rejoin::Ask,
+            RejoinArgument::Auto => Rejoin::Auto,
+            RejoinArgument::Ask => Rejoin::Ask,
         }
     }
 }
 
-/// A priority that the cluster stores; `None` = the one in the node's config file holds.
+/// The value of `--priority`. `None` restores the priority in the node's configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Priority(pub(crate) Option<u32>);
 
@@ -168,7 +168,7 @@ fn priority(text: &str) -> Result<Priority, String> {
 
 #[derive(Debug, Args)]
 pub(crate) struct SwitchoverArguments {
-    /// The new primary: its name, its host, or the endpoint of its agent; without it the best candidate.
+    /// Name, host or endpoint of the new primary. The default is the best candidate.
     #[arg(value_name = "NODE", value_hint = ValueHint::Other)]
     pub(crate) node: Option<String>,
     /// Show the plan and the blockers, and change nothing.
@@ -177,8 +177,8 @@ pub(crate) struct SwitchoverArguments {
     /// Wait up to this long for blockers to end.
     #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3600))]
     pub(crate) wait: u64,
-    /// Schedule it: 04:00, 'tomorrow 04:00', 2026-11-29T04:00:00+01:00 or +10m, at most 30 days from now. The
-    /// leader keeps the schedule, and this command returns at once.
+    /// Schedule the switchover for 04:00, 'tomorrow 04:00', 2026-11-29T04:00:00+01:00 or +10m, at most 30 days ahead.
+    /// The leader stores the schedule, and the command returns immediately.
     #[arg(long, value_name = "TIME", conflicts_with = "dry_run", value_parser = crate::start_time::parse)]
     pub(crate) at: Option<crate::start_time::When>,
     /// Cancel the scheduled switchover.
@@ -188,10 +188,10 @@ pub(crate) struct SwitchoverArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct ForceArguments {
-    /// Show what every node has and what may be lost, and change nothing.
+    /// Show each node's data and the possible loss, and change nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// The node that goes on, instead of typing its name. Its data is the cluster's from then on.
+    /// Make this node the primary without a prompt. Its data becomes the cluster's data.
     #[arg(long, value_name = "NODE", value_hint = ValueHint::Other, conflicts_with = "dry_run")]
     pub(crate) confirm: Option<String>,
 }

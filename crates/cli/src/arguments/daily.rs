@@ -5,10 +5,10 @@ use std::io::IsTerminal;
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArguments {
-    /// Show it again every second, until q or Ctrl-C.
+    /// Refresh every second until you press q or Ctrl-C.
     #[arg(long, short)]
     pub(crate) watch: bool,
-    /// Print one line, and end with an exit code that says how the cluster is.
+    /// Print one line, and report the cluster's health in the exit code.
     #[arg(long, conflicts_with = "watch")]
     pub(crate) check: bool,
 }
@@ -18,7 +18,7 @@ pub(crate) struct StatusArguments {
 pub(crate) struct Confirmed<T: Args> {
     #[command(flatten)]
     pub(crate) command: T,
-    /// Do not ask. Without a terminal nothing is asked anyway.
+    /// Skip the confirmation prompt, which appears only on a terminal.
     #[arg(long, short)]
     yes: bool,
 }

@@ -5,16 +5,16 @@ use clap::{Args, Subcommand, ValueEnum, ValueHint};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MysqlCommand {
-    /// Status of mysqld and its replication, as JSON.
+    /// Print the status of mysqld and its replication as JSON.
     #[command(after_help = "Example:\n  \
         xenoncli mysql status\n\n\
         {\"slave_io_running\":true,\"slave_sql_running\":true,\"mysqld_running\":true,\"mysql_working\":true,\
         \"seconds_behind_master\":\"0\",\"last_error\":\"\",\"monitor\":\"ON\"}")]
     Status,
-    /// Start mysqld; switches the monitor on.
+    /// Start mysqld, and turn the monitor (automatic restart) on.
     #[command(after_help = "Example:\n  xenoncli mysql start")]
     Start,
-    /// Stop mysqld cleanly; switches the monitor off, so that it stays down.
+    /// Stop mysqld cleanly, and turn the monitor (automatic restart) off.
     #[command(after_help = "Example:\n  xenoncli mysql shutdown")]
     Shutdown,
     /// Stop mysqld cleanly, and start it again.
@@ -25,10 +25,10 @@ pub(crate) enum MysqlCommand {
     /// Kill mysqld (SIGKILL).
     #[command(after_help = "Example:\n  xenoncli mysql kill")]
     Kill,
-    /// Restart mysqld whenever it ends.
+    /// Turn the monitor on: restart mysqld whenever it exits.
     #[command(after_help = "Example:\n  xenoncli mysql startmonitor")]
     Startmonitor,
-    /// Do not restart mysqld when it ends.
+    /// Turn the monitor off: do not restart mysqld when it exits.
     #[command(after_help = "Example:\n  xenoncli mysql stopmonitor")]
     Stopmonitor,
     /// Rebuild this host's server from another member's data.
@@ -140,7 +140,7 @@ pub(crate) struct BackupArguments {
     /// The backup's folder.
     #[arg(long, value_name = "DIR")]
     pub(crate) to: String,
-    /// Limit of the copy in MiB/s; 0 = no limit. Without it `backup.throttle-mib-s` holds.
+    /// Copy rate limit in MiB/s, or 0 for no limit. The default is `backup.throttle-mib-s`.
     #[arg(long, value_name = "MIB/S", value_parser = clap::value_parser!(u32).range(0..=65_536))]
     pub(crate) throttle: Option<u32>,
     /// Return once the backup has started.
@@ -153,7 +153,7 @@ pub(crate) struct RestoreArguments {
     /// The backup's folder.
     #[arg(long, value_name = "DIR")]
     pub(crate) from: String,
-    /// Replace the data that this host's server has; it is kept aside.
+    /// Replace existing data. The old data is moved aside and kept.
     #[arg(long)]
     pub(crate) force: bool,
     /// Return once the restore has started.
@@ -161,10 +161,10 @@ pub(crate) struct RestoreArguments {
     pub(crate) detach: bool,
 }
 
-/// `xenoncli rebuild`: a node is named as in the other daily commands.
+/// Arguments of `xenoncli rebuild`.
 #[derive(Debug, Args)]
 pub(crate) struct RebuildNodeArguments {
-    /// The node: its name, its host, or the endpoint of its agent; without it this host's.
+    /// Name, host or endpoint of the node. The default is this host's node.
     #[arg(value_name = "NODE", value_hint = ValueHint::Other, conflicts_with = "on")]
     pub(crate) node: Option<String>,
     #[command(flatten)]
@@ -173,16 +173,17 @@ pub(crate) struct RebuildNodeArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct RebuildArguments {
-    /// Donor to copy from; without it the best one: an up-to-date replica rather than the primary.
+    /// Node to copy from. By default an up-to-date replica is preferred to the primary.
     #[arg(long, value_name = "NODE", value_hint = ValueHint::Other)]
     pub(crate) from: Option<String>,
-    /// Copy method; without it CLONE where both servers support it, else a tool that both hosts have, else a logical copy.
+    /// Copy method. The default is CLONE if both servers support it, then a backup tool that both hosts have, then a
+    /// logical copy.
     #[arg(long, value_enum)]
-    pub(crate) method: Option<MethodWord>,
+    pub(crate) method: Option<MethodArgument>,
     /// Rebuild although too few other nodes are healthy, or the data folder's own disk is not mounted.
     #[arg(long)]
     pub(crate) force: bool,
-    /// Limit of the copy in MiB/s; 0 = no limit. Without it `backup.throttle-mib-s` holds.
+    /// Copy rate limit in MiB/s, or 0 for no limit. The default is `backup.throttle-mib-s`.
     #[arg(long, value_name = "MIB/S", value_parser = clap::value_parser!(u32).range(0..=65_536))]
     pub(crate) throttle: Option<u32>,
     /// Return once the copy has started.
@@ -195,7 +196,7 @@ pub(crate) struct RebuildArguments {
 
 /// A copy method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum MethodWord {
+pub(crate) enum MethodArgument {
     /// MySQL's own CLONE.
     Clone,
     /// A stream of xtrabackup: for MySQL and Percona Server.

@@ -1,4 +1,4 @@
-//! Arguments of work that goes from node to node, and of maintenance.
+//! Arguments of rolling operations and maintenance windows.
 
 use super::Confirmed;
 use crate::start_time::When;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RollingCommand {
-    /// Restart the servers of all nodes, one after the other, the primary's last.
+    /// Restart mysqld on all nodes, one at a time, with the primary last.
     #[command(after_help = "Examples:\n  \
         xenoncli rolling restart --dry-run\n  \
         xenoncli rolling restart\n  \
@@ -19,7 +19,7 @@ pub(crate) enum RollingCommand {
         {\"ok\":\u{2026},\"message\":\u{2026},\"done\":[node],\"left\":[node]}; progress as lines on standard \
         error. With --dry-run {\"ok\":\u{2026},\"steps\":[text],\"hindrances\":[text],\"notes\":[text]}")]
     Restart(Confirmed<RollingRestartArguments>),
-    /// Set global variables on all nodes, so that they outlast restarts.
+    /// Set and persist global variables on all nodes.
     #[command(after_help = "Examples:\n  \
         xenoncli rolling set max_connections=500 --dry-run\n  \
         xenoncli rolling set max_connections=500 innodb_io_capacity=2000\n  \
@@ -32,28 +32,29 @@ pub(crate) enum RollingCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct RollingRestartArguments {
-    /// Only the servers of these nodes; without it all.
+    /// Nodes to restart. The default is all nodes.
     #[arg(value_name = "NODE", value_hint = ValueHint::Other)]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
-    pub(crate) pace: PaceArguments,
+    pub(crate) pace: RollingOptions,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RollingSetArguments {
-    /// Each variable with its value, as in an option file. DEFAULT is the server's own value.
+    /// Variables to set, such as max_connections=500. Sizes accept K, M and G, and DEFAULT selects the server's
+    /// default.
     #[arg(value_name = "VARIABLE=VALUE", required = true, value_parser = xenon_api::parse_setting)]
     pub(crate) settings: Vec<xenon_api::Assignment>,
     #[command(flatten)]
-    pub(crate) pace: PaceArguments,
+    pub(crate) pace: RollingOptions,
 }
 
 #[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct PaceArguments {
-    /// Show the steps and what is in their way, and change nothing.
+pub(crate) struct RollingOptions {
+    /// Show the steps and any blockers, and change nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// How long one server may take until it is back and has caught up, and what blocks the switchover until it ends.
+    /// Timeout for each server to restart and catch up, and for switchover blockers to clear.
     #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub(crate) wait: u64,
 }
@@ -61,26 +62,26 @@ pub(crate) struct PaceArguments {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("window").required(true).args(["duration", "until", "ends"]))]
 pub(crate) struct MaintenanceArguments {
-    /// The node: its name, its host, or the endpoint of its agent; without it this host's.
+    /// Name, host or endpoint of the node. The default is this host's node.
     #[arg(value_name = "NODE", value_hint = ValueHint::Other)]
     pub(crate) node: Option<String>,
     #[command(flatten)]
     pub(crate) time: EndArguments,
-    /// End it now.
+    /// End the maintenance now.
     #[arg(long = "end", conflicts_with = "wait")]
     pub(crate) ends: bool,
-    /// Wait up to this long for what blocks the switchover, if the node leads.
+    /// If the node is the primary, wait up to this long for switchover blockers to clear.
     #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3600))]
     pub(crate) wait: u64,
 }
 
-/// When something ends by itself.
+/// The end time of a maintenance window or a pause.
 #[derive(Debug, Args)]
 pub(crate) struct EndArguments {
-    /// How long: 30m, 2h or 1d.
+    /// Duration, such as 30m, 2h or 1d.
     #[arg(long = "for", value_name = "TIME", value_parser = crate::local_time::duration, conflicts_with = "until")]
     pub(crate) duration: Option<Duration>,
-    /// Until when: 15:00, 'tomorrow 04:00' or 2026-11-29T04:00:00+01:00, at most 30 days from now.
+    /// End time, such as 15:00, 'tomorrow 04:00' or 2026-11-29T04:00:00+01:00, at most 30 days ahead.
     #[arg(long, value_name = "TIME", value_parser = crate::start_time::parse)]
     pub(crate) until: Option<When>,
 }

@@ -19,16 +19,16 @@ const OPTION: &str = "--passwd";
 /// An account as the Go tool lists it.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct OldAccount<'a> {
+struct LegacyAccount<'a> {
     user: &'a str,
     host: &'a str,
     super_priv: &'static str,
 }
 
-impl<'a> From<&'a Account> for OldAccount<'a> {
+impl<'a> From<&'a Account> for LegacyAccount<'a> {
     fn from(account: &'a Account) -> Self {
         let super_priv = if account.is_super { "Y" } else { "N" };
-        OldAccount { user: &account.user, host: &account.host, super_priv }
+        LegacyAccount { user: &account.user, host: &account.host, super_priv }
     }
 }
 
@@ -39,7 +39,7 @@ pub(crate) async fn list(session: &Session, wanted: Option<Output>) -> Outcome {
         return Err(session::unexpected_response(node));
     };
     if wanted.is_none() && !std::io::stdout().is_terminal() {
-        let old: Vec<OldAccount> = accounts.iter().map(OldAccount::from).collect();
+        let old: Vec<LegacyAccount> = accounts.iter().map(LegacyAccount::from).collect();
         return output::print(&serde_json::to_string(&old)?);
     }
     let output = wanted.unwrap_or(Output::Table);

@@ -50,7 +50,7 @@ impl Change {
     }
 }
 
-/// Which agent to ask for which change, and the nodes that must know it in the end.
+/// A membership request, its target agent, and the nodes that must learn of it.
 #[derive(Debug, PartialEq, Eq)]
 struct Plan {
     ask: String,
@@ -64,16 +64,16 @@ pub(crate) async fn run(
     access: &Access,
     output: Output,
 ) -> Outcome {
-    carry_out(change, None, options, access, output).await
+    apply_change(change, None, options, access, output).await
 }
 
-/// `cluster add`, perhaps with the node whose data a new cluster begins with.
+/// Runs `cluster add`. `--keep` selects the node that supplies a new cluster's data.
 pub(crate) async fn add(options: AddArguments, access: &Access, output: Output) -> Outcome {
     let AddArguments { change, keep } = options;
-    carry_out(Change::Add, keep, change, access, output).await
+    apply_change(Change::Add, keep, change, access, output).await
 }
 
-async fn carry_out(
+async fn apply_change(
     change: Change,
     keep: Option<String>,
     options: ChangeArguments,
@@ -119,7 +119,7 @@ pub(crate) async fn form(session: &Session, others: Vec<NodeId>) -> Outcome<Stri
     Ok(session.execute(session.local(), request, Instant::now()).await?.1)
 }
 
-/// `None` when there is nothing to do.
+/// Plans the change, or returns `None` if there is nothing to do.
 async fn plan(
     session: &Session,
     change: Change,
@@ -235,7 +235,7 @@ fn leading(answers: &[Answer]) -> Option<&NodeStatus> {
 fn silent_members<'a>(nodes: &'a [NodeId], by: &str, answers: &'a [Answer]) -> Vec<(&'a NodeId, &'a str)> {
     let why = |node: &NodeId| {
         let answer = answers.iter().find(|answer| answer.id == node.as_str())?;
-        answer.status.as_ref().err().filter(|failure| failure.is_silence()).map(Failure::what)
+        answer.status.as_ref().err().filter(|failure| failure.is_unreachable()).map(Failure::what)
     };
     nodes.iter().filter(|node| node.as_str() != by).filter_map(|node| Some((node, why(node)?))).collect()
 }
@@ -248,7 +248,7 @@ fn needed_voters(answers: &[Answer]) -> usize {
         members.filter(|member| member.standing == Standing::Voter).map(|member| &member.id).collect();
     let answers = |voter: &&&NodeId| {
         answers.iter().any(|answer| {
-            answer.id == voter.as_str() && !answer.status.as_ref().is_err_and(Failure::is_silence)
+            answer.id == voter.as_str() && !answer.status.as_ref().is_err_and(Failure::is_unreachable)
         })
     };
     (voters.len() / 2 + 1).saturating_sub(voters.iter().filter(answers).count())
@@ -300,7 +300,7 @@ fn missing_members(nodes: &[NodeId], by: &str, answers: &[Answer]) -> Vec<String
             Some(Ok(status)) if !is_member(status) || status.cluster != cluster => {
                 missing.push(format!("{node} does not know yet that it is a member"));
             }
-            Some(Err(failure)) if !failure.is_silence() || node.as_str() == by => {
+            Some(Err(failure)) if !failure.is_unreachable() || node.as_str() == by => {
                 missing.push(failure.what().to_owned());
             }
             Some(Err(_)) if !has_member(node) => missing.push(format!("{node} is not a member yet")),

@@ -15,7 +15,7 @@ use xenon_config::Name;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContextCommand {
-    /// Keep a cluster under a name.
+    /// Save a cluster's endpoints and credentials as a context.
     #[command(after_help = "Examples:\n  \
         xenoncli context add shop --from shop.context      a file that xenoncli context export has written\n  \
         xenoncli context add shop 192.168.0.11:8801        asks for the cluster's secret\n\n\
@@ -23,35 +23,35 @@ pub(crate) enum ContextCommand {
         ~/.config/xenon/contexts (XDG_CONFIG_HOME) that only you can read: it holds the secret, which gives full \
         control of the cluster.")]
     Add(AddArguments),
-    /// The contexts, and which is in use.
+    /// List the contexts, and mark the current one.
     #[command(after_help = "Example:\n  xenoncli context list --output json")]
     List,
-    /// Use a context wherever nothing else names a cluster.
+    /// Select the default context.
     #[command(after_help = "Example:\n  \
         xenoncli context use shop\n\n\
         A command selects its cluster in this order: -c FILE or --context NAME, XENON_CONFIG or XENON_CONTEXT, this \
         host's configuration, the current context.")]
     Use {
-        /// The context.
+        /// Name of the context.
         #[arg(value_name = "CONTEXT", value_hint = ValueHint::Other)]
         name: Name,
     },
-    /// Print the context in use, for a shell's prompt; nothing when there is none.
+    /// Print the current context, if any, for use in a shell prompt.
     #[command(after_help = "Example, for ~/.bashrc:\n  PS1='[$(xenoncli context current)] '$PS1")]
     Current,
-    /// Remove a context from this host. The cluster does not notice.
+    /// Remove a context from this host. The cluster is not affected.
     #[command(after_help = "Example:\n  xenoncli context remove shop")]
     Remove {
-        /// The context.
+        /// Name of the context.
         #[arg(value_name = "CONTEXT", value_hint = ValueHint::Other)]
         name: Name,
     },
-    /// Write a file that makes this host's cluster a context elsewhere.
+    /// Export this cluster's endpoints and secret for use on another host.
     #[command(after_help = "Example, on a node:\n  \
         xenoncli context export shop.context\n\n\
         The file holds the cluster's secret. Transfer it securely, and delete it after xenoncli context add.")]
     Export {
-        /// The file; it must not exist yet.
+        /// Output file, which must not exist.
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
@@ -59,28 +59,28 @@ pub(crate) enum ContextCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct AddArguments {
-    /// What to call it here.
+    /// Name of the new context.
     #[arg(value_name = "NAME")]
     name: Name,
     /// Endpoints of agents, such as 192.168.0.11:8801,192.168.0.12:8801.
     #[arg(value_name = "ENDPOINT,…", required_unless_present = "from")]
     nodes: Vec<String>,
-    /// A file that xenoncli context export has written on a node.
+    /// Import a file that was written by xenoncli context export.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "secret_file", "secret_stdin", "tls_ca"])]
     from: Option<PathBuf>,
-    /// A file that holds the cluster's secret (server.secret) on its first line; without it you are asked.
+    /// Read the cluster secret (server.secret) from the first line of this file instead of prompting.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["secret_stdin", "tls_ca"])]
     secret_file: Option<PathBuf>,
     /// Read the secret from standard input, one line.
     #[arg(long, conflicts_with = "tls_ca")]
     secret_stdin: bool,
-    /// PEM file with the authorities that sign the agents' certificates, where these are not made from a secret.
+    /// PEM file with the CA certificates, for a cluster that uses its own CA instead of a secret.
     #[arg(long, value_name = "FILE", requires_all = ["tls_cert", "tls_key"])]
     tls_ca: Option<PathBuf>,
-    /// PEM file with a certificate that they have signed for this host.
+    /// PEM file with this host's certificate, signed by that CA.
     #[arg(long, value_name = "FILE", requires = "tls_ca")]
     tls_cert: Option<PathBuf>,
-    /// PEM file with its private key.
+    /// PEM file with the private key of --tls-cert.
     #[arg(long, value_name = "FILE", requires = "tls_ca")]
     tls_key: Option<PathBuf>,
 }
@@ -150,7 +150,7 @@ fn context_from_arguments(options: AddArguments) -> Outcome<Context> {
 /// # Errors
 /// A node answers but rejects the credentials.
 async fn complete(name: &Name, mut context: Context) -> Outcome<(Context, Option<Failure>)> {
-    let session = Session::of_context(name.as_str(), &context)?;
+    let session = Session::from_context(name.as_str(), &context)?;
     let typed = session::endpoints(&context.nodes)?;
     // A certificate names the endpoint that the node's own configuration has.
     let own: Vec<String> = session.canonical_endpoints(typed).await.iter().map(ToString::to_string).collect();
@@ -161,7 +161,7 @@ async fn complete(name: &Name, mut context: Context) -> Outcome<(Context, Option
         return Ok((context, None));
     }
     let failures: Vec<Failure> = answers.into_iter().filter_map(|answer| answer.status.err()).collect();
-    match failures.iter().find(|failure| !failure.is_silence()) {
+    match failures.iter().find(|failure| !failure.is_unreachable()) {
         Some(refused) => Err(refused.clone()),
         None => Ok((context, failures.into_iter().next())),
     }
@@ -229,7 +229,7 @@ async fn export(file: &std::path::Path, access: &Access, output: Output) -> Outc
     let session = Session::open(access).await?;
     let nodes = session.names().await.endpoints();
     let context = match access.find()? {
-        Found::Config(path) => Context::of_host(&session::configuration(&path)?, nodes)?,
+        Found::Config(path) => Context::from_config(&session::configuration(&path)?, nodes)?,
         Found::Context(_, context) => Context { nodes, ..context },
     };
     context.write(file, false)?;

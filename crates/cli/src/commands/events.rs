@@ -20,13 +20,13 @@ use xenon_api::{Event, EventKind, EventPage, EventQuery, Reply, Request, Respons
 const DEFAULT_LIMIT: u32 = 100;
 /// Past events shown with --follow.
 const FOLLOW_LIMIT: u32 = 10;
-/// How long an agent holds a request until there is an event, milliseconds.
+/// The time that an agent waits for an event during a long poll, in milliseconds.
 const WAIT_MS: u64 = 8_000;
 /// Timeout of one long poll.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Events of different nodes that arrive within this are sorted by time.
+/// The window in which events from different nodes are sorted by time.
 const MERGE_INTERVAL: Duration = Duration::from_millis(150);
-/// Pause before an agent that does not answer is asked again.
+/// The delay before retrying an unreachable agent.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The file that the Go tool writes the merged log to.
@@ -38,16 +38,16 @@ pub(crate) struct EventsArguments {
     /// Keep printing new events until interrupted.
     #[arg(long, short = 'f')]
     pub(crate) follow: bool,
-    /// Only events of this last time span: 90s, 30m, 1h, 2d.
+    /// Show only events newer than this, such as 90s, 30m, 1h or 2d.
     #[arg(long, value_name = "SPAN", value_parser = local_time::duration)]
     pub(crate) since: Option<Duration>,
-    /// Only events of this kind; may be given several times.
+    /// Show only events of this kind. Can be repeated.
     #[arg(long, value_name = "KIND", value_parser = kind)]
     pub(crate) kind: Vec<EventKind>,
-    /// Only events of this node.
+    /// Show only events of this node.
     #[arg(long, value_name = "NODE", value_hint = clap::ValueHint::Other)]
     pub(crate) node: Option<String>,
-    /// Only the last N events.
+    /// Show only the last N events.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) limit: Option<u32>,
 }
@@ -55,23 +55,22 @@ pub(crate) struct EventsArguments {
 /// `cluster log`.
 #[derive(Debug, Args)]
 pub(crate) struct LogArguments {
-    /// For scripts of the Go tool, which reads log files in this folder. Here the events come from the agents, and
-    /// are written to cluster.logs/cluster.log, too.
+    /// For Go tool scripts: also write the events to cluster.logs/cluster.log. The given folder is not read.
     #[arg(long, value_name = "DIR")]
     pub(crate) logdir: Option<String>,
-    /// From this time on: '2020-01-01 10:00:00' (or with slashes) in this host's time zone.
+    /// Start of the time range, such as '2020-01-01 10:00:00', in this host's time zone.
     #[arg(long, value_name = "TIME", value_parser = local_time::datetime)]
     pub(crate) start_datetime: Option<u64>,
-    /// Up to this time.
+    /// End of the time range.
     #[arg(long, value_name = "TIME", value_parser = local_time::datetime)]
     pub(crate) stop_datetime: Option<u64>,
-    /// Only events of this kind; may be given several times.
+    /// Show only events of this kind. Can be repeated.
     #[arg(long, value_name = "KIND", value_parser = kind)]
     pub(crate) kind: Vec<EventKind>,
-    /// Only events of this node.
+    /// Show only events of this node.
     #[arg(long, value_name = "NODE", value_hint = clap::ValueHint::Other)]
     pub(crate) node: Option<String>,
-    /// Only events with this text, ignoring case.
+    /// Show only events that contain this text, ignoring case.
     #[arg(long, value_name = "WORDS")]
     pub(crate) grep: Option<String>,
 }
@@ -141,7 +140,7 @@ pub(crate) async fn run(options: EventsArguments, access: &Access, output: Outpu
         limit: last.unwrap_or(EventQuery::LIMIT_MAX).min(EventQuery::LIMIT_MAX),
         ..EventQuery::default()
     };
-    // Asked for separately: even where no event is shown, following starts after the last one.
+    // Fetch the sequence numbers separately, because the filter may have hidden the latest events.
     let after = if options.follow { last_seqs(&session, &nodes).await } else { Vec::new() };
     let mut events = match gather::events(&session, &nodes, &query).await {
         // Nodes that do not answer yet are followed once they do.
@@ -278,7 +277,7 @@ impl Lines {
         Self { output, names, width }
     }
 
-    /// `false` when standard output was closed.
+    /// Prints the events. Returns `false` if standard output is closed.
     fn all(&mut self, events: &[Event]) -> Outcome<bool> {
         let mut out = std::io::stdout().lock();
         let mut print = || {

@@ -11,7 +11,7 @@ use xenon_api::{Explanation, NodeExplanation, Request, Response};
 
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArguments {
-    /// Only this node.
+    /// Explain only this node.
     #[arg(value_name = "NODE", value_hint = clap::ValueHint::Other)]
     pub(crate) node: Option<String>,
 }
@@ -52,8 +52,8 @@ pub(crate) async fn run(options: ExplainArguments, access: &Access, output: Outp
     }
 }
 
-/// The leader's view of all nodes, with what only each node itself knows (possibly lost transactions); without a
-/// leader each node's view of itself.
+/// Merges the leader's view with each node's own report of possible data loss. Without a leader, each node describes
+/// itself.
 fn merge_explanations(all: Vec<Explanation>, local: &str) -> Option<Explanation> {
     let leads = |explanation: &Explanation| {
         explanation.nodes.iter().any(|node| node.leads && node.node == explanation.by)

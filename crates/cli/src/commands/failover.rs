@@ -67,7 +67,7 @@ pub(crate) async fn run(command: FailoverCommand, access: &Access, output: Outpu
             }
         }
         FailoverCommand::Show { id, verbose, mha } => {
-            let (node, id) = chosen(&heads, &id)?;
+            let (node, id) = select_report(&heads, &id)?;
             let request = Request::Report { id };
             let Response::Report(report) = session.ask(&node, request, REQUEST_TIMEOUT).await? else {
                 return Err(unexpected_response(&node));
@@ -85,7 +85,7 @@ pub(crate) async fn run(command: FailoverCommand, access: &Access, output: Outpu
     }
 }
 
-/// The heads of all reports with the node that has each, newest first.
+/// Fetches all report summaries, newest first, each with the node that stores it.
 async fn all_heads(session: &Session, nodes: &[String]) -> Vec<(String, ReportHead)> {
     let mut heads: Vec<(String, ReportHead)> = Vec::new();
     for (node, answer) in gather::ask_all(session, nodes, &Request::Reports).await {
@@ -112,7 +112,7 @@ async fn all_heads(session: &Session, nodes: &[String]) -> Vec<(String, ReportHe
 }
 
 /// Resolves an ID, an ID prefix or `last` to the node that stores the report and the full ID.
-fn chosen(heads: &[(String, ReportHead)], id: &str) -> Outcome<(String, String)> {
+fn select_report(heads: &[(String, ReportHead)], id: &str) -> Outcome<(String, String)> {
     let Some(newest) = heads.first() else {
         return Err(Failure::new("no failover is reported yet").hint(
             "each report is stored on the promoted node; check with xenoncli status that all agents answer",
@@ -188,7 +188,7 @@ async fn show_details(
         ..EventQuery::default()
     };
     let events = gather::events(session, nodes, &query).await.unwrap_or_default();
-    // If its own node has dropped these events since, the report's own list is the best there is.
+    // Keep the report's own events if its node has since rotated them out.
     if events.iter().any(|event| event.node == report.head.node) {
         report.events = events;
     }
@@ -231,11 +231,11 @@ mod tests {
             head("20261128T1-b", 2, Promoted),
             head("2025-a", 1, Promoted),
         ];
-        let of = |id| chosen(&heads, id).map(|(_, id)| id);
+        let of = |id| select_report(&heads, id).map(|(_, id)| id);
         assert_eq!(of("last").as_deref(), Ok("20261128T1-b"));
         assert_eq!(of("2025").as_deref(), Ok("2025-a"));
         assert_eq!(of("20261128T2-c").as_deref(), Ok("20261128T2-c"));
-        assert!(of("20261128").is_err() && of("x").is_err() && chosen(&[], "last").is_err());
+        assert!(of("20261128").is_err() && of("x").is_err() && select_report(&[], "last").is_err());
         assert_eq!((took(12.4), took(2311.0)), ("12 ms".to_owned(), "2.31 s".to_owned()));
         assert_eq!(wrap_text("one two three", 8), "one two\nthree");
     }

@@ -25,7 +25,7 @@ const REPLICATION_PASSWORD_MAX: usize = 32;
 /// Bytes of a cluster's secret; it is written in hexadecimal.
 const SECRET_BYTES: usize = 32;
 
-/// What the configuration is to say.
+/// Arguments of `xenoncli init`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
         xenoncli init                        on a terminal: asks, shows the file, and writes it\n  \
@@ -35,13 +35,13 @@ const SECRET_BYTES: usize = 32;
         readable by its owner only. On a terminal, the command prompts for missing passwords.\n\
         With --output json: {\"ok\":true,\"message\":\u{2026},\"path\":\u{2026},\"warnings\":[\u{2026}]}")]
 pub(crate) struct InitArguments {
-    /// This host's address or name, as the other nodes reach it; without it you are asked on the terminal.
+    /// Address or host name at which other nodes reach this host. If omitted, init prompts for the settings.
     #[arg(long)]
     address: Option<String>,
     /// Port of the agent.
     #[arg(long, default_value_t = 8801, value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
-    /// Short name of this node, such as db1; without it that of the host, if others reach it.
+    /// Short name of this node, such as db1. The default is the host name, except on a loopback address.
     #[arg(long)]
     name: Option<Name>,
     /// Short name of the cluster, such as shop, the same on every node.
@@ -50,33 +50,33 @@ pub(crate) struct InitArguments {
     /// Virtual address that follows the primary, such as 192.168.0.100/24.
     #[arg(long)]
     vip: Option<Vip>,
-    /// Network interface for it; without it the one with an address in the same network.
+    /// Network interface for --vip. The default is the interface with an address in the same network.
     #[arg(long, value_name = "NAME", requires = "vip")]
     vip_interface: Option<String>,
     /// Replication account; the agent creates it.
     #[arg(long, value_name = "USER", default_value = "repl")]
     repluser: String,
-    /// Its password, the same on every node. Every user of this host can read it in the process list: use one of the
-    /// next two.
+    /// Replication password, the same on every node. It is visible in the process list, so prefer --replpwd-file or
+    /// --replpwd-stdin.
     #[arg(long, value_name = "PASSWORD", conflicts_with_all = ["replpwd_file", "replpwd_stdin"])]
     replpwd: Option<String>,
-    /// A file that holds its password on the first line.
+    /// Read the replication password from the first line of this file.
     #[arg(long, value_name = "FILE", conflicts_with = "replpwd_stdin")]
     replpwd_file: Option<PathBuf>,
-    /// Read its password from standard input, one line.
+    /// Read the replication password from the first line of standard input.
     #[arg(long)]
     replpwd_stdin: bool,
     /// MySQL account of the agent.
     #[arg(long, value_name = "USER", default_value = "root")]
     mysqluser: String,
-    /// Its password. Every user of this host can read it in the process list: use one of the next two.
+    /// Password of the agent's account. It is visible in the process list, so prefer --mysqlpwd-file or
+    /// --mysqlpwd-stdin.
     #[arg(long, value_name = "PASSWORD", conflicts_with_all = ["mysqlpwd_file", "mysqlpwd_stdin"])]
     mysqlpwd: Option<String>,
-    /// A file that holds its password on the first line.
+    /// Read the password of the agent's account from the first line of this file.
     #[arg(long, value_name = "FILE", conflicts_with = "mysqlpwd_stdin")]
     mysqlpwd_file: Option<PathBuf>,
-    /// Read its password from standard input, one line; after that of the replication account when both are read
-    /// there.
+    /// Read the password of the agent's account from standard input; with --replpwd-stdin, from the second line.
     #[arg(long)]
     mysqlpwd_stdin: bool,
     /// Port of mysqld.
@@ -91,19 +91,19 @@ pub(crate) struct InitArguments {
     /// The server's option file.
     #[arg(long, value_name = "FILE", default_value = "/etc/my.cnf")]
     defaults_file: PathBuf,
-    /// The server's data folder; without it the agent asks the server.
+    /// The server's data folder. By default the agent asks the server.
     #[arg(long, value_name = "FOLDER")]
     datadir: Option<PathBuf>,
     /// Folder for the agent's durable state.
     #[arg(long, value_name = "FOLDER", default_value = "/var/lib/xenon")]
     meta_datadir: PathBuf,
-    /// A file with the secret that all nodes of the cluster share; without it a new secret is generated.
+    /// Read the cluster secret from this file. By default a new secret is generated.
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
     /// Import accounts, port, priority and scripts from an MHA application file. --address selects the server.
     #[arg(long, value_name = "FILE", requires = "address", conflicts_with_all = ["mysqluser", "repluser"])]
     from_mha: Option<PathBuf>,
-    /// MHA's global file; without it /etc/masterha_default.cnf, if that exists.
+    /// MHA's global configuration file. The default is /etc/masterha_default.cnf, if it exists.
     #[arg(long, value_name = "FILE", requires = "from_mha")]
     mha_defaults: Option<PathBuf>,
     /// Replace an existing configuration.
@@ -133,7 +133,7 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
     let mut arguments = match asked {
         true => prompt_for_arguments(arguments)?,
         false => {
-            let named = arguments.address.as_deref().and_then(name_of_host);
+            let named = arguments.address.as_deref().and_then(default_node_name);
             InitArguments { name: arguments.name.clone().or(named), ..arguments }
         }
     };
@@ -200,7 +200,7 @@ fn is_loopback_host(address: &str) -> bool {
 }
 
 /// Returns the short host name. Loopback nodes get none, because they would all share it.
-fn name_of_host(address: &str) -> Option<Name> {
+fn default_node_name(address: &str) -> Option<Name> {
     let host = match address.parse::<IpAddr>() {
         Ok(_) => std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default(),
         Err(_) => address.to_owned(),
@@ -218,7 +218,7 @@ fn loopback_warning(address: &str) -> Option<String> {
     })
 }
 
-/// Asks on the terminal for what was left out.
+/// Prompts for missing arguments.
 fn prompt_for_arguments(arguments: InitArguments) -> Outcome<InitArguments> {
     let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
     let mut talk = Prompter { from: &mut from, to: &mut to };
@@ -226,7 +226,7 @@ fn prompt_for_arguments(arguments: InitArguments) -> Outcome<InitArguments> {
     ask::fill(arguments, &found, &mut talk, new_secret)
 }
 
-/// The file is shown before it is written, without its secrets.
+/// Shows the file without its secrets, and asks for confirmation.
 fn confirmed(options: &InitOptions, path: &Path) -> Outcome<bool> {
     let hidden =
         |secret: &Secret| if secret.is_empty() { Secret::default() } else { Secret::from("(not shown)") };
@@ -283,7 +283,7 @@ fn options(arguments: InitArguments) -> Outcome<InitOptions> {
         repl_user: arguments.repluser,
         repl_password: match arguments.generated {
             Some(made) => made,
-            None => fitting(replication.read()?)?,
+            None => check_password_length(replication.read()?)?,
         },
         admin: arguments.mysqluser,
         admin_password: arguments.imported_password.map_or_else(|| admin.read(), Ok)?,
@@ -298,7 +298,7 @@ fn options(arguments: InitArguments) -> Outcome<InitOptions> {
     })
 }
 
-fn fitting(password: Secret) -> Outcome<Secret> {
+fn check_password_length(password: Secret) -> Outcome<Secret> {
     if password.expose().chars().count() <= REPLICATION_PASSWORD_MAX {
         return Ok(password);
     }

@@ -12,7 +12,7 @@ use std::fmt::Write;
 use std::time::Duration;
 use xenon_api::{Request, Response, Stacks, ThreadStack};
 
-/// The slowest tool has 15 s, and naming the threads takes the server some more.
+/// Covers the slowest tool's limit of 15 s, plus the query for thread names.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(25);
 
 pub(crate) async fn run(command: PerfCommand, access: &Access, output: Output) -> Outcome {
@@ -85,7 +85,7 @@ mod tests {
     use xenon_api::StackTool;
 
     #[test]
-    fn threads_that_do_the_same_stand_together() {
+    fn groups_identical_stacks() {
         let thread = |tid, name: &str, session: &str| ThreadStack {
             tid,
             name: name.to_owned(),

@@ -2,7 +2,7 @@
 //! interrupting this command ends only the display.
 
 use crate::access::Access;
-use crate::arguments::{Confirmed, MethodWord, RebuildArguments, RebuildNodeArguments};
+use crate::arguments::{Confirmed, MethodArgument, RebuildArguments, RebuildNodeArguments};
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, note};
@@ -29,10 +29,10 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
         None => None,
     };
     let method = options.method.map(|word| match word {
-        MethodWord::Clone => CopyMethod::Clone,
-        MethodWord::Xtrabackup => CopyMethod::Xtrabackup,
-        MethodWord::Mariabackup => CopyMethod::Mariabackup,
-        MethodWord::Logical => CopyMethod::Logical,
+        MethodArgument::Clone => CopyMethod::Clone,
+        MethodArgument::Xtrabackup => CopyMethod::Xtrabackup,
+        MethodArgument::Mariabackup => CopyMethod::Mariabackup,
+        MethodArgument::Logical => CopyMethod::Logical,
     });
     let request = Request::Rebuild(RebuildOptions {
         from,

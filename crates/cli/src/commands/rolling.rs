@@ -1,7 +1,7 @@
 //! `rolling restart` and `rolling set`: work on all nodes, one after the other, with a switchover in the right place.
 
 use crate::access::Access;
-use crate::arguments::{PaceArguments, RollingCommand, RollingRestartArguments, RollingSetArguments};
+use crate::arguments::{RollingCommand, RollingOptions, RollingRestartArguments, RollingSetArguments};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::session::{Named, Session};
@@ -26,7 +26,7 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
             (Work::Set(settings), asks, pace)
         }
     };
-    let PaceArguments { dry_run, wait } = pace;
+    let RollingOptions { dry_run, wait } = pace;
     let plan = match Plan::of(&session, work).await {
         Err(failed) if failed.kind == Kind::NoPrimary => {
             let why = warnings::no_primary(session.local(), &session.cluster().await);
@@ -59,7 +59,7 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
         }
     };
     let Ended { ok, message, hint, done, left } =
-        plan.carry_out(&agents, Duration::from_secs(wait), interrupted).await;
+        plan.apply_change(&agents, Duration::from_secs(wait), interrupted).await;
     if output == Output::Json {
         output::json(&Object::new(vec![
             ("ok", json!(ok)),

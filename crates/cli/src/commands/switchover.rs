@@ -29,7 +29,7 @@ pub(crate) async fn run(
     };
     match &options.at {
         _ if options.cancel => cluster::execute(Request::CancelSwitchover, &session, output).await,
-        Some(at) => cluster::execute(later(target, at, options.wait), &session, output).await,
+        Some(at) => cluster::execute(schedule_request(target, at, options.wait), &session, output).await,
         None => now(options, target, asks, &session, output).await,
     }
 }
@@ -73,7 +73,7 @@ async fn now(
     output::done(output, target.as_str(), &names.substitute(&text))
 }
 
-/// Asks whether this node may take the leader's place.
+/// Asks the operator to confirm the switchover.
 pub(super) fn confirm(names: &Names, next: &str, leader: &str) -> Outcome {
     names.confirm(&format!(
         "{} becomes the primary in place of {}, whose clients have to connect again. Go on",
@@ -83,7 +83,7 @@ pub(super) fn confirm(names: &Names, next: &str, leader: &str) -> Outcome {
 }
 
 /// The request that schedules a switchover at the leader.
-fn later(target: Option<NodeId>, at: &When, wait_s: u64) -> Request {
+fn schedule_request(target: Option<NodeId>, at: &When, wait_s: u64) -> Request {
     Request::PlanSwitchover { target, at_unix_ms: at.unix_ms(), wait_ms: wait_s.saturating_mul(1000) }
 }
 

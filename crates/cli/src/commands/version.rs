@@ -7,7 +7,7 @@ use crate::session::Session;
 use crate::views::Object;
 use serde_json::json;
 
-const OURS: &str = env!("CARGO_PKG_VERSION");
+const CLI_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 pub(crate) async fn run(access: &Access, output: Output) -> Outcome {
     // On a host without an agent it shows this program's version alone.
@@ -19,12 +19,14 @@ pub(crate) async fn run(access: &Access, output: Output) -> Outcome {
     match output {
         Output::Table => {
             let theirs = known.map_or("unknown", String::as_str);
-            output::print(&format!("xenoncli {OURS}\nxenon    {theirs}"))?;
+            output::print(&format!("xenoncli {CLI_VERSION}\nxenon    {theirs}"))?;
         }
-        Output::Json => output::json(&Object::new(vec![("xenoncli", json!(OURS)), ("xenon", json!(known))]))?,
+        Output::Json => {
+            output::json(&Object::new(vec![("xenoncli", json!(CLI_VERSION)), ("xenon", json!(known))]))?
+        }
     }
     match &agent {
-        Ok(theirs) if theirs != OURS => {
+        Ok(theirs) if theirs != CLI_VERSION => {
             output::note("versions differ between xenoncli and this host's agent: install the same for both");
         }
         Ok(_) => {}

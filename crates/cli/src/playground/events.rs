@@ -9,13 +9,13 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use xenon_api::{EventPage, Reply, Request, Response};
 use xenon_playground::{Cluster, Node};
 
-/// How long an agent holds a request until there is an event, milliseconds.
+/// The time that an agent waits for an event during a long poll, in milliseconds.
 const WAIT_MS: u64 = 8_000;
 /// Timeout of one long poll.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Events of different nodes that arrive within this are sorted by time.
+/// The window in which events from different nodes are sorted by time.
 const MERGE_INTERVAL: Duration = Duration::from_millis(150);
-/// Pause before an agent that does not answer is asked again.
+/// The delay before retrying an unreachable agent.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const DAY_MS: u64 = 86_400_000;
 
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_the_time_of_day_the_node_and_the_words() {
+    fn formats_time_node_and_text() {
         let line = Line {
             unix_ms: DAY_MS + 3_723_004,
             name: "node2".to_owned(),

@@ -36,24 +36,24 @@ pub(crate) struct PlaygroundArguments {
 
 #[derive(Debug, Args)]
 struct StartArguments {
-    /// How many nodes.
+    /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=15))]
     nodes: u8,
     #[command(flatten)]
-    place: PlaceArguments,
-    /// Leave it running in the background.
+    place: LocationArguments,
+    /// Run the playground in the background.
     #[arg(long)]
     detach: bool,
-    /// Keep the data at the end.
+    /// Keep the data when the playground stops.
     #[arg(long)]
     keep: bool,
-    /// Whose servers.
+    /// Server type.
     #[arg(long, value_enum, default_value_t)]
     server: Server,
-    /// Base folder of the server.
+    /// Installation folder of the server.
     #[arg(long, value_name = "FOLDER")]
     basedir: Option<PathBuf>,
-    /// This is the process in the background.
+    /// Internal: marks the background process.
     #[arg(long, hide = true)]
     background: bool,
 }
@@ -83,38 +83,38 @@ impl Server {
 }
 
 #[derive(Debug, Args)]
-struct PlaceArguments {
-    /// Its folder [default: xenon/playground below XDG_STATE_HOME, or below ~/.local/state].
+struct LocationArguments {
+    /// Location of the playground [default: xenon/playground below XDG_STATE_HOME, or below ~/.local/state].
     #[arg(long, value_name = "FOLDER")]
     dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 enum PlaygroundCommand {
-    /// End the playground, wherever it was started.
+    /// Stop the playground, even if it was started in another terminal.
     #[command(after_help = "Example:\n  xenoncli playground stop --remove")]
     Stop {
         #[command(flatten)]
-        place: PlaceArguments,
-        /// Remove its data even if it was started with --keep.
+        place: LocationArguments,
+        /// Remove the data even if the playground was started with --keep.
         #[arg(long)]
         remove: bool,
     },
-    /// The playground's nodes: endpoints, folders, accounts, processes.
+    /// List the playground's endpoints, folders, accounts and processes.
     #[command(after_help = "Example:\n  xenoncli playground status --output json")]
     Status {
         #[command(flatten)]
-        place: PlaceArguments,
+        place: LocationArguments,
     },
-    /// End it when the process that started it is gone.
+    /// Internal: stop the playground when its owning process exits.
     #[command(hide = true)]
     Guard {
         #[command(flatten)]
-        place: PlaceArguments,
+        place: LocationArguments,
     },
 }
 
-impl PlaceArguments {
+impl LocationArguments {
     fn folder(&self) -> Outcome<PathBuf> {
         let given = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let folder = match &self.dir {
@@ -134,7 +134,7 @@ impl PlaceArguments {
 
 /// The configuration of the first node of a playground that runs in the default directory.
 pub(crate) fn running() -> Option<PathBuf> {
-    let state = State::read(&PlaceArguments { dir: None }.folder().ok()?).ok()??;
+    let state = State::read(&LocationArguments { dir: None }.folder().ok()?).ok()??;
     state.nodes.first().filter(|_| state.is_running()).map(Node::config)
 }
 
@@ -156,7 +156,7 @@ pub(crate) async fn run(arguments: PlaygroundArguments, output: Output) -> Outco
 
 /// Returns `--dir` for suggested commands, or nothing for the default directory.
 fn dir_option(folder: &std::path::Path) -> String {
-    let usual = PlaceArguments { dir: None }.folder();
+    let usual = LocationArguments { dir: None }.folder();
     if usual.is_ok_and(|usual| usual == folder) {
         String::new()
     } else {

@@ -5,7 +5,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-/// Steps, one after the other.
+/// Displays the current startup step.
 pub(super) struct Progress {
     bar: Option<ProgressBar>,
     step: Option<(String, Instant)>,
@@ -24,7 +24,7 @@ impl Progress {
         Self { bar, step: None }
     }
 
-    /// Ends the step before, and begins one.
+    /// Finishes the previous step and starts the next.
     pub(super) fn step(&mut self, what: impl Into<String>) {
         self.finish();
         let what = what.into();

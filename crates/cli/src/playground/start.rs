@@ -64,7 +64,7 @@ pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Opti
     let family = arguments.server.family();
     let base = match &arguments.basedir {
         Some(dir) => of_family(family, Base::at(dir)?)?,
-        None => Base::from_environment(family)?.ok_or_else(|| none_found(family))?,
+        None => Base::from_environment(family)?.ok_or_else(|| server_not_found(family))?,
     };
     let settings = Settings {
         has_client_ports: true,
@@ -88,7 +88,7 @@ fn of_family(family: Family, base: Base) -> Outcome<Base> {
     Err(Failure::new(why).hint(format!("--server {}", base.family.to_string().to_lowercase())))
 }
 
-fn none_found(family: Family) -> Failure {
+fn server_not_found(family: Family) -> Failure {
     let (program, variable) = (family.program(), family.variable());
     let why = format!("no {family} server was found: {program} is not on PATH, and {variable} is not set");
     Failure::new(why).hint(match family {
@@ -120,7 +120,7 @@ pub(super) fn dashboard(node: &Node) -> String {
 }
 
 async fn live(cluster: &Cluster, mut progress: Progress, arguments: &StartArguments) -> Outcome {
-    come_up(cluster, &mut progress).await?;
+    start_cluster(cluster, &mut progress).await?;
     drop(progress);
     let nodes = cluster.nodes();
     let session = session(&nodes)?;
@@ -131,7 +131,7 @@ async fn live(cluster: &Cluster, mut progress: Progress, arguments: &StartArgume
     Stream::begin(&nodes, session).await.run(cluster).await
 }
 
-async fn come_up(cluster: &Cluster, progress: &mut Progress) -> Outcome {
+async fn start_cluster(cluster: &Cluster, progress: &mut Progress) -> Outcome {
     let nodes = cluster.nodes();
     let mut step = |what: &str| -> Outcome {
         progress.step(what);
@@ -158,7 +158,7 @@ async fn come_up(cluster: &Cluster, progress: &mut Progress) -> Outcome {
 /// Opens a session with the first node's configuration.
 pub(super) fn session(nodes: &[Node]) -> Outcome<Session> {
     let first = nodes.first().ok_or_else(|| Failure::new("the playground has no nodes"))?;
-    Session::of_host(first.config())
+    Session::from_config(first.config())
 }
 
 struct ShutdownSignals {

@@ -51,7 +51,7 @@ impl Agents for Named<'_> {
 
 impl From<Failure> for Failed {
     fn from(failure: Failure) -> Self {
-        let kind = if failure.is_silence() { Kind::Silence } else { Kind::Other };
+        let kind = if failure.is_unreachable() { Kind::Silence } else { Kind::Other };
         Failed::new(failure.what()).hint(failure.hint_text().unwrap_or_default()).of_kind(kind)
     }
 }

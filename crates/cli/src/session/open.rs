@@ -15,9 +15,9 @@ impl Session {
     /// Opens a session for a cluster-wide command.
     pub(crate) async fn open(access: &Access) -> Outcome<Self> {
         let mut session = match access.find()? {
-            Found::Config(path) => Self::of_host(path)?,
+            Found::Config(path) => Self::from_config(path)?,
             Found::Context(name, context) => {
-                let mut session = Self::of_context(name.as_str(), &context)?;
+                let mut session = Self::from_context(name.as_str(), &context)?;
                 let answer = session.first_to_answer(&context.nodes).await.map_err(|failure| {
                     Failure::new(format!("no agent of context {name} answers: {}", failure.what())).hint(format!(
                         "check the network; if the cluster's nodes or secret have changed, run: xenoncli context \
@@ -58,7 +58,7 @@ impl Session {
     }
 
     /// Creates a session from this host's configuration.
-    pub(crate) fn of_host(path: PathBuf) -> Outcome<Self> {
+    pub(crate) fn from_config(path: PathBuf) -> Outcome<Self> {
         let config = configuration(&path)?;
         let server = &config.server;
         let identity = match (&server.tls_ca, &server.tls_cert, &server.tls_key) {
@@ -83,7 +83,7 @@ impl Session {
     }
 
     /// Creates a session that addresses the context's first node.
-    pub(crate) fn of_context(name: &str, context: &Context) -> Outcome<Self> {
+    pub(crate) fn from_context(name: &str, context: &Context) -> Outcome<Self> {
         let identity = match &context.proof {
             Credentials::Secret(secret) => Identity::from_secret(secret.expose().as_bytes(), CLI_NAME),
             Credentials::Certificate { ca, cert, key } => Identity::from_files(ca, cert, key, CLI_NAME),
@@ -98,7 +98,7 @@ impl Session {
         })
     }
 
-    /// The first of these nodes that answers as the member of a cluster, else any that answers.
+    /// Returns the first node that answers as a cluster member, or else any node that answers.
     pub(super) async fn first_to_answer(&self, nodes: &[String]) -> Outcome<Box<NodeStatus>> {
         let mut asked = JoinSet::new();
         for id in nodes {
@@ -120,7 +120,7 @@ impl Session {
     }
 }
 
-/// The configuration in a file.
+/// Loads a configuration file.
 pub(crate) fn configuration(path: &Path) -> Outcome<Config> {
     let loaded = xenon_config::load(path).map_err(|findings| {
         let list: Vec<String> = findings

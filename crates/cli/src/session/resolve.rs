@@ -27,7 +27,7 @@ impl Session {
         };
         match status {
             Ok(status) => self.names_of([&*status]),
-            Err(_) => Names::of_endpoints([self.local.clone()].into_iter().chain(others)),
+            Err(_) => Names::from_endpoints([self.local.clone()].into_iter().chain(others)),
         }
     }
 
@@ -68,7 +68,7 @@ impl Session {
     }
 }
 
-/// The words of lists that are separated by commas or blanks.
+/// Splits lists at commas and spaces.
 fn words(lists: &[String]) -> Outcome<Vec<&str>> {
     let words = lists.iter().flat_map(|list| list.split([',', ' '])).map(str::trim);
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();

@@ -48,7 +48,7 @@ pub(crate) fn primary() -> NodeStatus {
         agents_down: Vec::new(),
         planned_switchover: None,
         maintenance: Vec::new(),
-        kept_back: Vec::new(),
+        suppressed: Vec::new(),
         possible_loss: None,
         rejoin: Rejoin::default(),
         counters: Counters {

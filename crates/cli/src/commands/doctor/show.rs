@@ -48,7 +48,7 @@ impl<'a> Group<'a> {
     }
 
     /// Adds the finding if it belongs to this group, and returns whether it did.
-    fn takes(&mut self, finding: &'a Finding, verbose: bool) -> bool {
+    fn try_add(&mut self, finding: &'a Finding, verbose: bool) -> bool {
         let is_same_check = self.first.check == finding.check;
         if (self.first.level, &self.first.hint) != (finding.level, &finding.hint) || verbose && !is_same_check
         {
@@ -70,7 +70,7 @@ impl<'a> Group<'a> {
 fn groups(findings: &[Finding], verbose: bool) -> Vec<Group<'_>> {
     let mut groups: Vec<Group> = Vec::new();
     for finding in findings.iter().filter(|finding| verbose || finding.level != Level::Ok) {
-        if !groups.iter_mut().any(|group| group.takes(finding, verbose)) {
+        if !groups.iter_mut().any(|group| group.try_add(finding, verbose)) {
             groups.push(Group::of(finding));
         }
     }
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn each_finding_once_with_the_names_of_its_nodes_and_the_worst_first() {
+    fn groups_findings_and_sorts_by_severity() {
         let mut status = primary();
         for (member, name) in status.members.iter_mut().zip(["db1", "db2", "db3"]) {
             member.name = Some(name.to_owned());

@@ -40,7 +40,7 @@ fn overview(report: &Report, parts: &[&ReportHead]) -> String {
     let mut text = String::new();
     title(report, &mut text);
     todo(report, &mut text);
-    let earlier: Vec<String> = parts.iter().rev().map(|part| campaign(part)).collect();
+    let earlier: Vec<String> = parts.iter().rev().map(|part| earlier_attempt(part)).collect();
     list("Earlier in this outage", earlier.iter().map(String::as_str), &mut text);
     transactions(report, &mut text);
     list("Afterwards", report.follow_up.iter().map(String::as_str), &mut text);
@@ -64,7 +64,7 @@ fn heading(word: &str, text: &mut String) {
     let _ = write!(text, "\n{word}\n");
 }
 
-fn sentences<'a>(mark: impl Fn(usize) -> String, all: impl Iterator<Item = &'a str>, text: &mut String) {
+fn write_items<'a>(mark: impl Fn(usize) -> String, all: impl Iterator<Item = &'a str>, text: &mut String) {
     for (number, sentence) in all.enumerate() {
         let mark = mark(number);
         let indent = " ".repeat(mark.chars().count() + 2);
@@ -78,7 +78,7 @@ fn list<'a>(word: &str, all: impl Iterator<Item = &'a str>, text: &mut String) {
     let mut all = all.peekable();
     if all.peek().is_some() {
         heading(word, text);
-        sentences(|_| "- ".to_owned(), all, text);
+        write_items(|_| "- ".to_owned(), all, text);
     }
 }
 
@@ -117,8 +117,8 @@ fn title(report: &Report, text: &mut String) {
     }
 }
 
-/// An earlier attempt, by the ID of its own report.
-fn campaign(part: &ReportHead) -> String {
+/// Describes an earlier promotion attempt in the same outage.
+fn earlier_attempt(part: &ReportHead) -> String {
     let ReportHead { id, node, cause, .. } = part;
     let how = outcome(part.outcome);
     format!("{id}: {node}, {how} after {}; {cause}", took(part.took_ms))
@@ -136,8 +136,8 @@ fn votes(report: &Report, text: &mut String) {
         let word = if vote.granted { "yes" } else { "no" };
         let is_own = vote.node == report.head.node;
         let position = match &vote.received {
-            Some(received) if is_own => cut(received),
-            Some(received) => compared(received, of_winner),
+            Some(received) if is_own => abbreviate(received),
+            Some(received) => compare_with_winner(received, of_winner),
             None => "position unknown".to_owned(),
         };
         let node = vote.node.as_str();
@@ -155,20 +155,20 @@ fn why(vote: &ReportVote) -> Option<&str> {
     Some(vote.why.as_str()).filter(|why| !why.is_empty())
 }
 
-fn compared(received: &GtidSet, of_winner: Option<&GtidSet>) -> String {
-    let Some(winner) = of_winner else { return cut(received) };
+fn compare_with_winner(received: &GtidSet, of_winner: Option<&GtidSet>) -> String {
+    let Some(winner) = of_winner else { return abbreviate(received) };
     let (more, less) = (received.subtract(winner), winner.subtract(received));
     match (more.is_empty(), less.is_empty()) {
         (true, true) => "received the same".to_owned(),
         (true, false) => format!("received {} transaction(s) fewer", less.count()),
-        (false, true) => format!("received {} more: {}", more.count(), cut(&more)),
+        (false, true) => format!("received {} more: {}", more.count(), abbreviate(&more)),
         (false, false) => {
-            format!("received {} more ({}) and {} fewer", more.count(), cut(&more), less.count())
+            format!("received {} more ({}) and {} fewer", more.count(), abbreviate(&more), less.count())
         }
     }
 }
 
-fn cut(set: &GtidSet) -> String {
+fn abbreviate(set: &GtidSet) -> String {
     let text = printable(&set.to_string());
     if text.is_empty() {
         return "nothing received".to_owned();
@@ -179,7 +179,7 @@ fn cut(set: &GtidSet) -> String {
     }
 }
 
-/// A bar that shows when the phase was, on a line for the whole duration.
+/// Draws a phase's position and length on the report's timeline.
 fn bar(phase: &ReportPhase, whole_ms: f64) -> String {
     let place = |ms: f64| ((ms / whole_ms).clamp(0.0, 1.0) * BAR_WIDTH as f64).round() as usize;
     let (from, to) =
@@ -221,7 +221,7 @@ fn transactions(report: &Report, text: &mut String) {
         lines.push(format!(
             "rescued from the old primary's binary log: {} ({})",
             report.rescued.count(),
-            cut(&report.rescued)
+            abbreviate(&report.rescued)
         ));
     }
     if !report.rescue_failed.is_empty() {
@@ -231,10 +231,10 @@ fn transactions(report: &Report, text: &mut String) {
         lines.push(format!(
             "quarantined, and no longer in the cluster: {} ({})",
             report.quarantined.count(),
-            cut(&report.quarantined)
+            abbreviate(&report.quarantined)
         ));
     }
-    sentences(|_| "- ".to_owned(), lines.iter().map(String::as_str), text);
+    write_items(|_| "- ".to_owned(), lines.iter().map(String::as_str), text);
 }
 
 fn todo(report: &Report, text: &mut String) {
@@ -242,7 +242,7 @@ fn todo(report: &Report, text: &mut String) {
     if report.todo.is_empty() {
         let _ = writeln!(text, "  nothing");
     }
-    sentences(|number| format!("{}. ", number + 1), report.todo.iter().map(String::as_str), text);
+    write_items(|number| format!("{}. ", number + 1), report.todo.iter().map(String::as_str), text);
 }
 
 fn events(report: &Report, text: &mut String) {
@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bars_lie_where_their_phases_were() {
+    fn bars_match_phase_times() {
         let phase = |at_ms, took_ms| ReportPhase { name: String::new(), at_ms, took_ms };
         assert_eq!(bar(&phase(50.0, 50.0), 100.0), format!("{}{}", "█".repeat(15), "·".repeat(15)));
         assert_eq!(bar(&phase(100.0, 0.0), 100.0), format!("{}█", "·".repeat(29)));
@@ -274,13 +274,13 @@ mod tests {
     }
 
     #[test]
-    fn positions_against_the_winners() {
+    fn compares_voters_with_the_winner() {
         let set = |text: &str| text.parse::<GtidSet>().expect("a set");
         let winner = set("4e11fa47-71ca-11e1-9e33-c80aa9429562:1-10");
-        let to = |text| compared(&set(text), Some(&winner));
+        let to = |text| compare_with_winner(&set(text), Some(&winner));
         assert_eq!(to("4e11fa47-71ca-11e1-9e33-c80aa9429562:1-10"), "received the same");
         assert_eq!(to("4e11fa47-71ca-11e1-9e33-c80aa9429562:1-7"), "received 3 transaction(s) fewer");
         assert!(to("4e11fa47-71ca-11e1-9e33-c80aa9429562:1-12").contains("2 more: 4e11"));
-        assert_eq!(cut(&GtidSet::new()), "nothing received");
+        assert_eq!(abbreviate(&GtidSet::new()), "nothing received");
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn fill(
         "-" => Ok(None),
         answer => answer.parse::<Name>().map(Some).map_err(|error| error.to_string()),
     };
-    let host = arguments.address.as_deref().and_then(super::name_of_host);
+    let host = arguments.address.as_deref().and_then(super::default_node_name);
     let proposed = arguments.name.or(host).map_or("-".to_owned(), |name| name.to_string());
     arguments.name =
         prompt.ask("Short name of this node, to type and to read (- for none)", &proposed, name)?;

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_by_its_arguments() {
+    fn detects_server_from_process_arguments() {
         let found =
             of_arguments(b"/usr/sbin/mysqld\0--defaults-file=/etc/m.cnf\0--datadir=/data\0--port=3307\0")
                 .expect("a server");

@@ -1,4 +1,4 @@
-//! The cluster at one moment, as `status` shows it. Pure: from answers to lines.
+//! Renders the nodes' statuses for `xenoncli status`, without IO.
 
 use crate::names::Names;
 use crate::page::{columns, cut, one_line, wrap};
@@ -38,7 +38,7 @@ pub(super) struct Primary {
     pub(super) node: String,
     /// Host and port of its MySQL server.
     pub(super) address: String,
-    /// For how long its node has led, seconds.
+    /// The time since the node became the leader, in seconds.
     for_s: u64,
 }
 
@@ -51,7 +51,7 @@ struct Row {
     role: String,
     server: &'static str,
     lag_s: Option<u64>,
-    /// How many transactions of the primary it has not executed.
+    /// The number of the primary's transactions that the node has not executed.
     behind: Option<u64>,
     #[serde(skip)]
     lag: String,
@@ -70,7 +70,7 @@ pub(super) fn primary(cluster: &Cluster) -> Option<Primary> {
 }
 
 impl Overview {
-    /// `local`: this host's node.
+    /// Builds the overview as seen from the node `local`.
     pub(super) fn of(local: &str, answers: &[Answer], names: Names) -> Self {
         let cluster = warnings::cluster(local, answers);
         let (health, primary) = (cluster.health(), primary(&cluster));
@@ -108,14 +108,14 @@ impl Overview {
         }
     }
 
-    /// ` for 7 s`.
+    /// Formats the length of the current outage, such as ` for 7 s`.
     fn duration(&self) -> String {
         let Some(Outage { for_ms, at_least, .. }) = &self.outage else { return String::new() };
         let least = if *at_least { "at least " } else { "" };
         format!(" for {least}{}", status_text::span(for_ms / 1000))
     }
 
-    /// For monitors: the state, and the worst finding.
+    /// Renders the line of `status --check`: the state and the worst finding.
     pub(super) fn line(&self) -> String {
         let mut wrong = self.health.findings.iter().filter(|finding| finding.state != State::Healthy);
         let first = wrong.next().map(|finding| format!("; {finding}")).unwrap_or_default();
@@ -132,7 +132,7 @@ impl Overview {
         let mut lines: Vec<String> =
             self.names.title().iter().map(|title| paint.strong(&cut(title, width))).collect();
         lines.extend(headline.iter().map(|line| paint.level(self.health.state.level(), line)));
-        let has_names = self.names.is_any();
+        let has_names = self.names.has_names();
         let cells: Vec<Vec<String>> = self.nodes.iter().map(|row| row.cells(has_names)).collect();
         let (names, rows) = columns(&COLUMNS, &cells);
         lines.extend([String::new(), paint.strong(&cut(&names, width))]);

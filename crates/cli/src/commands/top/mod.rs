@@ -43,7 +43,7 @@ pub(crate) async fn run(options: TopArguments, access: &Access, output: Output) 
     screen::repeat(Duration::from_secs(options.interval), page).await
 }
 
-/// Observes all nodes, and keeps what the next frame is compared with.
+/// Polls all nodes, and keeps the previous counters and events.
 struct Frames {
     session: Session,
     history: History,
