@@ -670,7 +670,7 @@ story('a change without an answer is not said to have failed', async (t) => {
   await page.getByRole('button', { name: 'Pause…' }).click();
   scene.down = true;
   await page.locator('#action').getByRole('button', { name: /Pause/ }).click();
-  await page.locator('#action').getByText('may have been done all the same').waitFor();
+  await page.locator('#action').getByText('may still have been applied').waitFor();
 });
 
 story('a login that may only look sees no actions, or learns so at its first try', async (t) => {

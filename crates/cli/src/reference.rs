@@ -36,19 +36,6 @@ const ALIASES: &[(&str, &str)] = &[
     ("mysql restore", "restore"),
 ];
 
-/// Phrases that `--help` repeats for each command, and that the reference states only once.
-const SAID_ONCE: &[&str] = &[
-    ": its name, its host, or the endpoint of its agent",
-    " Every user of this host can read it in the process list: use one of the next two.",
-    " Every user of this host can read it in the process list: use one of the options, or leave it out to be asked.",
-    "; --output json: with detail and error as in cluster status --help",
-    " --output json: the same, and for each node detail and error as in cluster status --help.",
-    "; on hosts without a node: xenoncli context --help",
-    " All that the agents say: xenoncli cluster status --output json.",
-    " For all servers: xenoncli rolling restart.",
-    " Exit codes: 0 done, 1 refused or failed, 2 wrong usage; more in status --help.",
-];
-
 const INTRODUCTION: &str = "\
 # xenoncli: all commands
 
@@ -58,8 +45,7 @@ Every command takes `-c FILE` (the configuration), `--context CONTEXT` and `--on
 ([another cluster or node](../contexts.md)), and `-o table|json`. \
 Arguments in brackets are optional.
 
-Every user of the host can read a password on the command line: give it by a file or standard input, or leave it out to be asked. \
-Commands of `cluster` that take `json` all add `detail` and `error` with `--output json`. [Exit codes](http-api.md#exit-codes-of-xenoncli).
+See also [Exit codes](http-api.md#exit-codes-of-xenoncli).
 ";
 
 /// The whole document.
@@ -162,10 +148,9 @@ fn own(command: &Command) -> impl Iterator<Item = &Arg> {
     })
 }
 
-/// Joins the text into one line with a full stop, and removes repeated phrases.
+/// Joins the text into one line with a full stop.
 fn sentence(text: &str) -> String {
-    let whole = format!("{}.", text.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.'));
-    SAID_ONCE.iter().fold(whole, |text, said| text.replace(said, ""))
+    format!("{}.", text.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.'))
 }
 
 fn about(command: &Command) -> String {
@@ -260,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn second_names_take_no_other_arguments_and_guides_are_of_commands() {
+    fn aliases_and_guides_match_the_commands() {
         let mut root = Arguments::command();
         root.build();
         let arguments = |name| own(find(&root, name).expect(name)).map(|one| (spelled(one), meaning(one)));
@@ -273,7 +258,7 @@ mod tests {
 
     /// Help is broken at 100 columns: an example that is longer cannot be copied.
     #[test]
-    fn examples_stand_on_one_line() {
+    fn examples_fit_on_one_line() {
         fn visit(command: &Command, long: &mut Vec<String>) {
             let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             let examples = text.lines().filter(|line| line.starts_with("  xenoncli"));

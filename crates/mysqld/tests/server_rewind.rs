@@ -535,7 +535,7 @@ async fn server_ended_in_order_or_with_a_torn_end() {
     let _ = waiting.await.unwrap();
     let tail = tail_of(&places, &acknowledged).await;
     let Decision::Refuse { condition, .. } = decide(&facts(&places, &tail)) else { panic!("{tail:?}") };
-    assert!(condition.contains("in order"), "{condition}");
+    assert!(condition.contains("closed its binlog cleanly"), "{condition}");
 
     // The quarantine is kept before anything is done, or nothing is done.
     let blocked = tempfile::tempdir().unwrap();

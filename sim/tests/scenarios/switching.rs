@@ -87,7 +87,7 @@ fn a_scheduled_switchover_that_is_cancelled_while_it_waits_does_not_happen() {
         cluster.fault(&format!("applier-slow n{target} 5000"));
         cluster.run_for(2 * SECOND);
         ask(cluster, leader, scheduled(cluster, target));
-        cluster.run_until("the scheduled end was reached", SECOND, |it| it.logged(leader, "beginning ") > 0);
+        cluster.run_until("the scheduled time is reached", SECOND, |it| it.logged(leader, "beginning ") > 0);
         ask(cluster, leader, Request::CancelSwitchover);
         serves_for(cluster, 8 * SECOND);
         assert!(cluster.is_open(leader), "the primary has moved");

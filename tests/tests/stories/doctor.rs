@@ -88,7 +88,7 @@ fn nightly_who_cannot_reach_whom() -> Result<()> {
             says(
                 "reach-agent",
                 format!("{one_id} cannot reach the agent of {other_id}: "),
-                format!("allow connections from the host of {one_id} to {other_id};"),
+                format!("open the firewalls for connections from the host of {one_id} to {other_id};"),
             ),
             "{found:#?}"
         );
@@ -97,7 +97,7 @@ fn nightly_who_cannot_reach_whom() -> Result<()> {
             says(
                 "reach-mysql",
                 format!("{other_id} cannot log in to the server of {one_id} at {server}, "),
-                format!("allow connections from the host of {other_id} to {server};"),
+                format!("open the firewalls for connections from the host of {other_id} to {server};"),
             ),
             "{found:#?}"
         );

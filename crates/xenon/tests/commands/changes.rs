@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Adding and removing members.
 
 use crate::fixture::{CLUSTER, Stage, done, join, lead, refused};
 use xenon_api::{NodeState, Refusal, Request};
@@ -87,7 +87,7 @@ fn add_on_a_fresh_node_joins_the_cluster_of_those_named() {
 }
 
 #[test]
-fn a_node_that_was_let_go_comes_back_by_add() {
+fn adds_a_removed_node_again() {
     let stage = Stage::cluster(3);
     let ids = stage.ids();
     for agent in &stage.agents {
@@ -166,7 +166,7 @@ fn a_node_that_is_switched_off_is_not_waited_for() {
 }
 
 #[test]
-fn a_node_that_knows_of_its_removal_is_not_called_off() {
+fn removed_node_is_not_reported_as_disabled() {
     let stage = Stage::cluster(3);
     let id = lets_go_of_the_last(&stage);
     let gone = id.clone();
@@ -268,7 +268,7 @@ fn a_node_that_is_down_can_be_added() {
 }
 
 #[test]
-fn what_is_waited_for_in_vain_is_said() {
+fn timeout_names_the_pending_condition() {
     let mut stage = Stage::of(3);
     stage.stop(2);
     forms(&stage);
@@ -285,7 +285,7 @@ fn what_is_waited_for_in_vain_is_said() {
 }
 
 #[test]
-fn a_node_of_somebody_else_is_not_taken_for_one_that_is_down() {
+fn foreign_node_is_not_reported_as_down() {
     let stage = Stage::cluster(2);
     let ids = stage.ids();
     let stranger = Stage::of(1);

@@ -98,7 +98,7 @@ fn a_command_about_one_node_needs_its_name() {
 }
 
 #[test]
-fn what_names_a_cluster_and_which_wins() {
+fn cluster_selection_follows_precedence() {
     let (here, shop, stock, laptop) =
         (Stage::cluster(1), Stage::cluster(1), Stage::cluster(1), Laptop::new());
     for (name, stage) in [("shop", &shop), ("stock", &stock)] {
@@ -170,7 +170,7 @@ fn a_node_writes_a_file_that_makes_its_cluster_a_context() {
 }
 
 #[test]
-fn what_cannot_lead_to_a_cluster() {
+fn rejects_invalid_contexts() {
     let (mut stage, laptop) = (shop(1), Laptop::new());
     let add = format!("context add eu {} --secret-stdin", stage.ids()[0]);
     let wrong = laptop.with(&[], &add, "another secret of thirty-two letters");

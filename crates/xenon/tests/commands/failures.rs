@@ -1,4 +1,4 @@
-//! What goes wrong, in the words that a person gets.
+//! Error messages and exit codes.
 
 use crate::fixture::{Stage, program, run};
 use serde_json::json;
@@ -99,7 +99,7 @@ fn the_configuration_is_named_or_found() {
 }
 
 #[test]
-fn a_derived_secret_is_no_matter_for_a_program() {
+fn derived_secret_causes_no_warning_in_scripts() {
     let stage = Stage::cluster(1);
     let path = stage.folder.path().join("derived.json");
     let text = json!({"server": {"endpoint": stage.ids()[0]}, "replication": {"user": "repl", "passwd": "a password"}});

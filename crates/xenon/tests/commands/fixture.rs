@@ -1,4 +1,4 @@
-//! Agents that answer as a test says, and the program run against them.
+//! Scripted fake agents, and a runner for xenoncli.
 
 use assert_cmd::Command;
 use serde_json::Value;

@@ -72,7 +72,7 @@ fn a_handover_that_was_given_up_during_a_wait_is_no_failure() {
 }
 
 #[test]
-fn whoever_serves_already_is_left_alone() {
+fn handover_to_the_primary_changes_nothing() {
     let stage = Stage::cluster(2);
     let id = &stage.ids()[0];
     let outcome = stage.run(0, "raft trytoleader --output json");
@@ -84,7 +84,7 @@ fn whoever_serves_already_is_left_alone() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn refuses_impossible_handovers() {
     let stage = Stage::cluster(2);
     stage.agents[0].script(|request, _| {
         let ask = matches!(request, Request::HandOver { .. });

@@ -87,7 +87,7 @@ fn two_secrets_differ_and_one_can_be_shared() {
 }
 
 #[test]
-fn what_is_there_stays_unless_forced() {
+fn keeps_existing_file_unless_forced() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("xenon.json");
     std::fs::write(&path, "mine").unwrap();

@@ -1,4 +1,4 @@
-//! Commands that only look.
+//! Read-only commands and their table and JSON formats.
 
 use crate::fixture::Stage;
 use serde_json::json;
@@ -199,7 +199,7 @@ fn the_old_json_forms() {
 }
 
 #[test]
-fn the_small_ones() {
+fn prints_single_node_commands() {
     let stage = Stage::cluster(2);
     let id = stage.ids()[0].clone();
     assert_eq!(stage.run(0, "xenon ping").out, format!("pong from {id}\n"));

@@ -1,4 +1,4 @@
-//! A majority is gone for good, and those that are left go on.
+//! `cluster force-majority`.
 
 use crate::fixture::{Outcome, Stage, done, lead, program, refused, run};
 use xenon_api::{LeftOrLost, MajorityPlan, Reply, Request, Response};
@@ -35,7 +35,7 @@ fn typing(stage: &Stage, typed: &str) -> Outcome {
 }
 
 #[test]
-fn it_goes_on_when_the_name_of_a_node_that_is_left_is_typed() {
+fn proceeds_after_typing_a_survivors_name() {
     let (stage, ids) = last_of_three();
     for wrong in ["", "yes", ids[0].as_str()] {
         let outcome = typing(&stage, wrong);
@@ -65,7 +65,7 @@ fn scripts_name_the_node_too() {
 }
 
 #[test]
-fn a_refusal_is_said() {
+fn prints_a_refusal() {
     let stage = Stage::cluster(3);
     let leader = stage.ids()[0].clone();
     stage.agents[2].script(move |request, _| {

@@ -46,7 +46,7 @@ fn a_node_may_be_typed_by_its_name_while_it_is_down() {
 }
 
 #[test]
-fn a_word_that_means_no_node_is_answered_with_the_members() {
+fn unknown_name_lists_the_members() {
     let stage = shop(2);
     let ids = stage.ids();
     let members = format!("db1 ({}), db2 ({})", ids[0], ids[1]);
@@ -82,7 +82,7 @@ fn a_command_can_be_for_another_node() {
 }
 
 #[test]
-fn names_stand_in_what_people_read_and_endpoints_in_what_programs_read() {
+fn text_uses_names_and_json_uses_endpoints() {
     let stage = shop(2);
     let ids = stage.ids();
     stage.agents[1].set(|status| status.warnings = vec![format!("it cannot reach {}", ids[0])]);
@@ -147,7 +147,7 @@ fn a_question_says_which_cluster_and_which_node() {
 }
 
 #[test]
-fn tab_knows_the_nodes() {
+fn completes_node_names() {
     let mut stage = shop(3);
     let config = stage.a_config(0);
     let complete = |words: &[&str]| run(program().args(["__complete", "--", "-c"]).arg(&config).args(words));

@@ -1,4 +1,4 @@
-//! Accounts, variables, stacks, the check-up, the live view, and what is made from the command line's own description.
+//! Accounts, variables, stacks, `doctor`, scheduled switchovers, completions and manual pages.
 
 use crate::fixture::{Stage, done, program, refused, run};
 use serde_json::json;
@@ -307,7 +307,7 @@ fn one_frame_of_the_live_view() {
 }
 
 #[test]
-fn a_switchover_later_is_the_leaders_to_keep() {
+fn schedules_switchover_on_the_leader() {
     let stage = Stage::cluster(2);
     let ids = stage.ids();
     let leader = ids[0].clone();

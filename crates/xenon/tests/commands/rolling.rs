@@ -110,7 +110,7 @@ fn all_servers_restart_the_primarys_last() {
 }
 
 #[test]
-fn a_dry_run_shows_the_steps_and_tells_nobody() {
+fn dry_run_changes_nothing() {
     let (stage, told) = cluster();
     let [first, second, third] = &stage.ids()[..] else { panic!("three nodes") };
     let outcome = stage.run(0, "rolling restart --dry-run");

@@ -157,7 +157,7 @@ fn a_replica_that_cannot_connect_is_not_to_be_rebuilt() {
 
 /// Ten minutes after it.
 #[test]
-fn an_outage_that_is_over_is_told_of_for_some_hours() {
+fn mentions_a_recent_outage() {
     let stage = cluster(3);
     let promoted = |outage_ms| {
         let (term, cause) = (5, "192.0.2.13:8801 cannot serve any more: mysqld has died".to_owned());
@@ -423,7 +423,7 @@ fn one_node() {
 
 /// What the table shows as wrong has a word below it, and no line says what is wrong to do.
 #[test]
-fn nothing_is_left_without_a_word() {
+fn every_fault_has_a_finding() {
     let stage = cluster(3);
     let last = |stage: &Stage| stage.run(0, "status").out.lines().last().unwrap_or_default().to_owned();
     let [first, second, third] = &stage.ids()[..] else { panic!("three nodes") };
@@ -494,7 +494,7 @@ fn primary_is_the_address_of_the_server_or_a_failure() {
 }
 
 #[test]
-fn two_that_take_writes_are_told_first() {
+fn reports_split_brain_first() {
     let stage = cluster(3);
     stage.agents[2].set(|status| status.mysql.writable = true);
     let outcome = stage.run(0, "status");

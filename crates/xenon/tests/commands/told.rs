@@ -1,4 +1,4 @@
-//! What agents tell of what happened: events, reports, and why each node may lead.
+//! `events`, `failover` and `explain`.
 
 use crate::fixture::{Outcome, Stage, program, refused, run};
 use serde_json::Value;
@@ -18,7 +18,7 @@ const OLD: u64 = 1_577_872_812_345;
 const SERVER: &str = "4e11fa47-71ca-11e1-9e33-c80aa9429562";
 
 /// As [`Stage::run`], in a zone that the test knows.
-fn told(stage: &Stage, place: usize, line: &str) -> Outcome {
+fn run_cli(stage: &Stage, place: usize, line: &str) -> Outcome {
     let config = stage.config(place, "a secret of thirty-two characters");
     run(program().env("TZ", "UTC").arg("-c").arg(config).args(shell_words(line)))
 }
@@ -118,7 +118,7 @@ fn report() -> Report {
     }
 }
 
-const TOLD: &str = "\
+const FULL_REPORT: &str = "\
 Failover 20261128T084312-5-10-0-0-2-8801
 
 What
@@ -190,37 +190,40 @@ fn stage_with_reports() -> Stage {
 }
 
 #[test]
-fn the_morning_after() {
+fn failover_show_prints_summary_and_details() {
     let stage = stage_with_reports();
-    let outcome = told(&stage, 2, "failover show");
+    let outcome = run_cli(&stage, 2, "failover show");
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    let (summary, _) = TOLD.split_once("Evidence\n").unwrap();
+    let (summary, _) = FULL_REPORT.split_once("Evidence\n").unwrap();
     let more =
         "Votes, step timings and events: xenoncli failover show 20261128T084312-5-10-0-0-2-8801 --verbose";
     assert_eq!(outcome.out, format!("{summary}{more}\n"));
-    assert_eq!(told(&stage, 2, "failover show --verbose").out, TOLD);
+    assert_eq!(run_cli(&stage, 2, "failover show --verbose").out, FULL_REPORT);
     // The same from any node, by its ID or the beginning of it.
     for word in ["last", "20261128T084312-5-10-0-0-2-8801", "20261128"] {
-        assert_eq!(told(&stage, 0, &format!("failover show {word}")).out, outcome.out);
+        assert_eq!(run_cli(&stage, 0, &format!("failover show {word}")).out, outcome.out);
     }
     // With MHA's names behind each phase, and nothing else.
-    let theirs = told(&stage, 0, "failover show --mha").out;
+    let theirs = run_cli(&stage, 0, "failover show --mha").out;
     let of =
         |phase: &str| theirs.lines().find(|line| line.trim_start().starts_with(phase)).unwrap_or_default();
     assert!(of("elected ").ends_with("3.3.2 select_new_master"), "{theirs}");
     assert!(of("write-marker ").ends_with("4 Slaves Recovery Phase"), "{theirs}");
     assert!(of("open ").ends_with("3.3.4 activated"), "{theirs}");
-    assert!(theirs.lines().zip(TOLD.lines()).all(|(with, without)| with.starts_with(without)), "{theirs}");
-    let json = told(&stage, 0, "failover show -o json").json();
+    assert!(
+        theirs.lines().zip(FULL_REPORT.lines()).all(|(with, without)| with.starts_with(without)),
+        "{theirs}"
+    );
+    let json = run_cli(&stage, 0, "failover show -o json").json();
     assert_eq!(serde_json::from_value::<Report>(json).unwrap(), report());
-    let none = told(&stage, 0, "failover show 1999");
+    let none = run_cli(&stage, 0, "failover show 1999");
     assert_eq!(none.code, 1);
     assert!(none.err.contains("there is no report 1999"), "{}", none.err);
 }
 
 /// What could not be fetched from a dead primary is the first thing to know.
 #[test]
-fn what_was_not_rescued() {
+fn report_shows_failed_rescue() {
     let stage = Stage::cluster(3);
     let mut report = report();
     report.rescued = GtidSet::default();
@@ -228,7 +231,7 @@ fn what_was_not_rescued() {
     with_reports(&stage, 1, vec![report]);
     with_reports(&stage, 0, Vec::new());
     with_reports(&stage, 2, Vec::new());
-    let outcome = told(&stage, 1, "failover show");
+    let outcome = run_cli(&stage, 1, "failover show");
     assert_eq!(outcome.code, 0, "{outcome:?}");
     assert!(outcome.out.contains("  - not rescued: 10.0.0.1:8801 sent nothing for 5 s\n"), "{}", outcome.out);
     assert!(!outcome.out.contains("rescued from the old"), "{}", outcome.out);
@@ -237,19 +240,19 @@ fn what_was_not_rescued() {
 #[test]
 fn reports_of_all_nodes_newest_first() {
     let mut stage = stage_with_reports();
-    let list = told(&stage, 2, "failover list");
+    let list = run_cli(&stage, 2, "failover list");
     let rows: Vec<String> =
         list.out.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     let first = "| 20261128T084312-5-10-0-0-2-8801 | 2026-11-28 08:43:12 | failover | 10.0.0.1:8801 → 10.0.0.2:8801 | 84 ms | \
                  promoted | 10.0.0.1:8801 cannot serve any more: mysqld has |";
     assert_eq!(rows[3], first, "{}", list.out);
     assert_eq!(rows.last().map(String::as_str), Some("(2 rows)"));
-    let json = told(&stage, 0, "failover list --limit 1 -o json").json();
+    let json = run_cli(&stage, 0, "failover list --limit 1 -o json").json();
     assert_eq!(json["reports"][0]["id"], "20261128T084312-5-10-0-0-2-8801");
     assert_eq!(json["reports"].as_array().map(Vec::len), Some(1));
     // A node that is down is named, and the rest is there.
     stage.stop(0);
-    let outcome = told(&stage, 1, "failover list");
+    let outcome = run_cli(&stage, 1, "failover list");
     assert!(outcome.out.ends_with("(1 rows)\n"), "{}", outcome.out);
     assert!(
         outcome.err.contains(&format!("cannot get the reports of {}", stage.ids()[0])),
@@ -257,7 +260,7 @@ fn reports_of_all_nodes_newest_first() {
         outcome.err
     );
     stage.stop(1);
-    let outcome = told(&stage, 2, "failover show");
+    let outcome = run_cli(&stage, 2, "failover show");
     assert_eq!(outcome.code, 1);
     assert!(outcome.err.contains("no failover is reported yet"), "{}", outcome.err);
 }
@@ -277,12 +280,12 @@ fn one_outage_is_one_report() {
     with_reports(&stage, 1, vec![second]);
     with_reports(&stage, 2, vec![first]);
 
-    let list = told(&stage, 0, "failover list").out;
+    let list = run_cli(&stage, 0, "failover list").out;
     assert!(list.contains("(1 rows)") && list.contains("10.0.0.1:8801 cannot serve any more"), "{list}");
-    let json = told(&stage, 0, "failover list -o json").json();
+    let json = run_cli(&stage, 0, "failover list -o json").json();
     let reports = json["reports"].as_array().unwrap();
     assert_eq!((reports.len(), &reports[1]["part_of"]), (2, &reports[0]["id"]), "programs see all of them");
-    let shown = told(&stage, 0, "failover show").out;
+    let shown = run_cli(&stage, 0, "failover show").out;
     let part = "Earlier in this outage\n  - 20261128T084312-4-10-0-0-3-8801: 10.0.0.3:8801, given up after 10.90 s; 10.0.0.1:8801 cannot\n    \
                 serve any more: mysqld has died\n";
     assert!(shown.contains(part), "{shown}");
@@ -300,7 +303,7 @@ fn events_of_all_nodes_by_time() {
         stage.agents[place].event_at(OLD + after, kind, text);
     }
     let ids = stage.ids();
-    let outcome = told(&stage, 1, "cluster events");
+    let outcome = run_cli(&stage, 1, "cluster events");
     let line = |time: &str, place: usize, rest: &str| format!("2020-01-01 {time}  {}  {rest}\n", ids[place]);
     let lines = [
         line("10:00:12.345", 0, "mysqld    mysqld has died"),
@@ -309,17 +312,17 @@ fn events_of_all_nodes_by_time() {
         line("11:00:12.345", 1, "operator  cluster pause, asked by root@db1 (10.0.0.9)"),
     ];
     assert_eq!((outcome.out, outcome.err), (lines.concat(), String::new()));
-    assert_eq!(told(&stage, 0, "cluster events --limit 1").out, lines[3]);
+    assert_eq!(run_cli(&stage, 0, "cluster events --limit 1").out, lines[3]);
     assert_eq!(
-        told(&stage, 0, "cluster events --kind trouble --kind OPERATOR").out,
+        run_cli(&stage, 0, "cluster events --kind trouble --kind OPERATOR").out,
         lines[1].clone() + &lines[3]
     );
-    assert_eq!(told(&stage, 0, &format!("cluster events --node {}", ids[0])).out, lines[..2].concat());
-    assert_eq!(told(&stage, 0, "cluster events --since 1s").out, "");
-    let json = told(&stage, 0, "cluster events --kind operator -o json").json();
+    assert_eq!(run_cli(&stage, 0, &format!("cluster events --node {}", ids[0])).out, lines[..2].concat());
+    assert_eq!(run_cli(&stage, 0, "cluster events --since 1s").out, "");
+    let json = run_cli(&stage, 0, "cluster events --kind operator -o json").json();
     assert_eq!((json["kind"].as_str(), json["unix_ms"].as_u64()), (Some("operator"), Some(OLD + 3_600_000)));
 
-    let log = |words: &str| told(&stage, 0, &format!("cluster log {words}"));
+    let log = |words: &str| run_cli(&stage, 0, &format!("cluster log {words}"));
     assert_eq!(log("").out, lines.concat());
     assert_eq!(log("--start-datetime '2020-01-01 10:00:13'").out, lines[3]);
     assert_eq!(log("--stop-datetime '2020-01-01 10:00:13' --grep DIED").out, lines[0]);
@@ -327,10 +330,10 @@ fn events_of_all_nodes_by_time() {
     let wrong = log("--start-datetime '2020-01-02' --stop-datetime '2020-01-01'");
     assert_eq!(wrong.code, 2, "{wrong:?}");
     assert_eq!(log("--start-datetime yesterday").code, 2);
-    assert_eq!(told(&stage, 0, "cluster events --kind nonsense").code, 2);
+    assert_eq!(run_cli(&stage, 0, "cluster events --kind nonsense").code, 2);
     // A node that is down is named, and the rest is there.
     stage.stop(1);
-    let outcome = told(&stage, 0, "cluster events");
+    let outcome = run_cli(&stage, 0, "cluster events");
     assert_eq!(outcome.out, lines[..2].concat());
     assert!(outcome.err.contains(&format!("cannot get the events of {}", ids[1])), "{}", outcome.err);
 }
@@ -374,7 +377,7 @@ fn events_are_followed_while_an_agent_is_down_and_back() {
 }
 
 #[test]
-fn why_each_node_leads_or_may() {
+fn explain_merges_all_views() {
     let mut stage = Stage::cluster(3);
     let ids = stage.ids();
     let explanation = |by: usize| {
@@ -408,7 +411,7 @@ fn why_each_node_leads_or_may() {
             (*request == Request::Explain).then(|| Reply::Ok(Response::Explanation(answer.clone())))
         });
     }
-    let outcome = told(&stage, 2, "explain");
+    let outcome = run_cli(&stage, 2, "explain");
     let expected = format!(
         "term 5; 3 voters, 2 votes elect a leader\n\n{}  leads\n  - it was elected in term 5\n\n\
          {}  may lead       heard 120 ms ago\n  - the leader says so\n  - its vote counts only if all voters vote: \
@@ -417,13 +420,13 @@ fn why_each_node_leads_or_may() {
         ids[0], ids[1], ids[2], ids[1]
     );
     assert_eq!((outcome.out, outcome.err), (expected, String::new()));
-    let one = told(&stage, 0, &format!("explain {} -o json", ids[2])).json();
+    let one = run_cli(&stage, 0, &format!("explain {} -o json", ids[2])).json();
     assert_eq!(one["nodes"].as_array().map(Vec::len), Some(1));
-    assert_eq!(told(&stage, 0, "explain 10.9.9.9:1").code, 1);
-    assert_eq!(told(&stage, 0, "explain nonsense").code, 2);
+    assert_eq!(run_cli(&stage, 0, "explain 10.9.9.9:1").code, 1);
+    assert_eq!(run_cli(&stage, 0, "explain nonsense").code, 2);
     // Without the leader's word each node's own is what there is.
     stage.stop(0);
-    let outcome = told(&stage, 1, "explain");
+    let outcome = run_cli(&stage, 1, "explain");
     assert!(outcome.err.contains(&format!("cannot get the view of {}", ids[0])), "{}", outcome.err);
     assert!(
         outcome.out.contains("only the leader observes it") && outcome.out.contains("if all voters vote"),
@@ -434,7 +437,7 @@ fn why_each_node_leads_or_may() {
 
 /// Scripts for the Go tool go on with the file that it leaves.
 #[test]
-fn a_merged_log_lies_where_the_go_tool_puts_it() {
+fn writes_merged_log_for_go_tool_scripts() {
     let stage = Stage::cluster(1);
     stage.agents[0].event(EventKind::Mysqld, "mysqld has died");
     let mut command = program();

@@ -207,7 +207,7 @@ fn it_shows_a_node_that_is_gone_and_ends_with_an_interrupt() {
 }
 
 #[test]
-fn it_leaves_the_terminal_right_when_it_is_told_to_end() {
+fn restores_the_terminal_on_a_signal() {
     let stage = Stage::cluster(1);
     let terminal = Terminal::top(&stage, "3600", 80, 24);
     terminal.shows("a page", |page| page[0].contains("leads"));
@@ -216,7 +216,7 @@ fn it_leaves_the_terminal_right_when_it_is_told_to_end() {
 }
 
 #[test]
-fn colours_are_for_terminals_whose_people_want_them() {
+fn uses_colour_only_when_enabled() {
     let stage = Stage::cluster(3);
     let on_a_terminal = |name: &str, value: &str| {
         let (mut master, slave) = pty();

@@ -67,7 +67,7 @@ pub(in crate::admin) fn no_server(
 }
 
 fn firewall_hint(me: &NodeId, to: impl std::fmt::Display) -> String {
-    format!("allow connections from the host of {me} to {to} in the firewalls")
+    format!("open the firewalls for connections from the host of {me} to {to}")
 }
 
 #[cfg(test)]
@@ -96,7 +96,7 @@ mod tests {
                 host_silent: false
             }),
             "10.0.0.1:8801 cannot reach the agent of 10.0.0.2:8802: connection refused | if other nodes reach it, \
-             allow connections from the host of 10.0.0.1:8801 to 10.0.0.2:8802; if none does, start xenon there"
+             open the firewalls for connections from the host of 10.0.0.1:8801 to 10.0.0.2:8802; if none does, start xenon there"
         );
         let hangs = ChannelError::Timeout {
             peer: name.clone(),
@@ -123,7 +123,9 @@ mod tests {
             "{text}"
         );
         assert!(
-            hint.starts_with("allow connections from the host of 10.0.0.1:8801 to 10.0.0.2:3306;"),
+            hint.starts_with(
+                "open the firewalls for connections from the host of 10.0.0.1:8801 to 10.0.0.2:3306;"
+            ),
             "{hint}"
         );
         let (_, _, text, hint) = &found.0[1];
