@@ -3,6 +3,7 @@
 // Outside of test functions too: a failed unwrap in a test is a failed test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod admin;
 mod agent;
 mod changes;
 mod contexts;
@@ -11,12 +12,11 @@ mod failures;
 mod fixture;
 mod handover;
 mod init;
-mod looking;
 mod maintenance;
 mod majority;
 mod names;
-mod people;
+mod reports;
 mod rolling;
 mod status;
-mod told;
+mod tables;
 mod top;
