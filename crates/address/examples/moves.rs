@@ -24,23 +24,23 @@ fn main() {
         let hosts = [worker(&one, list), worker(&other, list)];
         let (mut prepared, mut at_once, mut gone) = (Vec::new(), Vec::new(), Vec::new());
         for round in 0..rounds {
-            let (worker, news) = &hosts[round % 2];
+            let (worker, events) = &hosts[round % 2];
             if round % 4 < 2 {
-                // As in a promotion: asked while the marker waits for its acknowledgement.
+                // A promotion probes while its marker transaction waits for an acknowledgement.
                 worker.send(Command::Prepare);
                 std::thread::sleep(Duration::from_millis(6));
             } else {
-                // Longer ago than an answer counts.
+                // Let the probe's result expire.
                 std::thread::sleep(Duration::from_millis(1100));
             }
             worker.send(Command::Take { until: Moment::now().after(LEFT) });
-            match news.recv() {
+            match events.recv() {
                 Ok(WorkerEvent::Taken(taken)) if round % 4 < 2 => prepared.push(taken.ms),
                 Ok(WorkerEvent::Taken(taken)) => at_once.push(taken.ms),
                 other => println!("{other:?}"),
             }
             worker.send(Command::Drop);
-            match news.recv() {
+            match events.recv() {
                 Ok(WorkerEvent::Dropped { ms, .. }) => gone.push(ms),
                 other => println!("{other:?}"),
             }
@@ -59,11 +59,12 @@ fn worker(host: &Host, list: &[&str]) -> (AddressWorker, Receiver<WorkerEvent>) 
             Some(Service { ip: ip.parse().ok()?, prefix: prefix.parse().ok()? })
         })
         .collect();
-    let (tell, news) = mpsc::channel();
+    let (tell, events) = mpsc::channel();
     let settings = Settings { services, interface: None };
-    let started = host.within(|| AddressWorker::start(settings, move |said| tell.send(said).unwrap_or(())));
+    let started =
+        host.within(|| AddressWorker::start(settings, move |ip_output| tell.send(ip_output).unwrap_or(())));
     match started {
-        Ok(worker) => (worker, news),
+        Ok(worker) => (worker, events),
         Err(error) => {
             eprintln!("{error}");
             std::process::exit(1);

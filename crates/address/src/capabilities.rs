@@ -32,10 +32,10 @@ impl fmt::Display for Missing {
 
 impl std::error::Error for Missing {}
 
-/// Whether this process may move addresses and announce them.
+/// Checks that this process may add and announce addresses.
 ///
 /// # Errors
-/// Which capability is missing, and how it is given.
+/// A capability is missing. The message says how to grant it.
 pub fn check() -> Result<(), Missing> {
     let status = std::fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
     match missing(&status) {

@@ -1,8 +1,8 @@
-//! Frames of ARP (RFC 826, 5227) and neighbour discovery (RFC 4861, 4862): written and read, without IO.
+//! Encodes and decodes ARP (RFC 826, 5227) and neighbour discovery (RFC 4861, 4862) frames.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// A hardware address of an Ethernet.
+/// An Ethernet MAC address.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Mac(pub [u8; 6]);
 
@@ -150,7 +150,7 @@ mod tests {
     const MAC: Mac = Mac([2, 0, 0, 0, 0, 7]);
 
     #[test]
-    fn a_probe_claims_nothing_and_an_announcement_does() {
+    fn only_announcements_claim_the_address() {
         let ip: Ipv4Addr = "10.0.0.100".parse().unwrap();
         assert_eq!(arp_claim(&probe(ip.into(), MAC)), None);
         for frame in announcements(ip.into(), MAC) {

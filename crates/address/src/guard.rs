@@ -6,8 +6,8 @@
 
 use crate::manager;
 use crate::moment::Moment;
+use crate::neighbour::timespec;
 use crate::route::Routes;
-use crate::wire::timespec;
 use rustix::event::{PollFd, PollFlags, poll};
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest line that is read.
 const LINE_BYTES_MAX: usize = 4096;
 
-/// An order of the agent.
+/// A command from the agent to the guard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
     /// Sets the addresses to guard.
@@ -112,7 +112,7 @@ pub fn serve(agent: UnixStream, mut log: impl FnMut(&str, bool)) -> io::Result<(
             let again = guard.retry;
             let answer = guard.remove();
             if again && matches!(answer, Answer::Failed(_)) {
-                // Reported once.
+                // A repeated failure is reported only once.
                 continue;
             }
             if let Some(text) = log_message(&answer, open) {
@@ -145,7 +145,7 @@ struct Guard {
     ips: Vec<IpAddr>,
     /// The removal deadline; `None` when the addresses are known to be absent.
     until: Option<Moment>,
-    /// A removal has failed.
+    /// The time of the next attempt after a failed removal.
     retry: bool,
 }
 
@@ -203,7 +203,7 @@ impl Guard {
     }
 }
 
-/// Writes an answer; an agent that is gone does not read it.
+/// Writes an answer. Errors are ignored, because the agent may have exited.
 fn write(mut agent: &UnixStream, answer: &Answer) {
     let _ = agent.write_all(format!("{}\n", answer.line()).as_bytes());
 }

@@ -1,13 +1,13 @@
 //! The interfaces and addresses of this host, and the interface for each service address.
 
 use crate::link::{Link, NoLink, choose};
-use crate::route::{Held, Routes};
+use crate::route::{InterfaceAddress, Routes};
 use crate::{Error, Service, Settings};
 
 /// A snapshot of the host's interfaces and addresses.
 pub(crate) struct Host {
     pub(crate) links: Vec<Link>,
-    pub(crate) held: Vec<Held>,
+    pub(crate) held: Vec<InterfaceAddress>,
 }
 
 impl Host {
@@ -28,10 +28,10 @@ impl Host {
 /// An address and its interface, or why it has none.
 pub type Placed = (Service, Result<Link, NoLink>);
 
-/// The interface that each address would be added to if this node led now.
+/// Returns the interface that each address would be added to if this node became the primary.
 ///
 /// # Errors
-/// The kernel does not say what this host has.
+/// The netlink request fails.
 pub fn places(settings: &Settings) -> Result<Vec<Placed>, Error> {
     let host = Host::read(&mut Routes::open()?)?;
     Ok(settings.services.iter().map(|service| (*service, host.place(*service, settings))).collect())

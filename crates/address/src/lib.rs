@@ -14,11 +14,11 @@ mod host;
 mod link;
 mod manager;
 mod moment;
+mod neighbour;
 mod netlink;
 mod route;
 mod schedule;
 mod sessions;
-mod wire;
 mod worker;
 
 pub use capabilities::{Missing, check};
@@ -26,9 +26,9 @@ pub use frame::Mac;
 pub use host::{Placed, places};
 pub use link::{Link, NoLink, choose};
 pub use moment::Moment;
-pub use route::{Held, Routes};
+pub use neighbour::{AddressClaim, NeighbourSockets};
+pub use route::{InterfaceAddress, Routes};
 pub use sessions::reset;
-pub use wire::{Probe, Wire};
 pub use worker::{AddressWorker, Command, Settings, Taken, WorkerEvent};
 
 use std::io;
@@ -60,10 +60,10 @@ pub enum Error {
         /// Which capabilities are missing.
         missing: Missing,
     },
-    /// The interface is not there, or none fits.
+    /// No suitable interface exists.
     #[error(transparent)]
     NoLink(#[from] NoLink),
-    /// Anything else.
+    /// Another system call failed.
     #[error("{doing}: {source}")]
     Io {
         /// The operation that failed.

@@ -2,7 +2,7 @@
 
 use crate::Service;
 use crate::frame::Mac;
-use crate::route::Held;
+use crate::route::InterfaceAddress;
 use std::net::IpAddr;
 
 /// An interface of this host.
@@ -56,7 +56,12 @@ pub enum NoLink {
 ///
 /// # Errors
 /// No interface is suitable.
-pub fn choose(service: Service, name: Option<&str>, links: &[Link], held: &[Held]) -> Result<Link, NoLink> {
+pub fn choose(
+    service: Service,
+    name: Option<&str>,
+    links: &[Link],
+    held: &[InterfaceAddress],
+) -> Result<Link, NoLink> {
     if let Some(name) = name {
         let Some(link) = links.iter().find(|link| link.name == name) else {
             let others: Vec<&str> = links.iter().map(|link| link.name.as_str()).take(16).collect();
@@ -85,7 +90,7 @@ pub fn choose(service: Service, name: Option<&str>, links: &[Link], held: &[Held
 /// Returns the address and prefix to add. If the host's own address already provides the route, this is a /32 or /128.
 /// With a network prefix, the service address could become the primary address of its subnet, and removing it would
 /// also remove the host's own.
-pub(crate) fn as_added(service: Service, link: &Link, held: &[Held]) -> Service {
+pub(crate) fn with_effective_prefix(service: Service, link: &Link, held: &[InterfaceAddress]) -> Service {
     let covered = held
         .iter()
         .filter(|held| held.link == link.index && held.service.ip != service.ip)
@@ -113,8 +118,8 @@ mod tests {
         Link { index, name: name.to_owned(), mac, up, carrier, loopback: index == 1, ipv6: index != 3 }
     }
 
-    fn held(link: u32, ip: &str, prefix: u8) -> Held {
-        Held { link, service: service(ip, prefix), permanent: true }
+    fn held(link: u32, ip: &str, prefix: u8) -> InterfaceAddress {
+        InterfaceAddress { link, service: service(ip, prefix), permanent: true }
     }
 
     fn service(ip: &str, prefix: u8) -> Service {
@@ -136,11 +141,11 @@ mod tests {
                 .map_err(|error| error.to_string())
         };
         assert_eq!(name("10.0.0.100", 24).unwrap(), "eth0");
-        // Given as a host address: the network of the host's own address counts.
+        // A /32 address matches the network of the host's own address.
         assert_eq!(name("10.1.9.100", 32).unwrap(), "eth1");
         assert_eq!(name("fd00::100", 128).unwrap(), "eth1");
         assert!(name("10.7.0.1", 24).unwrap_err().contains("10.7.0.1/24"));
-        // Not the loopback, and not because the address itself is there.
+        // Neither the loopback interface nor the service address itself counts as a match.
         assert!(name("127.0.0.9", 8).is_err());
         let left = [held(2, "10.7.0.1", 24)];
         assert!(choose(service("10.7.0.1", 24), None, &links, &left).is_err());
@@ -155,8 +160,11 @@ mod tests {
     fn uses_host_prefix_when_route_exists() {
         let eth0 = link(2, "eth0");
         let there = [held(2, "10.0.0.1", 24), held(3, "10.9.0.1", 24)];
-        assert_eq!(as_added(service("10.0.0.100", 24), &eth0, &there).prefix, 32);
-        assert_eq!(as_added(service("10.9.0.100", 24), &eth0, &there).prefix, 24);
-        assert_eq!(as_added(service("fd00::100", 64), &eth0, &[held(2, "fd00::1", 64)]).prefix, 128);
+        assert_eq!(with_effective_prefix(service("10.0.0.100", 24), &eth0, &there).prefix, 32);
+        assert_eq!(with_effective_prefix(service("10.9.0.100", 24), &eth0, &there).prefix, 24);
+        assert_eq!(
+            with_effective_prefix(service("fd00::100", 64), &eth0, &[held(2, "fd00::1", 64)]).prefix,
+            128
+        );
     }
 }

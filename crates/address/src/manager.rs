@@ -5,9 +5,9 @@ mod check;
 use crate::host::Host;
 use crate::link::{self, Link};
 use crate::moment::Moment;
-use crate::route::{Changes, Held, Routes};
+use crate::neighbour::{NeighbourSockets, timespec};
+use crate::route::{ChangeListener, InterfaceAddress, Routes};
 use crate::schedule::Schedule;
-use crate::wire::{Wire, timespec};
 use crate::worker::{Command, Settings, Taken, WorkerEvent};
 use crate::{Error, Mac, Service, reset};
 use rustix::event::{PollFd, PollFlags, poll};
@@ -17,13 +17,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// An answer to a probe comes within this on a local network.
+/// The wait for an answer to a probe, which is enough on a local network.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(5);
 /// The time that the old holder gets to release the address. Then the newer term takes it, because clients are waiting.
 const OLD_HOLDER_TIMEOUT: Duration = Duration::from_millis(15);
 /// How long an unanswered probe counts as proof that the address is free.
 const PROBE_AGE_MAX: Duration = Duration::from_secs(1);
-/// How often the address is checked while held, beside the kernel's events.
+/// The interval of checks on a held address, in addition to kernel notifications.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A conflicting host is forgotten after this much silence.
 const CONFLICT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,7 +50,7 @@ struct Assigned {
     link: Link,
     added: Service,
     /// The end of the kernel's lifetime; `None` if this worker does not renew it.
-    ends: Option<Moment>,
+    expires_at: Option<Moment>,
     schedule: Schedule,
 }
 
@@ -58,13 +58,13 @@ pub(crate) struct AddressManager {
     settings: Settings,
     on_event: Box<dyn Fn(WorkerEvent) + Send>,
     routes: Routes,
-    changes: Changes,
-    /// By the interface's index; open while the address is wanted here.
-    wires: BTreeMap<u32, Wire>,
+    changes: ChangeListener,
+    /// The packet sockets by interface index. They are open only while this node wants the address.
+    neighbour_sockets: BTreeMap<u32, NeighbourSockets>,
     until: Option<Moment>,
-    here: BTreeMap<Service, Assigned>,
+    assigned: BTreeMap<Service, Assigned>,
     /// The time of the last probe. `answers` holds the claims received since.
-    asked: Option<Instant>,
+    probed: Option<Instant>,
     answers: BTreeMap<IpAddr, Option<Mac>>,
     /// Other hosts that claimed the address while it was here.
     others: BTreeMap<(IpAddr, Option<Mac>), Instant>,
@@ -81,11 +81,11 @@ impl AddressManager {
             settings,
             on_event,
             routes: Routes::open()?,
-            changes: Changes::open()?,
-            wires: BTreeMap::new(),
+            changes: ChangeListener::open()?,
+            neighbour_sockets: BTreeMap::new(),
             until: None,
-            here: BTreeMap::new(),
-            asked: None,
+            assigned: BTreeMap::new(),
+            probed: None,
             answers: BTreeMap::new(),
             others: BTreeMap::new(),
             // Check at once, so that problems show before a promotion.
@@ -109,7 +109,8 @@ impl AddressManager {
 
     fn wait(&mut self, wake: &OwnedFd) {
         let now = Instant::now();
-        let next = self.here.values().filter_map(|here| here.schedule.next()).chain(self.check_at).min();
+        let next =
+            self.assigned.values().filter_map(|assigned| assigned.schedule.next()).chain(self.check_at).min();
         let next = next.map(|at| at.saturating_duration_since(now));
         let lapse = self.until.map(|until| until.left().unwrap_or_default());
         let timeout = next.into_iter().chain(lapse).min();
@@ -117,9 +118,9 @@ impl AddressManager {
             PollFd::from_borrowed_fd(wake.as_fd(), PollFlags::IN),
             PollFd::from_borrowed_fd(self.changes.fd(), PollFlags::IN),
         ];
-        let sockets = self.wires.values().flat_map(Wire::fds);
+        let sockets = self.neighbour_sockets.values().flat_map(NeighbourSockets::fds);
         fds.extend(sockets.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)));
-        // Whatever ends the wait: everything is checked.
+        // The caller checks all sources, whichever one ended the wait.
         let _ = poll(&mut fds, timeout.map(timespec).as_ref());
     }
 
@@ -164,14 +165,14 @@ impl AddressManager {
         (places, missing)
     }
 
-    fn open(&mut self, link: &Link) -> Result<Option<&Wire>, Error> {
-        if !self.wires.contains_key(&link.index) {
+    fn open(&mut self, link: &Link) -> Result<Option<&NeighbourSockets>, Error> {
+        if !self.neighbour_sockets.contains_key(&link.index) {
             let ipv6 = self.settings.services.iter().any(|service| service.ip.is_ipv6());
-            if let Some(wire) = Wire::open(link, ipv6)? {
-                self.wires.insert(link.index, wire);
+            if let Some(wire) = NeighbourSockets::open(link, ipv6)? {
+                self.neighbour_sockets.insert(link.index, wire);
             }
         }
-        Ok(self.wires.get(&link.index))
+        Ok(self.neighbour_sockets.get(&link.index))
     }
 
     /// Probes for other holders. Returns `false` if no probe was sent, as on an interface that is down. The caller
@@ -179,13 +180,13 @@ impl AddressManager {
     fn ask(&mut self, places: &[(Service, Link)]) -> bool {
         self.read_claims();
         self.answers.clear();
-        let mut asked = false;
+        let mut probed = false;
         for (service, link) in places {
             // An error here is reported when the address is taken.
-            asked |= matches!(self.open(link), Ok(Some(wire)) if wire.ask(service.ip).is_ok());
+            probed |= matches!(self.open(link), Ok(Some(wire)) if wire.ask(service.ip).is_ok());
         }
-        self.asked = Some(Instant::now());
-        asked
+        self.probed = Some(Instant::now());
+        probed
     }
 
     /// Probes while the term's marker transaction awaits its acknowledgement, so that probing adds no downtime.
@@ -205,8 +206,11 @@ impl AddressManager {
         match self.take_all() {
             Ok((others, missing)) => {
                 let ms = sent.elapsed().as_secs_f64() * 1e3;
-                let places =
-                    self.here.iter().map(|(service, here)| (*service, here.link.name.clone())).collect();
+                let places = self
+                    .assigned
+                    .iter()
+                    .map(|(service, assigned)| (*service, assigned.link.name.clone()))
+                    .collect();
                 let warnings =
                     missing.iter().map(|(service, why)| check::cannot_take_warning(*service, why)).collect();
                 (self.on_event)(WorkerEvent::Taken(Taken { ms, places, missing, others }));
@@ -238,7 +242,7 @@ impl AddressManager {
         if !self.has_lease() {
             return Err(LEASE_EXPIRED.to_owned());
         }
-        if self.here.is_empty() {
+        if self.assigned.is_empty() {
             let why: Vec<String> = missing.into_iter().map(|(_, why)| why).collect();
             return Err(why.join("; "));
         }
@@ -248,19 +252,19 @@ impl AddressManager {
     /// Returns the hosts that still claim one of the addresses after repeated probes.
     fn find_conflicts(&mut self, places: &[(Service, Link)]) -> Conflicts {
         let until = Instant::now() + OLD_HOLDER_TIMEOUT;
-        let fresh = self.asked.is_some_and(|asked| asked.elapsed() < PROBE_AGE_MAX);
+        let fresh = self.probed.is_some_and(|probed| probed.elapsed() < PROBE_AGE_MAX);
         self.read_claims();
         if (!fresh || !self.answers.is_empty()) && !self.ask(places) {
             return Vec::new();
         }
         loop {
-            let answered_by = self.asked.unwrap_or_else(Instant::now) + PROBE_TIMEOUT;
+            let answered_by = self.probed.unwrap_or_else(Instant::now) + PROBE_TIMEOUT;
             while self.answers.is_empty() && Instant::now() < answered_by {
-                if let Some(wire) = self.wires.values().next() {
+                if let Some(wire) = self.neighbour_sockets.values().next() {
                     wire.wait(answered_by);
                 }
                 self.read_claims();
-                if self.wires.is_empty() {
+                if self.neighbour_sockets.is_empty() {
                     break;
                 }
             }
@@ -275,45 +279,48 @@ impl AddressManager {
 
     fn read_claims(&mut self) {
         let now = Instant::now();
-        for claim in self.wires.values().flat_map(Wire::claims) {
+        for claim in self.neighbour_sockets.values().flat_map(NeighbourSockets::claims) {
             if !self.settings.services.iter().any(|service| service.ip == claim.ip) {
                 continue;
             }
             self.answers.insert(claim.ip, claim.mac);
-            if self.others.len() < CONFLICTS_MAX && self.here.keys().any(|service| service.ip == claim.ip) {
+            if self.others.len() < CONFLICTS_MAX && self.assigned.keys().any(|service| service.ip == claim.ip)
+            {
                 self.others.insert((claim.ip, claim.mac), now);
             }
         }
     }
 
-    fn add(&mut self, service: Service, link: &Link, held: &[Held]) -> Result<(), Error> {
+    fn add(&mut self, service: Service, link: &Link, held: &[InterfaceAddress]) -> Result<(), Error> {
         // Open the sockets first, so that a failure leaves no unannounced address behind.
         self.open(link)?;
         let there = held.iter().find(|held| held.service.ip == service.ip && held.link == link.index);
-        let added = there.map_or_else(|| link::as_added(service, link, held), |held| held.service);
-        let ends = self.renew(link, added)?;
+        let added =
+            there.map_or_else(|| link::with_effective_prefix(service, link, held), |held| held.service);
+        let expires_at = self.renew(link, added)?;
         if !self.has_lease() {
             // This thread may have been stopped for seconds between reading the clock and the kernel's answer.
             self.routes.remove(service.ip)?;
             return Err(Error::of(format!("taking {}", service.ip), std::io::Error::other(LEASE_EXPIRED)));
         }
-        if let Some(wire) = self.wires.get(&link.index) {
-            // When the interface is down, it is announced again when it is up.
+        if let Some(wire) = self.neighbour_sockets.get(&link.index) {
+            // If the interface is down, the announcement is repeated when it comes up.
             let _ = wire.announce(service.ip);
         }
         let mut schedule = Schedule::default();
         schedule.begin(Instant::now());
-        self.here.insert(service, Assigned { link: link.clone(), added, ends: Some(ends), schedule });
+        self.assigned
+            .insert(service, Assigned { link: link.clone(), added, expires_at: Some(expires_at), schedule });
         Ok(())
     }
 
     /// Adds the address or updates its lifetime, and returns the expiry.
     fn renew(&mut self, link: &Link, added: Service) -> Result<Moment, Error> {
         let until = self.until.unwrap_or_else(Moment::now);
-        let ends = until.after(LIFETIME_MARGIN);
-        let left = ends.left().unwrap_or_default().as_secs().saturating_add(1);
+        let expires_at = until.after(LIFETIME_MARGIN);
+        let left = expires_at.left().unwrap_or_default().as_secs().saturating_add(1);
         self.routes.add(link, added, u32::try_from(left).unwrap_or(u32::MAX - 1))?;
-        Ok(ends)
+        Ok(expires_at)
     }
 
     fn hold(&mut self, until: Moment) {
@@ -323,28 +330,29 @@ impl AddressManager {
         self.until = Some(until);
         let end = until.after(LIFETIME_MARGIN);
         // Shorten the lifetime too, or the address could stay for a minute after another node may lead.
-        let is_due =
-            |ends: Moment| end.since(ends).max(ends.since(end)).is_some_and(|by| by >= RENEW_THRESHOLD);
+        let is_due = |expires_at: Moment| {
+            end.since(expires_at).max(expires_at.since(end)).is_some_and(|by| by >= RENEW_THRESHOLD)
+        };
         let due: Vec<(Service, Link, Service)> = self
-            .here
+            .assigned
             .iter()
-            .filter(|(_, here)| here.ends.is_some_and(is_due))
-            .map(|(service, here)| (*service, here.link.clone(), here.added))
+            .filter(|(_, assigned)| assigned.expires_at.is_some_and(is_due))
+            .map(|(service, assigned)| (*service, assigned.link.clone(), assigned.added))
             .collect();
         for (service, link, added) in due {
             // The next check restores and reports a missing address.
-            if !self.is_there(service.ip) {
+            if !self.is_assigned(service.ip) {
                 continue;
             }
-            if let Ok(ends) = self.renew(&link, added)
-                && let Some(here) = self.here.get_mut(&service)
+            if let Ok(expires_at) = self.renew(&link, added)
+                && let Some(assigned) = self.assigned.get_mut(&service)
             {
-                here.ends = Some(ends);
+                assigned.expires_at = Some(expires_at);
             }
         }
     }
 
-    fn is_there(&mut self, ip: IpAddr) -> bool {
+    fn is_assigned(&mut self, ip: IpAddr) -> bool {
         self.routes.addresses().is_ok_and(|held| held.iter().any(|held| held.service.ip == ip))
     }
 
@@ -360,9 +368,9 @@ impl AddressManager {
 
     fn release(&mut self) -> Result<(usize, usize), Error> {
         self.until = None;
-        self.here.clear();
+        self.assigned.clear();
         self.others.clear();
-        (self.asked, self.check_at) = (None, Some(Instant::now()));
+        (self.probed, self.check_at) = (None, Some(Instant::now()));
         let removed = remove(&mut self.routes, self.settings.services.iter().map(|service| service.ip));
         self.close();
         removed
@@ -370,10 +378,10 @@ impl AddressManager {
 
     /// Closes the packet sockets on another thread, because the kernel takes 10 ms for each.
     fn close(&mut self) {
-        let wires = std::mem::take(&mut self.wires);
-        if !wires.is_empty() {
+        let neighbour_sockets = std::mem::take(&mut self.neighbour_sockets);
+        if !neighbour_sockets.is_empty() {
             let closing = std::thread::Builder::new().name("address-close".to_owned());
-            let _ = closing.spawn(move || drop(wires));
+            let _ = closing.spawn(move || drop(neighbour_sockets));
         }
     }
 }

@@ -3,7 +3,7 @@
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant};
 
-/// Nanoseconds of the monotonic clock, which every process of a host reads alike.
+/// Nanoseconds on the monotonic clock, which all processes of a host share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment(pub u64);
 
@@ -15,7 +15,7 @@ impl Moment {
         Moment(seconds.saturating_mul(1_000_000_000).saturating_add(u64::try_from(now.tv_nsec).unwrap_or(0)))
     }
 
-    /// The moment of an [`Instant`], which is of the same clock.
+    /// Converts an [`Instant`], which uses the same clock.
     pub fn of(instant: Instant) -> Moment {
         let now = Instant::now();
         match instant.checked_duration_since(now) {
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instant_and_its_moment_are_the_same_time() {
+    fn converts_instant() {
         let pause = Duration::from_secs(5);
         let ahead = Moment::of(Instant::now() + pause).left().expect("ahead");
         assert!(ahead <= pause && ahead > pause - Duration::from_secs(1), "{ahead:?}");

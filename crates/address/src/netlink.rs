@@ -19,7 +19,7 @@ const DONE: u16 = 3;
 
 const HEADER_BYTES: usize = 16;
 /// The largest datagram that the kernel sends in a dump.
-const BUFFER: usize = 64 * 1024;
+const BUFFER_BYTES: usize = 64 * 1024;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A dump is retried if a concurrent change interrupts it.
 const DUMP_ATTEMPTS_MAX: usize = 5;
@@ -81,7 +81,7 @@ pub(crate) fn messages(mut bytes: &[u8]) -> impl Iterator<Item = Received<'_>> {
     })
 }
 
-/// The attributes behind a message's fixed part.
+/// Iterates over the attributes that follow a message's fixed part.
 pub(crate) fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let length = usize::from(u16_at(bytes, 0)?);
@@ -114,7 +114,7 @@ impl Socket {
         let fd = nix::sys::socket::socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
         nix::sys::socket::bind(fd.as_raw_fd(), &NetlinkAddr::new(0, groups))?;
         set_socket_timeout(&fd, Timeout::Recv, Some(REPLY_TIMEOUT))?;
-        Ok(Socket { fd, number: 0, buffer: vec![0; BUFFER] })
+        Ok(Socket { fd, number: 0, buffer: vec![0; BUFFER_BYTES] })
     }
 
     pub(crate) fn fd(&self) -> BorrowedFd<'_> {
@@ -140,7 +140,7 @@ impl Socket {
         }
     }
 
-    /// Asks for a list and reads it to its end.
+    /// Sends a dump request and collects all replies.
     pub(crate) fn dump<T>(
         &mut self,
         message: impl Fn() -> Message,
@@ -179,7 +179,7 @@ impl Socket {
         }
     }
 
-    /// The bytes of the next event, if there is one now.
+    /// Returns the next pending notification without blocking.
     pub(crate) fn event(&mut self) -> io::Result<Option<&[u8]>> {
         match rustix::net::recv(&self.fd, &mut self.buffer[..], RecvFlags::DONTWAIT) {
             Ok((_, length)) => Ok(self.buffer.get(..length)),

@@ -1,4 +1,4 @@
-//! Addresses and interfaces of this host, by netlink.
+//! Lists interfaces, and adds and removes addresses, through rtnetlink.
 
 use crate::frame::Mac;
 use crate::link::Link;
@@ -26,11 +26,11 @@ const IPV6: u8 = 10;
 
 /// Skips the kernel's duplicate address detection, which makes the address unusable for a second. The agent probes for
 /// duplicates beforehand.
-const NO_DETECTION: u8 = 0x02;
+const IFA_F_NODAD: u8 = 0x02;
 
 /// An address that is assigned to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Held {
+pub struct InterfaceAddress {
     /// Index of its interface.
     pub link: u32,
     /// The address and its prefix.
@@ -55,8 +55,10 @@ pub struct Routes {
 }
 
 impl Routes {
+    /// Opens the socket.
+    ///
     /// # Errors
-    /// There are no netlink sockets.
+    /// Netlink is unavailable.
     pub fn open() -> Result<Routes, Error> {
         let socket = Socket::open(SockProtocol::NetlinkRoute, 0)
             .map_err(|error| Error::of("opening a netlink socket", error))?;
@@ -76,24 +78,24 @@ impl Routes {
     ///
     /// # Errors
     /// The netlink request fails.
-    pub fn addresses(&mut self) -> Result<Vec<Held>, Error> {
+    pub fn addresses(&mut self) -> Result<Vec<InterfaceAddress>, Error> {
         let request = || Message::new(GET_ADDRESS, REQUEST | DUMP).put(&[0; 8]);
         self.socket.dump(request, held).map_err(|error| Error::of("listing the addresses", error))
     }
 
-    /// Adds an address, or makes one that is there last longer. The kernel itself removes it after `valid_s` seconds.
+    /// Adds an address or renews its lifetime. The kernel removes it after `valid_s` seconds.
     ///
     /// # Errors
-    /// The kernel refuses.
+    /// The kernel rejects the request.
     pub fn add(&mut self, link: &Link, service: Service, valid_s: u32) -> Result<(), Error> {
         let octets = octets(service.ip);
-        // An IPv6 address that is not preferred is not chosen as the source of this host's own connections, which
-        // would break with it. IPv4 has other rules for that, and secondary addresses are not chosen.
+        // Outgoing connections must not use this source address, because they would break when it moves. IPv6 avoids an
+        // address whose preferred lifetime is 0, and IPv4 avoids secondary addresses.
         let preferred_s = if service.ip.is_ipv4() { valid_s } else { 0 };
         let mut lifetime = Vec::from(preferred_s.to_ne_bytes());
         lifetime.extend(valid_s.to_ne_bytes());
         lifetime.extend([0; 8]);
-        let flags = if service.ip.is_ipv6() { NO_DETECTION } else { 0 };
+        let flags = if service.ip.is_ipv6() { IFA_F_NODAD } else { 0 };
         let message = Message::new(NEW_ADDRESS, REQUEST | ACK | CREATE | REPLACE)
             .put(&[family(service.ip), service.prefix, flags, 0])
             .put(&link.index.to_ne_bytes())
@@ -110,7 +112,8 @@ impl Routes {
     /// # Errors
     /// The kernel refuses.
     pub fn remove(&mut self, ip: IpAddr) -> Result<usize, Error> {
-        let places: Vec<Held> = self.addresses()?.into_iter().filter(|held| held.service.ip == ip).collect();
+        let places: Vec<InterfaceAddress> =
+            self.addresses()?.into_iter().filter(|held| held.service.ip == ip).collect();
         for held in &places {
             let message = Message::new(DEL_ADDRESS, REQUEST | ACK)
                 .put(&[family(ip), held.service.prefix, 0, 0])
@@ -126,17 +129,17 @@ impl Routes {
     }
 }
 
-/// Receives changes.
-pub(crate) struct Changes {
+/// A subscription to interface and address changes.
+pub(crate) struct ChangeListener {
     socket: Socket,
 }
 
-impl Changes {
-    pub(crate) fn open() -> Result<Changes, Error> {
+impl ChangeListener {
+    pub(crate) fn open() -> Result<ChangeListener, Error> {
         let groups = GROUP_LINK | GROUP_IPV4_ADDRESS | GROUP_IPV6_ADDRESS;
         let socket = Socket::open(SockProtocol::NetlinkRoute, groups)
             .map_err(|error| Error::of("opening a netlink socket for events", error))?;
-        Ok(Changes { socket })
+        Ok(ChangeListener { socket })
     }
 
     pub(crate) fn fd(&self) -> BorrowedFd<'_> {
@@ -169,11 +172,11 @@ fn change(message: &Received<'_>) -> Option<Change> {
     }
 }
 
-fn held(message: &Received<'_>) -> Option<Held> {
+fn held(message: &Received<'_>) -> Option<InterfaceAddress> {
     if message.kind == NEW_ADDRESS { held_at(message) } else { None }
 }
 
-fn held_at(message: &Received<'_>) -> Option<Held> {
+fn held_at(message: &Received<'_>) -> Option<InterfaceAddress> {
     let body = message.body;
     let (prefix, link) = (*body.get(1)?, u32_at(body, 4)?);
     let find = |wanted: u16| {
@@ -184,7 +187,7 @@ fn held_at(message: &Received<'_>) -> Option<Held> {
     // Prefer IFA_LOCAL (2): on a point-to-point link, IFA_ADDRESS (1) is the remote end.
     let ip = address(find(2).or_else(|| find(1))?)?;
     let valid_s = find(6).and_then(|lifetime| u32_at(lifetime, 4)).unwrap_or(u32::MAX);
-    Some(Held { link, service: Service { ip, prefix }, permanent: valid_s == u32::MAX })
+    Some(InterfaceAddress { link, service: Service { ip, prefix }, permanent: valid_s == u32::MAX })
 }
 
 fn link(message: &Received<'_>) -> Option<Link> {
@@ -209,13 +212,13 @@ fn link(message: &Received<'_>) -> Option<Link> {
         up: flags & 0x1 != 0,
         carrier: flags & 0x1_0000 != 0,
         loopback: flags & 0x8 != 0,
-        ipv6: find(26).is_none_or(takes_ipv6),
+        ipv6: find(26).is_none_or(has_ipv6),
     })
 }
 
 /// Whether an interface's `IFLA_AF_SPEC` shows IPv6 as enabled. The IPv6 entry lists the settings by index. It is
 /// absent if IPv6 is disabled on the whole host or the MTU is too small.
-fn takes_ipv6(families: &[u8]) -> bool {
+fn has_ipv6(families: &[u8]) -> bool {
     const SETTINGS: u16 = 2;
     const DISABLE_IPV6: usize = 26;
     let Some((_, ipv6)) = attributes(families).find(|(family, _)| *family == u16::from(IPV6)) else {

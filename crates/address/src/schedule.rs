@@ -43,8 +43,8 @@ impl Schedule {
         due
     }
 
-    /// Another host claims the address: whether to answer now.
-    pub(crate) fn defends(&mut self, now: Instant) -> bool {
+    /// Returns whether to answer another host's claim now.
+    pub(crate) fn should_defend(&mut self, now: Instant) -> bool {
         let may = self.defended.is_none_or(|at| now.duration_since(at) >= DEFENCE_INTERVAL);
         if may {
             self.defended = Some(now);
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn announced_again_for_some_seconds_and_then_no_more() {
+    fn announcements_repeat_and_then_stop() {
         let begin = Instant::now();
         let mut schedule = Schedule::default();
         assert_eq!((schedule.next(), schedule.take_due(begin)), (None, false));
@@ -76,8 +76,8 @@ mod tests {
     fn defence_is_rate_limited() {
         let begin = Instant::now();
         let mut schedule = Schedule::default();
-        assert!(schedule.defends(begin));
-        assert!(!schedule.defends(begin + Duration::from_millis(900)));
-        assert!(schedule.defends(begin + Duration::from_secs(1)));
+        assert!(schedule.should_defend(begin));
+        assert!(!schedule.should_defend(begin + Duration::from_millis(900)));
+        assert!(schedule.should_defend(begin + Duration::from_secs(1)));
     }
 }

@@ -9,8 +9,8 @@ use nix::sys::socket::SockProtocol;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-const BY_FAMILY: u16 = 20;
-const DESTROY: u16 = 21;
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+const SOCK_DESTROY: u16 = 21;
 const TCP: u8 = 6;
 /// All TCP states except `LISTEN`, `TIME_WAIT` and `CLOSE`.
 const STATES: u32 = !(1 << 10 | 1 << 6 | 1 << 7 | 1 << 0);
@@ -33,7 +33,7 @@ pub fn reset(ips: &[IpAddr], bound: Duration) -> Result<usize, Error> {
     let mut count = 0;
     for family in FAMILIES {
         let request = || {
-            Message::new(BY_FAMILY, REQUEST | DUMP)
+            Message::new(SOCK_DIAG_BY_FAMILY, REQUEST | DUMP)
                 .put(&[family, TCP, 0, 0])
                 .put(&STATES.to_ne_bytes())
                 .put(&[0; 48])
@@ -48,7 +48,7 @@ pub fn reset(ips: &[IpAddr], bound: Duration) -> Result<usize, Error> {
             if count >= RESETS_MIN && Instant::now() > until {
                 return Ok(count);
             }
-            let message = Message::new(DESTROY, REQUEST | ACK)
+            let message = Message::new(SOCK_DESTROY, REQUEST | ACK)
                 .put(&[family, TCP, 0, 0])
                 .put(&STATES.to_ne_bytes())
                 .put(&id);

@@ -18,7 +18,7 @@ const QUEUED_COMMANDS_MAX: usize = 64;
 pub struct Settings {
     /// The addresses.
     pub services: Vec<Service>,
-    /// Their interface; `None`: the one that has their network.
+    /// The interface name. `None` selects the interface that is in each address's network.
     pub interface: Option<String>,
 }
 
@@ -63,11 +63,11 @@ pub enum WorkerEvent {
     NotTaken(String),
     /// The addresses were released.
     Dropped {
-        /// Addresses that were removed.
+        /// The number of removed addresses.
         removed: usize,
-        /// Connections to them that were reset.
+        /// The number of connections that were reset.
         reset: usize,
-        /// How long it took, milliseconds.
+        /// The duration of the release in milliseconds.
         ms: f64,
     },
     /// Removal failed, so an address may still be assigned.
@@ -94,7 +94,7 @@ pub enum WorkerEvent {
     Warnings(Vec<String>),
 }
 
-/// A handle of the thread.
+/// The agent's handle on the worker thread.
 pub struct AddressWorker {
     commands: mpsc::SyncSender<(Instant, Command)>,
     wake: Arc<OwnedFd>,
@@ -126,7 +126,7 @@ impl AddressWorker {
     /// Queues a command. Returns `false` if the queue is full or the thread has exited.
     pub fn send(&self, command: Command) -> bool {
         let sent = self.commands.try_send((Instant::now(), command)).is_ok();
-        // A counter that is full wakes as well.
+        // The write fails only if the eventfd is full, which wakes the worker too.
         let _ = rustix::io::write(&*self.wake, &1_u64.to_ne_bytes());
         sent
     }

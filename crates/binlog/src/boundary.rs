@@ -23,7 +23,7 @@ pub(crate) enum EventClass {
     },
     /// A whole transaction in one compressed event.
     Payload,
-    /// Values for the statement that follows.
+    /// An event that sets values for the next statement, such as Intvar.
     BeforeStatement,
     /// Part of a transaction that has begun.
     Part,
@@ -34,7 +34,7 @@ pub(crate) enum EventClass {
     Skipped,
 }
 
-/// An event, and where it is.
+/// A classified event with its offset.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Event {
     pub(crate) header: Header,
@@ -65,7 +65,7 @@ pub(crate) struct OpenTransaction {
     gtid: GtidEvent,
     pub(crate) start: u64,
     server_id: u32,
-    /// The sum of its events so far.
+    /// The total size of its events so far.
     seen_bytes: u64,
     /// End of its last event in the source's file, lower 32 bits.
     end_position: u32,
@@ -75,7 +75,7 @@ pub(crate) struct OpenTransaction {
     has_content: bool,
     /// An event so far may have changed rows.
     has_changes: bool,
-    /// An event of it is compressed.
+    /// At least one event is compressed.
     compressed: bool,
 }
 
@@ -217,7 +217,7 @@ impl Boundary {
         Ok(Transaction {
             gtid: open.gtid.gtid,
             kind,
-            is_two_phase: is_in_two_phases(kind, event.class, open.gtid.can_roll_back),
+            is_two_phase: uses_two_phase_commit(kind, event.class, open.gtid.can_roll_back),
             changes_nothing: changes_nothing(kind, event.class, &open),
             is_account_statement: kind == TransactionKind::Ddl
                 && matches!(
@@ -246,7 +246,7 @@ fn changes_nothing(kind: TransactionKind, last: EventClass, open: &OpenTransacti
 }
 
 /// Derives [`Transaction::is_two_phase`] from the last event and the GTID event's flag.
-fn is_in_two_phases(kind: TransactionKind, last: EventClass, can_roll_back: bool) -> bool {
+fn uses_two_phase_commit(kind: TransactionKind, last: EventClass, can_roll_back: bool) -> bool {
     match kind {
         // Nothing was done in the engine.
         TransactionKind::Empty => true,

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_of_varying_length() {
+    fn reads_varints() {
         let table: [(&[u8], u64); 6] = [
             (&[0x00], 0),
             (&[0x02], 1),
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn packed_numbers() {
+    fn reads_length_encoded_integers() {
         assert_eq!(Bytes(&[250]).packed(), Some(250));
         assert_eq!(Bytes(&[252, 1, 1]).packed(), Some(257));
         assert_eq!(Bytes(&[253, 0, 0, 1]).packed(), Some(65_536));

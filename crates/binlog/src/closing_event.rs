@@ -19,7 +19,7 @@ pub enum ClosedBy {
 /// Identifies the closing event. `end` holds at least the last [`LAST_BYTES`] of the file, or all of it.
 pub fn closed_by(end: &[u8], file_bytes: u64) -> ClosedBy {
     let is_last = |header: &Header, length: usize| {
-        // An event names its own length, and where it ends.
+        // The header's length and end position must both match the end of the file.
         usize::try_from(header.event_bytes) == Ok(length)
             && u64::from(header.end_position) == file_bytes & 0xffff_ffff
     };
@@ -39,7 +39,7 @@ pub fn closed_by(end: &[u8], file_bytes: u64) -> ClosedBy {
 mod tests {
     use super::*;
 
-    /// With a checksum of zeros.
+    /// Builds an event with a zero checksum.
     fn event(kind: u8, body: &[u8], begins_at: u32) -> Vec<u8> {
         let length = u32::try_from(HEADER_BYTES + body.len() + 4).expect("short");
         let mut bytes = vec![0; 4];

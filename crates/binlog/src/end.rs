@@ -2,14 +2,14 @@
 
 use xenon_gtid::Gtid;
 
-/// How a file ends.
+/// The state of a log file's tail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum End {
-    /// With a Rotate or Stop event: the server has closed it, and writes nothing more there.
+    /// The server closed the file with a Rotate or Stop event.
     Closed,
-    /// Behind a complete transaction (or before any), as a file does that is in use or whose server was killed.
+    /// The file ends between transactions without a closing event: it is in use, or its server was killed.
     Whole,
-    /// Inside an event or a transaction.
+    /// The file ends inside an event or a transaction.
     Torn(Tear),
 }
 
@@ -29,7 +29,7 @@ pub struct Tear {
 pub enum TearKind {
     /// The file ends inside an event.
     Event,
-    /// The file ends in zeros, where an event should be or the rest of one.
+    /// Zeros replace all or part of the last event.
     Zeros,
     /// The last transaction has no end.
     Transaction,

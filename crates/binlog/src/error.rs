@@ -29,7 +29,7 @@ pub enum ScanError {
          rebuild this node from another if it says so too"
     )]
     Corrupt {
-        /// Where the event that is damaged or out of place begins, bytes from the start of the file.
+        /// The file offset of the corrupt or misplaced event.
         offset: u64,
         /// The kind of corruption.
         damage: Damage,
@@ -39,7 +39,7 @@ pub enum ScanError {
         "it changed from {promised_bytes} to at least {seen_bytes} bytes while it was read; is mysqld running?"
     )]
     Grew {
-        /// The length it had at first, bytes.
+        /// The file's length at the start of the scan.
         promised_bytes: u64,
         /// The number of bytes read.
         seen_bytes: u64,
@@ -47,7 +47,7 @@ pub enum ScanError {
     /// The file is shorter than its initial length.
     #[error("it changed from {promised_bytes} to {seen_bytes} bytes while it was read; is mysqld running?")]
     Shrank {
-        /// The length it had at first, bytes.
+        /// The file's length at the start of the scan.
         promised_bytes: u64,
         /// The number of bytes read.
         seen_bytes: u64,
@@ -58,7 +58,7 @@ pub enum ScanError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Damage {
-    /// The header gives a length that no event can have there.
+    /// The header's length is impossible for this event.
     Length {
         /// The length, bytes.
         event_bytes: u32,
@@ -75,7 +75,7 @@ pub enum Damage {
         /// Type of the event.
         kind: EventKind,
     },
-    /// The body does not have the form of its type.
+    /// The body does not match the format of its event type.
     Malformed {
         /// Type of the event.
         kind: EventKind,
@@ -92,18 +92,18 @@ pub enum Damage {
         /// Type of the event.
         kind: EventKind,
     },
-    /// The format has another version, header length or checksum than the ones known.
+    /// The format version, header length or checksum algorithm is unsupported.
     UnknownFormat,
     /// An event of this type is not allowed here.
     OutOfPlace {
         /// Type of the event.
         kind: EventKind,
     },
-    /// A transaction has another length than its GTID event says.
+    /// A transaction's length differs from the one in its GTID event.
     TransactionLength {
-        /// As its GTID event says, bytes.
+        /// The length in the GTID event.
         stated_bytes: u64,
-        /// The sum of its events, bytes.
+        /// The total size of the events.
         seen_bytes: u64,
     },
 }

@@ -1,10 +1,10 @@
-//! The Format_description event: how the events behind it are to be read.
+//! Parses the Format_description event, which defines the encoding of the following events.
 
 use crate::bytes::Bytes;
 use crate::header::{FLAG_IN_USE, HEADER_BYTES};
 use xenon_dialect::ServerVersion;
 
-/// The longest such event that is read, bytes; those of MySQL have about 120.
+/// The size limit for this event. MySQL's have about 120 bytes.
 pub(crate) const FORMAT_BYTES_MAX: u32 = 1024;
 
 /// The version of the format, since MySQL 5.0.
@@ -18,11 +18,11 @@ const MARIADB_TYPES_MIN: usize = 160;
 /// The fields of the event that the scanner needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Format {
-    /// Events behind it end in a CRC32 of themselves.
+    /// The following events end in a CRC32.
     pub(crate) checksummed: bool,
     /// MariaDB wrote the event.
     pub(crate) mariadb: bool,
-    /// Version of the server that made it, as it prints it.
+    /// The `@@version` of the server that wrote the event.
     pub(crate) server_version: String,
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn read(body: &[u8]) -> Option<Format> {
     Some(Format { checksummed, mariadb, server_version: String::from_utf8_lossy(version).into_owned() })
 }
 
-/// The header as it was when the checksum was made: the server sets and clears the flag in the file afterwards.
+/// Clears the in-use flag, which the server changes without updating the checksum.
 pub(crate) fn header_as_checksummed(raw: &[u8; HEADER_BYTES]) -> [u8; HEADER_BYTES] {
     let mut raw = *raw;
     let [.., low, _high] = &mut raw;

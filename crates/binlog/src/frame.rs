@@ -2,7 +2,7 @@
 
 use crate::header::{HEADER_BYTES, Header};
 
-/// A checksum is a CRC32, bytes.
+/// The size of a CRC32.
 pub(crate) const CHECKSUM_BYTES: u32 = 4;
 
 /// A header that is being collected.
@@ -25,7 +25,6 @@ impl HeaderBytes {
         (self.filled == HEADER_BYTES).then_some(self.raw)
     }
 
-    /// Bytes taken so far.
     pub(crate) fn filled(&self) -> usize {
         self.filled
     }
@@ -41,24 +40,23 @@ pub(crate) struct Frame {
     missing_bytes: u32,
     checksummed: bool,
     crc: crc32fast::Hasher,
-    /// The beginning of the body, as much of it as is wanted.
-    pub(crate) kept: Vec<u8>,
-    kept_max: usize,
+    /// The prefix of the body that the parser needs.
+    pub(crate) buffered: Vec<u8>,
+    buffered_max: usize,
     checksum: [u8; 4],
     checksum_filled: usize,
-    /// How many of the last bytes so far are zeros.
     pub(crate) trailing_zeros: u64,
 }
 
 impl Frame {
-    /// `raw` is the header as it was checksummed; `kept_max` bytes of the body are kept. The length in the header must
+    /// `raw` is the header as it was checksummed; `buffered_max` bytes of the body are kept. The length in the header must
     /// have been checked: at least that of a header, with the checksum if there is one.
     pub(crate) fn new(
         header: Header,
         raw: &[u8; HEADER_BYTES],
         start: u64,
         checksummed: bool,
-        kept_max: usize,
+        buffered_max: usize,
     ) -> Self {
         let mut crc = crc32fast::Hasher::new();
         if checksummed {
@@ -70,28 +68,28 @@ impl Frame {
             missing_bytes: header.event_bytes.saturating_sub(HEADER_BYTES as u32),
             checksummed,
             crc,
-            kept: Vec::new(),
-            kept_max,
+            buffered: Vec::new(),
+            buffered_max,
             checksum: [0; 4],
             checksum_filled: 0,
             trailing_zeros: trailing_zeros(raw),
         }
     }
 
-    /// Where it ends in the file.
+    /// Returns the event's end offset in the file.
     pub(crate) fn end(&self) -> u64 {
         self.start + u64::from(self.header.event_bytes)
     }
 
-    /// Takes its bytes from the front; true when it is complete.
+    /// Consumes the event's bytes from the input. Returns whether the event is complete.
     pub(crate) fn fill(&mut self, bytes: &mut &[u8]) -> bool {
         let checksum_bytes = if self.checksummed { CHECKSUM_BYTES } else { 0 };
         let body = take(bytes, self.missing_bytes.saturating_sub(checksum_bytes), &mut self.missing_bytes);
         if self.checksummed {
             self.crc.update(body);
         }
-        let wanted = self.kept_max.saturating_sub(self.kept.len()).min(body.len());
-        self.kept.extend_from_slice(body.get(..wanted).unwrap_or_default());
+        let wanted = self.buffered_max.saturating_sub(self.buffered.len()).min(body.len());
+        self.buffered.extend_from_slice(body.get(..wanted).unwrap_or_default());
         self.count_zeros(body);
         if self.missing_bytes <= checksum_bytes {
             let rest = take(bytes, self.missing_bytes, &mut self.missing_bytes);
@@ -119,7 +117,6 @@ impl Frame {
     }
 }
 
-/// How many of the last bytes are zeros.
 pub(crate) fn trailing_zeros(bytes: &[u8]) -> u64 {
     bytes.iter().rev().take_while(|byte| **byte == 0).count() as u64
 }

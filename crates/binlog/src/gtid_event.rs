@@ -12,9 +12,9 @@ pub(crate) const GTID_BYTES_MAX: u32 = 16 * 1024;
 pub(crate) struct GtidEvent {
     /// `None` when the transaction has none (`gtid_mode=OFF`).
     pub(crate) gtid: Option<Gtid>,
-    /// When the first server committed it, microseconds since 1970; 0 if unknown.
+    /// The commit time on the originating server, in Unix microseconds; 0 if unknown.
     pub(crate) original_commit_us: u64,
-    /// All events of the transaction together, this one included, bytes; 0 if unknown.
+    /// The transaction's total size including this event; 0 if unknown.
     pub(crate) transaction_bytes: u64,
     /// The event also implies BEGIN (MariaDB).
     pub(crate) begun: bool,
@@ -53,7 +53,7 @@ pub(crate) fn read(body: &[u8], anonymous: bool) -> Option<GtidEvent> {
     Some(GtidEvent { original_commit_us, transaction_bytes, ..unknown })
 }
 
-/// Numbers of the fields of a tagged event, in the order in which they stand there.
+/// The field numbers of a tagged event, in their order of serialization.
 mod field {
     pub(super) const FLAGS: u64 = 0;
     pub(super) const UUID: u64 = 1;
@@ -95,8 +95,7 @@ pub(crate) fn read_tagged(body: &[u8]) -> Option<GtidEvent> {
             field::IMMEDIATE_COMMIT => immediate_us = bytes.varint()?,
             field::ORIGINAL_COMMIT => original_us = Some(bytes.varint()?),
             field::TRANSACTION_BYTES => transaction_bytes = bytes.varint()?,
-            // Versions and the ticket of the commit group follow, and whatever later servers add; lengths of fields
-            // are not written, so what follows an unknown one cannot be read, and is not needed.
+            // The remaining fields are not needed. Fields carry no length, so an unknown one cannot be skipped.
             _ => break,
         }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::bytes::Bytes;
 
-/// Length of the header of an event, bytes.
+/// The size of an event header.
 pub(crate) const HEADER_BYTES: usize = 19;
 
 /// Flag of the format description event: the server has the file open, or died with it open.
@@ -16,16 +16,15 @@ pub(crate) const FLAG_IGNORABLE: u16 = 0x80;
 /// The header of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// When the event was made, by its server's clock, seconds since 1970.
+    /// The event's timestamp in Unix seconds.
     pub(crate) written_s: u32,
     pub(crate) kind: EventKind,
     /// The ID of the originating server.
     pub(crate) server_id: u32,
     /// The event's length, including header and checksum.
     pub(crate) event_bytes: u32,
-    /// Offset of the end of the event in the file for which it was made, its lower 32 bits: in a relay log that is
-    /// the source's file. 0 in events that are in no file of the source, and since MariaDB 11.4 in those between the
-    /// first and the last of a transaction.
+    /// The lower 32 bits of the event's end offset. In a relay log this refers to the source's file. It is 0 in
+    /// artificial events, and since MariaDB 11.4 in the inner events of a transaction.
     pub(crate) end_position: u32,
     pub(crate) flags: u16,
 }

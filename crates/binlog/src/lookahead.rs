@@ -5,7 +5,7 @@
 
 use crate::header::{EventKind, HEADER_BYTES, Header};
 
-/// The longest event that is looked for, bytes: the first and the last of a transaction have less than 100.
+/// The size limit for the later event. A transaction's first and last events have under 100 bytes.
 const EVENT_BYTES_MAX: u32 = 640;
 
 /// Searches for a later event with a correct end position.
@@ -18,23 +18,23 @@ pub(crate) struct Lookahead {
     file_bytes: u64,
     /// Offset of the next byte to come.
     at: u64,
-    /// The last bytes that came, fewer than a header.
-    kept: Vec<u8>,
+    /// The end of the previous chunk, which is shorter than a header.
+    buffered: Vec<u8>,
 }
 
 impl Lookahead {
     /// Starts the search after the header of the event at `start`.
     pub(crate) fn after(header: &Header, start: u64, file_bytes: u64) -> Self {
         let at = start + HEADER_BYTES as u64;
-        Self { start, event_bytes: header.event_bytes, file_bytes, at, kept: Vec::new() }
+        Self { start, event_bytes: header.event_bytes, file_bytes, at, buffered: Vec::new() }
     }
 
     /// Consumes the next bytes, and returns whether they reveal a later event.
     pub(crate) fn finds_event(&mut self, bytes: &[u8]) -> bool {
-        let kept_from = self.at - self.kept.len() as u64;
-        self.kept.extend(bytes.iter().take(HEADER_BYTES - 1));
-        let found = self.begins_in(&self.kept, kept_from) || self.begins_in(bytes, self.at);
-        self.kept = last_of(if bytes.len() < HEADER_BYTES { &self.kept } else { bytes });
+        let kept_from = self.at - self.buffered.len() as u64;
+        self.buffered.extend(bytes.iter().take(HEADER_BYTES - 1));
+        let found = self.begins_in(&self.buffered, kept_from) || self.begins_in(bytes, self.at);
+        self.buffered = header_candidate(if bytes.len() < HEADER_BYTES { &self.buffered } else { bytes });
         self.at += bytes.len() as u64;
         found
     }
@@ -52,7 +52,7 @@ impl Lookahead {
     }
 }
 
-/// As many of the last bytes as may be the beginning of a header.
-fn last_of(bytes: &[u8]) -> Vec<u8> {
+/// Returns the suffix that could be the start of a header.
+fn header_candidate(bytes: &[u8]) -> Vec<u8> {
     bytes.get(bytes.len().saturating_sub(HEADER_BYTES - 1)..).unwrap_or_default().to_vec()
 }

@@ -13,14 +13,14 @@ use crate::header::{EventKind, Header};
 mod flag {
     /// One statement follows, which commits by itself.
     pub(super) const STANDALONE: u8 = 1;
-    /// All of it can be rolled back.
+    /// The whole transaction can be rolled back.
     pub(super) const TRANSACTIONAL: u8 = 4;
     pub(super) const DDL: u8 = 32;
     /// The prepare and completion phases of an XA transaction.
     pub(super) const XA: u8 = 64 | 128;
 }
 
-/// The highest four bits of a list's length are flags: it was made by the replica, or for it, and names what was left out.
+/// The top four bits of a Gtid_list count. They mark an artificial list of GTIDs that a replica skipped.
 const LIST_FLAGS: u32 = 0xf << 28;
 
 /// Reads the body of a GTID event. `None` when it is malformed.
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn gtid_events_by_their_flags() {
+    fn reads_gtid_event_flags() {
         let read = |number: u64, flags: u8| {
             let body = [&number.to_le_bytes()[..], &2_u32.to_le_bytes(), &[flags, 0, 0, 0, 0, 0, 0]].concat();
             read_gtid(&header(), &body)
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn lists() {
+    fn reads_gtid_lists() {
         let entry = |domain: u32, server: u32, number: u64| {
             [&domain.to_le_bytes()[..], &server.to_le_bytes(), &number.to_le_bytes()].concat()
         };

@@ -6,11 +6,10 @@ use crate::scan::MAGIC;
 /// The offset after the magic number.
 const FIRST_EVENT: u64 = 4;
 
-/// How much of a file's beginning [`written_by`] wants, bytes.
+/// The length of the file prefix that [`written_by`] needs.
 pub const WRITTEN_BY_BYTES: usize = 4 + HEADER_BYTES;
 
-/// The `server_id` of the server that wrote a log file, by its first bytes. `None` when they are not there yet, or are no
-/// log's.
+/// Returns the `server_id` in a log file's first event, or `None` if the prefix is too short or not a log.
 pub fn written_by(beginning: &[u8]) -> Option<u32> {
     let raw = beginning.strip_prefix(&MAGIC)?.first_chunk()?;
     Header::of(raw).filter(|header| header.kind == EventKind::FORMAT).map(|header| header.server_id)

@@ -10,7 +10,7 @@ const FIXED_BYTES: usize = 4 + 4 + 1 + 2 + 2;
 const STATEMENT_BYTES_MAX: usize = 16 * 1024;
 
 /// The body prefix to buffer. The lengths of status variables and schema name have 16 and 8 bits.
-pub(crate) const KEPT_BYTES: usize =
+pub(crate) const BUFFERED_BYTES: usize =
     FIXED_BYTES + u16::MAX as usize + u8::MAX as usize + 1 + STATEMENT_BYTES_MAX;
 
 /// The effect of a statement on its transaction.
@@ -24,7 +24,7 @@ pub(crate) enum Query {
     XaRollback,
     /// The marker of a term on MariaDB (L3).
     Marker,
-    /// Any other: part of a transaction, or a transaction by itself (DDL).
+    /// Any other statement: part of a transaction, or a transaction by itself (DDL).
     Statement {
         /// Crash recovery rolls the statement back if the log lacks it (atomic DDL), or there is nothing to roll back.
         can_roll_back: bool,
@@ -35,7 +35,7 @@ pub(crate) enum Query {
     },
 }
 
-/// Reads the beginning of a body (at least [`KEPT_BYTES`], if it has as many). `None` when it is malformed.
+/// Reads the beginning of a body (at least [`BUFFERED_BYTES`], if it has as many). `None` when it is malformed.
 pub(crate) fn read(body: &[u8]) -> Option<Query> {
     let (status, statement) = parts(body)?;
     Some(of_statement(statement, status))

@@ -19,7 +19,7 @@ use crate::transaction::{Transaction, TransactionKind};
 /// The first bytes of a log file.
 pub(crate) const MAGIC: [u8; 4] = [0xfe, b'b', b'i', b'n'];
 
-/// The first bytes of an encrypted one.
+/// The first bytes of an encrypted log file.
 const MAGIC_ENCRYPTED: [u8; 4] = [0xfd, b'b', b'i', b'n'];
 
 /// The smallest unit that a disk writes atomically.
@@ -49,9 +49,9 @@ pub struct Scan {
     /// The first transaction has begun.
     begun: bool,
     boundary: Boundary,
-    /// End of the last event behind which no transaction is open.
+    /// The end offset of the last event that left no transaction open.
     complete_until: u64,
-    /// The last event was one by which the server closes the file.
+    /// The last event was a closing Stop or Rotate event.
     closed: bool,
 }
 
@@ -62,7 +62,7 @@ enum State {
     /// The tail is torn at the event that begins here; what follows does not matter.
     Torn(u64),
     /// The tail is torn, unless a later event proves that this event's length is corrupt.
-    TornUnless(Lookahead),
+    PossiblyTorn(Lookahead),
     /// A zero-filled torn tail, which becomes corruption if a non-zero byte follows.
     Zeros(u64, Damage),
 }
@@ -117,10 +117,10 @@ impl Summary {
     }
 }
 
-/// Scans a file that is in memory as a whole; `each` gets every complete transaction, in the order of the file.
+/// Scans a whole file in memory, and passes each complete transaction to `each`.
 ///
 /// # Errors
-/// When the bytes are damaged or no log: see [`ScanError`]. A torn tail is none.
+/// The data is corrupt or not a log. A torn tail is not an error.
 pub fn scan(log: LogKind, bytes: &[u8], each: impl FnMut(&Transaction)) -> Result<Summary, ScanError> {
     let mut scan = Scan::new(log, bytes.len() as u64);
     scan.feed(bytes, each)?;
@@ -160,7 +160,7 @@ impl Scan {
         self
     }
 
-    /// All GTIDs of the files before this one, as soon as they have been read: soon after the beginning.
+    /// Returns the GTIDs of all earlier files, once the preamble has been read.
     #[must_use]
     pub fn previous(&self) -> Option<&GtidSet> {
         self.previous.as_ref()
@@ -178,10 +178,10 @@ impl Scan {
         can
     }
 
-    /// Takes the next bytes of the file; `each` gets every transaction that they complete.
+    /// Consumes the next chunk, and passes each transaction that it completes to `each`.
     ///
     /// # Errors
-    /// When the bytes are damaged or no log. Nothing more is to be fed then.
+    /// The data is corrupt or not a log. The scan cannot continue.
     pub fn feed(&mut self, bytes: &[u8], mut each: impl FnMut(&Transaction)) -> Result<(), ScanError> {
         let end = self.at.saturating_add(bytes.len() as u64);
         if end > self.file_bytes {
@@ -193,7 +193,7 @@ impl Scan {
             self.at = end - left.len() as u64;
             match &mut self.state {
                 State::Torn(_) => break,
-                State::TornUnless(later) => {
+                State::PossiblyTorn(later) => {
                     if later.finds_event(left) {
                         let damage = Damage::Length { event_bytes: later.event_bytes };
                         return Err(ScanError::Corrupt { offset: later.start, damage });
@@ -229,10 +229,10 @@ impl Scan {
         Ok(())
     }
 
-    /// Says what the file holds, when all of its bytes have been fed.
+    /// Ends the scan and returns the file's summary.
     ///
     /// # Errors
-    /// When fewer bytes came than were promised.
+    /// The file was shorter than its declared length.
     pub fn finish(self) -> Result<Summary, ScanError> {
         if self.at < self.file_bytes {
             return Err(ScanError::Shrank { promised_bytes: self.file_bytes, seen_bytes: self.at });
@@ -242,7 +242,7 @@ impl Scan {
         let end = match &self.state {
             _ if self.magic.len() < MAGIC.len() => torn(0, TearKind::Event),
             State::Torn(at) => torn(*at, TearKind::Event),
-            State::TornUnless(later) => torn(later.start, TearKind::Event),
+            State::PossiblyTorn(later) => torn(later.start, TearKind::Event),
             State::Zeros(at, _) => torn(*at, TearKind::Zeros),
             State::Body(frame) => torn(frame.start, TearKind::Event),
             State::Header(partial) if partial.filled() > 0 => {
@@ -297,14 +297,14 @@ impl Scan {
         let header_end = start + HEADER_BYTES as u64;
         let zeros = trailing_zeros(raw);
         let Some(header) = Header::of(raw) else {
-            return suspect(start, header_end, zeros, Damage::UnknownFormat);
+            return on_invalid_event(start, header_end, zeros, Damage::UnknownFormat);
         };
         let kind = header.kind;
         let checksummed =
             kind == EventKind::FORMAT || self.format.as_ref().is_some_and(|format| format.checksummed);
         let least_bytes = HEADER_BYTES as u32 + if checksummed { CHECKSUM_BYTES } else { 0 };
         let end = start + u64::from(header.event_bytes);
-        // Only the lower half is in the header, as in the server's own files above 4 GiB.
+        // The header holds only the lower 32 bits, even in files above 4 GiB.
         let by_length = (end & u64::from(u32::MAX)) as u32;
         let damage = if header.event_bytes < least_bytes {
             Some(Damage::Length { event_bytes: header.event_bytes })
@@ -319,25 +319,30 @@ impl Scan {
             None
         };
         if let Some(damage) = damage {
-            return suspect(start, header_end, zeros, damage);
+            return on_invalid_event(start, header_end, zeros, damage);
         }
         if header.event_bytes > bytes_max(kind) {
             let damage = Damage::TooLong { kind, event_bytes: header.event_bytes };
-            return suspect(start, header_end, zeros, damage);
+            return on_invalid_event(start, header_end, zeros, damage);
         }
         if end > self.file_bytes {
             // A corrupt length in mid-file looks the same, but then the rest of the header is inconsistent.
             if self.log == LogKind::Relay && !self.fits_a_torn_relay_log(&header, by_length) {
-                return suspect(start, header_end, zeros, Damage::Length { event_bytes: header.event_bytes });
+                return on_invalid_event(
+                    start,
+                    header_end,
+                    zeros,
+                    Damage::Length { event_bytes: header.event_bytes },
+                );
             }
             // Without an end position, nothing confirms the length.
             return Ok(match self.log == LogKind::Binlog && header.end_position != by_length {
-                true => State::TornUnless(Lookahead::after(&header, start, self.file_bytes)),
+                true => State::PossiblyTorn(Lookahead::after(&header, start, self.file_bytes)),
                 false => State::Torn(start),
             });
         }
         let raw = if kind == EventKind::FORMAT { format::header_as_checksummed(raw) } else { *raw };
-        Ok(State::Body(Box::new(Frame::new(header, &raw, start, checksummed, kept_max(kind)))))
+        Ok(State::Body(Box::new(Frame::new(header, &raw, start, checksummed, buffered_max(kind)))))
     }
 
     /// Whether the header can belong to the event that was being written. Its positions refer to the source's file, but
@@ -360,7 +365,7 @@ impl Scan {
             return Ok(());
         };
         let kind = frame.header.kind;
-        let wrong = |damage| suspect(frame.start, frame.end(), frame.trailing_zeros, damage);
+        let wrong = |damage| on_invalid_event(frame.start, frame.end(), frame.trailing_zeros, damage);
         if !frame.is_intact() {
             self.state = wrong(Damage::Checksum { kind })?;
             return Ok(());
@@ -379,7 +384,7 @@ impl Scan {
             return Err(corrupt(Damage::OutOfPlace { kind }));
         }
         let event = Event { header: frame.header, start: frame.start, class };
-        if self.is_of_an_earlier_file(class) {
+        if self.continues_unread_transaction(class) {
             self.boundary.head.is_partial = true;
             self.complete_until = frame.end();
             return Ok(());
@@ -408,7 +413,7 @@ impl Scan {
 
     /// Classifies an event and records any file metadata in it.
     fn read_body(&mut self, frame: &Frame) -> Option<EventClass> {
-        let body = frame.kept.as_slice();
+        let body = frame.buffered.as_slice();
         let kind = frame.header.kind;
         match kind {
             EventKind::FORMAT => {
@@ -446,7 +451,7 @@ impl Scan {
     }
 
     /// Whether the event belongs to a relay log transaction that began in a file that was not read.
-    fn is_of_an_earlier_file(&self, class: EventClass) -> bool {
+    fn continues_unread_transaction(&self, class: EventClass) -> bool {
         let is_part = !matches!(class, EventClass::Gtid(_) | EventClass::FileMetadata | EventClass::Skipped);
         let may_be = self.log == LogKind::Relay && self.is_mariadb() && !self.begun;
         is_part && may_be && self.boundary.open().is_none()
@@ -473,7 +478,7 @@ impl Scan {
 
 /// Handles an invalid event at `start`. If its bytes up to `checked_until` end in zeros that look like unwritten
 /// sectors, the rest of the file decides. Otherwise the file is corrupt.
-fn suspect(start: u64, checked_until: u64, zeros: u64, damage: Damage) -> Result<State, ScanError> {
+fn on_invalid_event(start: u64, checked_until: u64, zeros: u64, damage: Damage) -> Result<State, ScanError> {
     let zeros_from = checked_until.saturating_sub(zeros);
     let unwritten = zeros_from <= start || zeros_from.next_multiple_of(SECTOR_BYTES) < checked_until;
     match unwritten {
@@ -493,10 +498,10 @@ fn bytes_max(kind: EventKind) -> u32 {
     }
 }
 
-/// How much of the body is kept, bytes.
-fn kept_max(kind: EventKind) -> usize {
+/// Returns the length of the body prefix to buffer.
+fn buffered_max(kind: EventKind) -> usize {
     match kind {
-        EventKind::QUERY => query::KEPT_BYTES,
+        EventKind::QUERY => query::BUFFERED_BYTES,
         EventKind::XA_PREPARE => 1,
         EventKind::FORMAT | EventKind::PREVIOUS_GTIDS | EventKind::GTID_LIST => bytes_max(kind) as usize,
         EventKind::GTID | EventKind::ANONYMOUS_GTID | EventKind::TAGGED_GTID => bytes_max(kind) as usize,

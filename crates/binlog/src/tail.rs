@@ -51,20 +51,19 @@ impl Outside {
         self.gtids.extend(transaction.gtid);
     }
 
-    /// Where the first transaction that is not in the set begins, bytes from the start of its file. `None` if there is
-    /// none.
+    /// Returns the file offset of the first transaction outside the set.
     #[must_use]
     pub fn start(&self) -> Option<u64> {
         self.start
     }
 
-    /// The GTIDs that are not in the set, and those behind them that change no rows.
+    /// Returns the GTIDs outside the set, and those of later transactions that change no rows.
     #[must_use]
     pub fn gtids(&self) -> &GtidSet {
         &self.gtids
     }
 
-    /// How many transactions are not in the set, those without a GTID included.
+    /// Returns the number of transactions outside the set, including anonymous ones.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count

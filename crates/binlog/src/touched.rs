@@ -1,4 +1,4 @@
-//! The tables whose rows a stretch of events changes.
+//! Lists the tables that a sequence of events changes.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +14,10 @@ const PAYLOAD_HEAD_BYTES: usize = 4 * 27;
 /// Further tables only mark the result as incomplete.
 const TABLES_MAX: usize = 1000;
 
-/// A compressed transaction, which its reader has to unpack.
+/// The location of a compressed transaction, which the caller must decompress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Packed {
-    /// Where its compressed bytes begin, counted from the first byte that was fed.
+    /// The start offset of the compressed bytes in the input.
     pub start: u64,
     /// The end offset of the compressed bytes.
     pub end: u64,
@@ -41,18 +41,18 @@ pub struct Touched {
 #[derive(Debug)]
 struct Event {
     kind: EventKind,
-    /// Counted from the first byte that was fed.
+    /// The body's offset in the input.
     body_start: u64,
     missing_bytes: usize,
-    kept: Vec<u8>,
+    buffered: Vec<u8>,
 }
 
 impl Event {
-    fn kept_max(&self) -> usize {
+    fn buffered_max(&self) -> usize {
         match self.kind {
             EventKind::TABLE_MAP => TABLE_MAP_BYTES,
             EventKind::PAYLOAD => PAYLOAD_HEAD_BYTES,
-            EventKind::QUERY => query::KEPT_BYTES,
+            EventKind::QUERY => query::BUFFERED_BYTES,
             _ => 0,
         }
     }
@@ -80,7 +80,7 @@ impl Touched {
         match length.and_then(|(kind, length)| Some((kind, length.checked_sub(HEADER_BYTES)?))) {
             Some((_, 0)) => {}
             Some((kind, missing_bytes)) => {
-                self.event = Some(Event { kind, body_start, missing_bytes, kept: Vec::new() });
+                self.event = Some(Event { kind, body_start, missing_bytes, buffered: Vec::new() });
             }
             None => {
                 self.incomplete = true;
@@ -91,8 +91,8 @@ impl Touched {
 
     fn resume(&mut self, mut event: Event, bytes: &mut &[u8]) {
         let (taken, rest) = bytes.split_at(event.missing_bytes.min(bytes.len()));
-        let wanted = event.kept_max().saturating_sub(event.kept.len()).min(taken.len());
-        event.kept.extend_from_slice(taken.get(..wanted).unwrap_or_default());
+        let wanted = event.buffered_max().saturating_sub(event.buffered.len()).min(taken.len());
+        event.buffered.extend_from_slice(taken.get(..wanted).unwrap_or_default());
         event.missing_bytes -= taken.len();
         *bytes = rest;
         if event.missing_bytes > 0 {
@@ -100,13 +100,13 @@ impl Touched {
             return;
         }
         let understood = match event.kind {
-            EventKind::TABLE_MAP => table(&event.kept).map(|table| self.add(table)),
+            EventKind::TABLE_MAP => table(&event.buffered).map(|table| self.add(table)),
             EventKind::PAYLOAD => {
-                packed(&event.kept, event.body_start).map(|packed| self.packed.push(packed))
+                packed(&event.buffered, event.body_start).map(|packed| self.packed.push(packed))
             }
             // The text of a statement is not searched for tables.
             EventKind::COMPRESSED_QUERY => None,
-            EventKind::QUERY => (!query::changes_rows(&event.kept)).then_some(()),
+            EventKind::QUERY => (!query::changes_rows(&event.buffered)).then_some(()),
             _ => Some(()),
         };
         self.incomplete |= understood.is_none();
@@ -132,14 +132,14 @@ impl Touched {
         &self.packed
     }
 
-    /// There may be more tables than are named.
+    /// Returns whether the events may change further tables.
     #[must_use]
     pub fn is_incomplete(&self) -> bool {
         self.incomplete || self.event.is_some() || self.header.filled() > 0
     }
 }
 
-/// Number (6), flags (2), schema, name: each a length, the text, a zero.
+/// Parses a table map: ID (6 bytes), flags (2), and then schema and name, each with a length byte and a NUL.
 fn table(body: &[u8]) -> Option<(String, String)> {
     let mut bytes = Bytes(body);
     bytes.take(8)?;
@@ -197,7 +197,7 @@ mod tests {
             body.extend(text.bytes());
             body.push(0);
         }
-        // Columns, and a checksum: nothing that is looked at.
+        // The column definitions and the checksum are not parsed.
         body.extend([2, 3, 15, 1, 9, 9, 9, 9]);
         event(19, &body)
     }

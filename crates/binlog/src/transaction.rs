@@ -16,16 +16,15 @@ pub struct Transaction {
     pub changes_nothing: bool,
     /// The transaction is one statement that manages accounts, roles or privileges.
     pub is_account_statement: bool,
-    /// Events of it are compressed (`binlog_transaction_compression`, `log_bin_compress`), so what they do was not read.
+    /// Some events are compressed (`binlog_transaction_compression`, `log_bin_compress`), so their effect is unknown.
     pub compressed: bool,
-    /// Where its first event begins, bytes from the start of the file; 0 when that is in the relay log file before
-    /// ([`Scan::resume_transaction`](crate::Scan::goes_on_from)).
+    /// The file offset of the first event, or 0 if that is in the previous relay log file.
     pub start: u64,
-    /// Where its last event ends, bytes from the start of the file.
+    /// The file offset after the last event.
     pub end: u64,
-    /// `server_id` of the server where it was first committed.
+    /// The ID of the originating server.
     pub server_id: u32,
-    /// When it was first committed, microseconds since 1970 by that server's clock; 0 if the log does not say.
+    /// The commit time on the originating server, in Unix microseconds; 0 if unknown.
     pub original_commit_us: u64,
 }
 
@@ -46,6 +45,6 @@ pub enum TransactionKind {
     XaCommit,
     /// `XA ROLLBACK`.
     XaRollback,
-    /// The server says that its log lacks something: replicas stop there.
+    /// An Incident event: the log lacks some changes, and replicas stop here.
     Incident,
 }

@@ -1,4 +1,4 @@
-//! Whatever the bytes are: no panic, and nothing invented.
+//! Arbitrary input causes no panic and yields no transaction that the file lacks.
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
@@ -23,7 +23,7 @@ fn fixture(index: usize) -> Vec<u8> {
     std::fs::read(folder.join(names[index % names.len()])).unwrap()
 }
 
-fn both(bytes: &[u8]) {
+fn check_both_log_kinds(bytes: &[u8]) {
     for log in [LogKind::Binlog, LogKind::Relay] {
         let (mut last_end, mut gtids) = (0, GtidSet::new());
         let read = scan(log, bytes, |transaction| {
@@ -38,7 +38,7 @@ fn both(bytes: &[u8]) {
             End::Torn(tear) => assert!(summary.complete_until <= tear.at && tear.at <= bytes.len() as u64),
             End::Whole | End::Closed => assert_eq!(summary.complete_until, bytes.len() as u64),
         }
-        // Cut there, it is whole, and says the same.
+        // Truncating at this offset gives a complete file with the same transactions.
         let cut = &bytes[..usize::try_from(summary.complete_until).unwrap()];
         if !cut.is_empty() {
             let again = scan(log, cut, |_| ()).unwrap();
@@ -54,7 +54,7 @@ proptest! {
         if as_log {
             bytes.splice(0..bytes.len().min(4), [0xfe, b'b', b'i', b'n']);
         }
-        both(&bytes);
+        check_both_log_kinds(&bytes);
     }
 
     #[test]
@@ -64,7 +64,7 @@ proptest! {
     ) {
         let mut bytes = fixture(index);
         for (at, value, how) in edits {
-            // An edit before may have left nothing.
+            // An earlier mutation may have emptied the file.
             let at = at % bytes.len().max(1);
             match how {
                 0 if !bytes.is_empty() => bytes[at] = value,
@@ -73,14 +73,14 @@ proptest! {
                 _ => bytes.insert(at, value),
             }
         }
-        both(&bytes);
+        check_both_log_kinds(&bytes);
     }
 
     #[test]
-    fn files_behind_a_good_beginning(index in 0..9_usize, at: usize, tail in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_after_valid_preamble(index in 0..9_usize, at: usize, tail in proptest::collection::vec(any::<u8>(), 0..200)) {
         let mut bytes = fixture(index);
         bytes.truncate(at % bytes.len());
         bytes.extend(tail);
-        both(&bytes);
+        check_both_log_kinds(&bytes);
     }
 }

@@ -1,4 +1,4 @@
-//! Files that real servers wrote (`fixtures/make`), against what these servers say is in them.
+//! Compares scans of real MySQL logs (`fixtures/make`) with the server's own listings.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::path::{Path, PathBuf};
@@ -58,7 +58,7 @@ fn listed(name: &str, file_bytes: u64) -> (GtidSet, Vec<(Gtid, u64, u64)>) {
 }
 
 #[test]
-fn every_file_is_what_its_server_says() {
+fn scans_match_server_listings() {
     for name in FILES {
         let (log, bytes) = file(name);
         let (summary, transactions) = read(log, &bytes).unwrap_or_else(|e| panic!("{name}: {e}"));
@@ -94,12 +94,12 @@ fn kinds_of_transactions() {
     assert_eq!(compressed, [12, 13]);
 }
 
-/// Before 8.0.30 a server keeps a distributed transaction that it finds prepared, though the log has lost it.
+/// Before 8.0.30, crash recovery keeps a prepared XA transaction that is missing from the log.
 #[test]
-fn old_servers_do_not_undo_distributed_transactions() {
+fn xa_is_not_recoverable_before_8_0_30() {
     let (log, mut bytes) = file("binlog.000001");
     let (_, new) = read(log, &bytes).unwrap();
-    // The first event, its version as it would be, without the flag that is set and cleared later, and its checksum.
+    // Rewrite the version in the first event, and recompute its checksum without the in-use flag.
     let event_bytes = u32::from_le_bytes(bytes[13..17].try_into().unwrap()) as usize;
     let event = &mut bytes[4..4 + event_bytes];
     event[21..71].fill(0);
@@ -124,7 +124,7 @@ fn old_servers_do_not_undo_distributed_transactions() {
 }
 
 #[test]
-fn pieces_of_any_size_give_the_same() {
+fn chunk_size_does_not_change_result() {
     for name in FILES {
         let (log, bytes) = file(name);
         let whole = read(log, &bytes).unwrap();
@@ -155,7 +155,7 @@ fn a_scan_may_leave_out_whole_transactions() {
     }
 }
 
-/// What a file cut off at `length` must give.
+/// Checks the scan of a file that is truncated at `length`.
 fn check_torn(name: &str, summary: &Summary, whole: &[Transaction], got: &[Transaction], length: u64) {
     let expected: Vec<_> = whole.iter().filter(|t| t.end <= length).copied().collect();
     assert_eq!(got, expected, "{name} at {length}");
@@ -175,7 +175,7 @@ fn check_torn(name: &str, summary: &Summary, whole: &[Transaction], got: &[Trans
 }
 
 #[test]
-fn a_file_may_end_anywhere() {
+fn handles_truncation_at_every_offset() {
     for name in FILES {
         let (log, bytes) = file(name);
         let (_, whole) = read(log, &bytes).unwrap();
@@ -205,7 +205,7 @@ fn blocks_that_were_never_written_are_a_torn_tail() {
                 if (kept as usize) < bytes.len() {
                     assert!(matches!(summary.end, End::Torn(_)), "{name} at {length}: {summary:?}");
                 }
-                // Something behind the zeros: then it is no tail.
+                // Data after the zeros means corruption.
                 if length > 0 && more > 0 && kept < bytes.len() as u64 {
                     torn.push(1);
                     let error = read(log, &torn).map(|(summary, _)| summary.end);
@@ -221,7 +221,7 @@ fn blocks_that_were_never_written_are_a_torn_tail() {
 }
 
 #[test]
-fn no_single_bit_goes_unnoticed() {
+fn detects_bit_flips() {
     for name in FILES {
         let (log, bytes) = file(name);
         // Without checksums only the frames are checked.
@@ -243,7 +243,7 @@ fn no_single_bit_goes_unnoticed() {
                 unnoticed.push((bit / 8, bit % 8, summary.end));
             }
         }
-        // A longer event at the very end of a relay log looks like one that was being written; so it is told as torn.
+        // A corrupt length in the last event of a relay log cannot be distinguished from a torn tail.
         let excused = |(byte, _, end): &(usize, usize, End)| {
             log == LogKind::Relay && bytes.len() - byte < 640 && matches!(end, End::Torn(_))
         };
@@ -253,7 +253,7 @@ fn no_single_bit_goes_unnoticed() {
 }
 
 #[test]
-fn what_is_no_log_says_so() {
+fn rejects_invalid_logs() {
     let zeros = [0; 700];
     let mut scan = Scan::new(LogKind::Binlog, 700);
     zeros.chunks(3).for_each(|piece| scan.feed(piece, |_| ()).unwrap());
@@ -275,7 +275,7 @@ fn what_is_no_log_says_so() {
     assert!(matches!(read(log, &twice), Err(ScanError::Corrupt { offset: 880, .. })));
     // A relay log is no binary log.
     assert!(read(LogKind::Binlog, &file("relay.000002").1).is_err());
-    // Longer or shorter than was said.
+    // The file grows or shrinks during the scan.
     let mut scan = Scan::new(log, 400);
     assert!(matches!(
         scan.feed(&bytes, |_| ()),
@@ -288,30 +288,30 @@ fn what_is_no_log_says_so() {
 }
 
 #[test]
-fn a_transaction_that_begins_again_counts_once_in_a_relay_log_and_never_in_a_binlog() {
+fn refetched_transaction_is_valid_only_in_relay_log() {
     let (log, bytes) = file("relay.000004");
     let (_, transactions) = read(log, &bytes).unwrap();
     let last = transactions.last().unwrap();
     let at = |offset: u64| usize::try_from(offset).unwrap();
-    // Cut off before its last event (Xid, 31 bytes), connected again (Rotate, Format_description), once more.
+    // The receiver disconnects before the Xid event (31 bytes), reconnects and fetches the transaction again.
     let (start, end) = (at(last.start), at(last.end));
     let again = [&bytes[..end - 31], &bytes[333..544], &bytes[start..]].concat();
     let (summary, got) = read(log, &again).unwrap();
     assert_eq!(got.len(), transactions.len());
     assert_eq!(summary.complete, transactions.iter().filter_map(|t| t.gtid).collect());
-    // Ended there: torn, and not counted.
+    // Without the second copy, the tail is torn and the transaction does not count.
     let (summary, got) = read(log, &again[..end - 31 + 211]).unwrap();
     assert_eq!(got.len(), transactions.len() - 1);
     let End::Torn(tear) = summary.end else { panic!("{summary:?}") };
     assert_eq!((tear.kind, tear.incomplete), (TearKind::Transaction, last.gtid));
     assert_eq!(summary.complete_until, last.start);
-    // A gap within the transaction is told by its length.
+    // The transaction's length reveals a missing event.
     let gap = [&bytes[..end - 31 - 45], &bytes[end - 31..]].concat();
     assert!(read(log, &gap).is_err());
 }
 
 #[test]
-fn the_tail_outside_of_a_set() {
+fn finds_tail_outside_gtid_set() {
     let (log, bytes) = file("binlog.000001");
     let (summary, transactions) = read(log, &bytes).unwrap();
     let outside = |set: &GtidSet| {

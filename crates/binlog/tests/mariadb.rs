@@ -1,4 +1,4 @@
-//! Files that real servers of MariaDB wrote (`fixtures/make-mariadb`), against what these servers say is in them.
+//! Compares scans of real MariaDB logs (`fixtures/make-mariadb`) with the server's own listings.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;
@@ -33,11 +33,11 @@ fn read(log: LogKind, bytes: &[u8]) -> Result<(Summary, Vec<Transaction>), ScanE
     Ok((summary, all))
 }
 
-/// Each with the number of the file in which it ends.
+/// Transactions, each with the number of the file in which it ends.
 type Numbered = Vec<(usize, Transaction)>;
 
-/// One file of a relay log after the other.
-fn read_on(files: &[Vec<u8>]) -> Result<(Vec<Summary>, Numbered), ScanError> {
+/// Scans consecutive relay log files.
+fn read_relay_logs(files: &[Vec<u8>]) -> Result<(Vec<Summary>, Numbered), ScanError> {
     let (mut summaries, mut all, mut unfinished) = (Vec::new(), Vec::new(), None);
     for (number, bytes) in files.iter().enumerate() {
         let mut scan = Scan::new(LogKind::Relay, bytes.len() as u64).resume_transaction(unfinished);
@@ -74,7 +74,7 @@ fn listed(version: &str, name: &str, file_bytes: u64) -> (Option<GtidSet>, Vec<(
     (list, all)
 }
 
-/// With the last number of a server it has all of them.
+/// A server's last sequence number implies all earlier ones.
 fn all_until(gtids: impl Iterator<Item = Gtid>) -> GtidSet {
     let mut last = BTreeMap::new();
     gtids.for_each(|gtid| {
@@ -89,7 +89,7 @@ fn all_until(gtids: impl Iterator<Item = Gtid>) -> GtidSet {
 }
 
 #[test]
-fn every_binary_log_is_what_its_server_says() {
+fn scans_match_server_listings() {
     for version in VERSIONS {
         for name in BINLOGS {
             let bytes = bytes(version, name);
@@ -124,10 +124,10 @@ fn every_binary_log_is_what_its_server_says() {
 }
 
 #[test]
-fn a_relay_log_has_the_same_in_one_file_or_two() {
+fn transactions_span_relay_log_files() {
     for version in VERSIONS {
         let files = relay_logs(version);
-        let (summaries, found) = read_on(&files).unwrap_or_else(|e| panic!("{version}: {e}"));
+        let (summaries, found) = read_relay_logs(&files).unwrap_or_else(|e| panic!("{version}: {e}"));
         let received: Vec<_> = found.iter().map(|(_, t)| t.gtid.unwrap()).collect();
         let sent: Vec<_> =
             BINLOGS.iter().flat_map(|name| listed(version, name, 0).1).map(|(gtid, ..)| gtid).collect();
@@ -139,7 +139,7 @@ fn a_relay_log_has_the_same_in_one_file_or_two() {
             assert!(before.unfinished.is_some_and(|it| it.start() == before.complete_until), "{before:?}");
             assert!(matches!(before.end, End::Torn(tear) if tear.kind == TearKind::Transaction));
         }
-        // Each by itself: what began in another one is left out, and nothing is invented.
+        // A scan of one file omits a transaction that began in an earlier file.
         for (number, bytes) in files.iter().enumerate() {
             let (_, alone) =
                 read(LogKind::Relay, bytes).unwrap_or_else(|e| panic!("{version} {number}: {e}"));
@@ -150,7 +150,7 @@ fn a_relay_log_has_the_same_in_one_file_or_two() {
 }
 
 #[test]
-fn what_recovery_undoes_and_what_changes_nothing() {
+fn classifies_transactions() {
     use TransactionKind::*;
     for version in VERSIONS {
         let (_, transactions) = read(LogKind::Binlog, &bytes(version, "bin.000001")).unwrap();
@@ -159,7 +159,7 @@ fn what_recovery_undoes_and_what_changes_nothing() {
         assert_eq!(kinds, [
             // Schema, table, two changes of rows, a table without transactions, one for it, two for one statement of both.
             Ddl, Ddl, Dml, Dml, Ddl, Dml, Dml, Dml,
-            // The marker of term 1, and the distributed transactions.
+            // The marker of term 1, and the XA transactions.
             Empty, XaPrepare, XaCommit, Dml, XaPrepare, XaRollback,
             // Compressed; a table with rows; in words; another domain; maintenance and accounts.
             Dml, Ddl, Dml, Dml, Dml, Dml, Ddl, Ddl, Ddl, Ddl,
@@ -175,7 +175,7 @@ fn what_recovery_undoes_and_what_changes_nothing() {
 }
 
 #[test]
-fn an_encrypted_log_says_so() {
+fn detects_encrypted_log() {
     let error = read(LogKind::Binlog, &bytes("11.8", "encrypted.000001")).unwrap_err();
     assert_eq!(error, ScanError::Encrypted);
     assert!(error.to_string().contains("encrypt_binlog=ON"), "{error}");
@@ -193,7 +193,7 @@ fn all_files() -> impl Iterator<Item = (LogKind, String, Vec<u8>)> {
 }
 
 #[test]
-fn a_file_may_end_anywhere() {
+fn handles_truncation_at_every_offset() {
     for (log, name, bytes) in all_files() {
         let (_, whole) = read(log, &bytes).unwrap();
         for length in (0..bytes.len()).step_by(3) {
@@ -211,7 +211,7 @@ fn a_file_may_end_anywhere() {
 }
 
 #[test]
-fn pieces_of_any_size_give_the_same() {
+fn chunk_size_does_not_change_result() {
     for (log, name, bytes) in all_files() {
         // Cut in the middle of an event, too.
         for bytes in [&bytes[..], &bytes[..bytes.len() - 20]] {
@@ -228,7 +228,7 @@ fn pieces_of_any_size_give_the_same() {
 }
 
 #[test]
-fn no_single_bit_goes_unnoticed() {
+fn detects_bit_flips() {
     for (log, name, bytes) in all_files() {
         // Without checksums only the frames are checked.
         if name.contains("000003") && log == LogKind::Binlog || name.contains("000008") {

@@ -1,4 +1,4 @@
-//! What the channel costs on this machine: `cargo run --release -p xenon-channel --example measure`.
+//! Measures the channel's latency: `cargo run --release -p xenon-channel --example measure`.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ async fn measure() -> Result<(), Failure> {
     let ours = Identity::from_secret(b"measured", &peer)?;
     println!("  identity from secret       {:9.1} µs", started.elapsed().as_secs_f64() * 1e6);
     let echo = |incoming: Incoming| async move {
-        // As an agent does with every request.
+        // An agent checks the sender of every request.
         let known = incoming.peer.is_named("127.0.0.1:1");
         Outgoing { status: if known { 200 } else { 403 }, body: incoming.body.to_vec() }
     };

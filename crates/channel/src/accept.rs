@@ -24,7 +24,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// After a failed accept (mostly: no file descriptors left) the next one would fail at once, too.
+/// The pause after a failed accept. The usual cause, a lack of file descriptors, would make an immediate retry fail.
 const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A refused client gets this long to read the alert with the reason.
 const ALERT_GRACE: Duration = Duration::from_millis(500);
@@ -63,8 +63,8 @@ pub(crate) async fn accept(
             accepted = listener.accept() => match accepted {
                 Ok((stream, addr)) => acceptor.begin(&mut connections, stream, addr, stopping.clone()),
                 Err(error) => {
-                    if let Some(left_out) = acceptor.log.accept.allow() {
-                        tracing::warn!(%error, left_out, "cannot accept a connection");
+                    if let Some(suppressed) = acceptor.log.accept.allow() {
+                        tracing::warn!(%error, suppressed, "cannot accept a connection");
                     }
                     tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
                 }
@@ -182,7 +182,7 @@ impl Acceptor {
         stream: TcpStream,
         addr: SocketAddr,
     ) -> Option<(Box<TlsStream<TcpStream>>, Peer)> {
-        if let Err(error) = sockets::tune(&stream) {
+        if let Err(error) = sockets::set_tcp_options(&stream) {
             tracing::debug!(%addr, %error, "a connection closed before its TLS handshake");
             return None;
         }
@@ -195,7 +195,7 @@ impl Acceptor {
             }
             Err((error, stream)) => {
                 self.log_refused(addr, naming, &error);
-                let_alert_through(stream).await;
+                drain_after_alert(stream).await;
                 None
             }
         }
@@ -204,36 +204,36 @@ impl Acceptor {
     fn log_refused(&self, addr: SocketAddr, naming: Naming, error: &io::Error) {
         let about_certificates = match error::tls_error(error) {
             Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented) => true,
-            Some(rustls::Error::AlertReceived(alert)) => error::is_about_certificates(*alert),
+            Some(rustls::Error::AlertReceived(alert)) => error::is_certificate_alert(*alert),
             _ => false,
         };
         if !about_certificates {
             self.log_garbage(addr, &error.to_string());
             return;
         }
-        let Some(left_out) = self.log.untrusted.allow() else { return };
+        let Some(suppressed) = self.log.untrusted.allow() else { return };
         let hint = match naming {
             Naming::Endpoint => "compare server.secret on both hosts",
             Naming::Host => "check the CA and certificate files on both hosts",
         };
-        tracing::warn!(%addr, %error, left_out, "refused a connection: the two sides do not trust each other; {hint}");
+        tracing::warn!(%addr, %error, suppressed, "refused a connection: the two sides do not trust each other; {hint}");
     }
 
     fn log_garbage(&self, addr: SocketAddr, reason: &str) {
-        if let Some(left_out) = self.log.garbage.allow() {
-            tracing::info!(%addr, reason, left_out, "dropped a connection that does not use the agents' protocol");
+        if let Some(suppressed) = self.log.garbage.allow() {
+            tracing::info!(%addr, reason, suppressed, "dropped a connection that does not use the agents' protocol");
         }
     }
 
     fn log_limit_reached(&self, addr: SocketAddr, reason: &str) {
-        if let Some(left_out) = self.log.full.allow() {
-            tracing::warn!(%addr, reason, left_out, "closed a connection to stay within the limits");
+        if let Some(suppressed) = self.log.full.allow() {
+            tracing::warn!(%addr, reason, suppressed, "closed a connection to stay within the limits");
         }
     }
 }
 
-/// Closing a socket with unread bytes resets it, and a reset can overtake the alert: so read on, a little.
-async fn let_alert_through(mut stream: TcpStream) {
+/// Drains the socket briefly. Closing it with unread data sends a reset, which can overtake the TLS alert.
+async fn drain_after_alert(mut stream: TcpStream) {
     let drain = async {
         stream.shutdown().await?;
         let mut scratch = [0_u8; 1024];
@@ -244,7 +244,7 @@ async fn let_alert_through(mut stream: TcpStream) {
         }
         io::Result::Ok(())
     };
-    // Whatever comes of it, the connection is over.
+    // The connection is closed whatever the result.
     let _ = timeout(ALERT_GRACE, drain).await;
 }
 

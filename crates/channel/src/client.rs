@@ -3,9 +3,9 @@
 use crate::error::{ChannelError, is_stale};
 use crate::frames::{Reader, STREAM_TYPE};
 use crate::identity::Identity;
-use crate::inflow::{Inflow, StreamBounds};
 use crate::limits::ClientOptions;
 use crate::pool::{Connection, Pool, Progress, Stage};
+use crate::stream_reader::{Inflow, StreamBounds};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
@@ -41,14 +41,13 @@ struct State {
 }
 
 impl Client {
-    /// A client that shows `identity`; it connects when it is first used.
+    /// Creates a client that authenticates with `identity`. Connections are opened on demand.
     pub fn new(identity: Identity, options: ClientOptions) -> Self {
         let state = Mutex::new(State { identity, pools: HashMap::new() });
         Self { inner: Arc::new(Inner { options, state }) }
     }
 
-    /// Shows `identity` from now on, for all clones: a certificate of the operator's own CA was renewed. Calls in
-    /// progress end as they began.
+    /// Switches all clones to a renewed certificate. Calls in progress keep the old one.
     pub fn renew(&self, identity: Identity) {
         let mut state = self.state();
         state.identity = identity;
@@ -85,16 +84,16 @@ impl Client {
         let body = serde_json::to_vec(request)
             .map_err(|error| protocol(format!("the request to {path} cannot be written as JSON: {error}")))?;
         let answer = self.call_bytes(peer, path, Bytes::from(body), deadline).await?;
-        // An answer without a body is the answer `null`, so that `()` and `Option` can be asked for.
+        // An empty body is read as `null`, so that the response type can be `()` or an `Option`.
         let json: &[u8] = if answer.is_empty() { b"null" } else { &answer };
         serde_json::from_slice(json)
             .map_err(|error| protocol(format!("its answer to {path} is not the expected JSON: {error}")))
     }
 
-    /// As [`Client::call`], with the bytes of request and answer as they are.
+    /// Works like [`Client::call`], without JSON encoding.
     ///
     /// # Errors
-    /// As [`Client::call`].
+    /// See [`ChannelError`].
     pub async fn call_bytes(
         &self,
         peer: &str,
@@ -104,20 +103,20 @@ impl Client {
     ) -> Result<Bytes, ChannelError> {
         let pool = self.pool(peer)?;
         let call = self.prepare(&pool, path, body)?;
-        // On the heap: the states of connecting and TLS are large, and the caller's future holds them all.
+        // The connection and TLS futures are large, so they are boxed.
         match timeout(deadline, Box::pin(call.run())).await {
             Ok(answer) => answer,
             Err(_) => Err(call.timed_out(deadline)),
         }
     }
 
-    /// Sends `request` as JSON to `path` of the node `peer`, whose answer is a stream.
+    /// Sends `request` as JSON to `path` of `peer`, and returns the streamed response.
     ///
-    /// `deadline` counts to the head of the answer; from there on `bounds` holds. The stream has a connection of its
-    /// own, which ends with it. The request is sent once.
+    /// `deadline` applies until the response header arrives, and `bounds` afterwards. Each stream has its own
+    /// connection. The request is never retried.
     ///
     /// # Errors
-    /// As [`Client::call`].
+    /// See [`ChannelError`].
     pub async fn open<Req>(
         &self,
         peer: &str,
@@ -301,8 +300,8 @@ impl Call<'_> {
             },
             Stage::Queued | Stage::Handshake | Stage::Answer => {
                 if stage == Stage::Answer {
-                    // A host that vanished takes all its connections with it; the next call must find out at once
-                    // whether it is back, not wait on another dead one.
+                    // If the host is down, all pooled connections are dead. The next call must not wait on another of
+                    // them.
                     self.pool.close_idle();
                 }
                 ChannelError::Timeout {

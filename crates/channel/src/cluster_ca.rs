@@ -10,7 +10,7 @@ use rcgen::{
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha2::Sha256;
 
-/// Names the purpose and the version of the derivation: the same secret never makes the same key for anything else.
+/// The HKDF salt separates this key from any other use of the secret.
 const SALT: &[u8] = b"xenon channel v1";
 const INFO: &[u8] = b"cluster certificate authority, ed25519 seed";
 
@@ -49,7 +49,7 @@ fn ca_key(secret: &[u8]) -> Result<KeyPair, IdentityError> {
     KeyPair::try_from(&PrivatePkcs8KeyDer::from(pkcs8.as_slice())).map_err(crypto)
 }
 
-/// Everything is fixed: each node makes this certificate by itself, and the verifier compares subject and key.
+/// Returns constant parameters, because every node must derive the same CA certificate.
 fn ca_params() -> Result<CertificateParams, IdentityError> {
     let mut params = CertificateParams::new(Vec::new()).map_err(crypto)?;
     params.distinguished_name = subject("xenon cluster");
@@ -77,7 +77,7 @@ fn subject(common_name: &str) -> DistinguishedName {
     subject
 }
 
-/// The window is a formality: verification runs on a fixed time, so that a host whose clock is years off still votes.
+/// Sets a nominal validity period. Verification uses a fixed time, so that a host with a wrong clock can still vote.
 fn valid_at_any_time(params: &mut CertificateParams) {
     params.not_before = date_time_ymd(2020, 1, 1);
     params.not_after = date_time_ymd(2120, 1, 1);

@@ -6,18 +6,16 @@ use std::error::Error;
 use std::io;
 use std::time::Duration;
 
-/// Why a call has no answer. No variant ever holds a secret or a key.
+/// The failure of a call to `path` at the endpoint `peer`. No variant holds a secret or a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages explain the fields")]
 pub enum ChannelError {
-    /// Nobody listens there, no route leads there, or the connection broke. The request was
-    /// not handled, unless the connection broke while its answer was awaited.
+    /// The connection could not be opened, or it broke. In the second case the peer may have handled the request.
     #[error(
         "{peer} cannot be reached: {reason}; check that xenon runs there and that no firewall blocks this host"
     )]
     Unreachable {
-        /// The endpoint that was called.
         peer: String,
-        /// The operating system's error.
         reason: String,
         /// The host neither accepted nor refused the connection, so the fault is not the agent's.
         host_silent: bool,
@@ -25,13 +23,10 @@ pub enum ChannelError {
     /// No answer within the deadline. The request may have been handled, or may still be.
     #[error("{peer} did not answer {path} within {} ms (while {stage}); it may be hung or overloaded", after.as_millis())]
     Timeout {
-        /// The endpoint that was called.
         peer: String,
-        /// The path that was called.
         path: String,
-        /// The deadline that passed.
         after: Duration,
-        /// What the call was waiting for when it passed.
+        /// The stage that timed out.
         stage: &'static str,
     },
     /// The two sides were given different secrets.
@@ -39,39 +34,31 @@ pub enum ChannelError {
         "the TLS handshake with {peer} failed: it does not share this cluster's secret; \
          compare server.secret on both hosts, and that {peer} belongs to this cluster"
     )]
-    WrongSecret {
-        /// The endpoint that was called.
-        peer: String,
-    },
+    WrongSecret { peer: String },
     /// With the operator's own CA: one side does not accept the other's certificate.
     #[error(
         "the TLS handshake with {peer} failed: {reason}; check the CA and certificate files on both hosts"
     )]
     Untrusted {
-        /// The endpoint that was called.
         peer: String,
         /// Which side refused, and why.
         reason: String,
     },
-    /// The cluster's secret or CA is right, but somebody else answered.
+    /// A different member of the cluster answered at this address.
     #[error(
         "{presented} answered at {peer}; check that the address leads to the right host, \
          and that server.endpoint there is {peer}"
     )]
     WrongPeer {
-        /// The endpoint that was called.
         peer: String,
-        /// Whom the certificate names.
+        /// The name in its certificate.
         presented: String,
     },
     /// The peer answered, with a status outside 200–299.
     #[error("{peer} refused {path} (HTTP {status}): {body}")]
     Refused {
-        /// The endpoint that was called.
         peer: String,
-        /// The path that was called.
         path: String,
-        /// The HTTP status.
         status: u16,
         /// The body of the answer, as text, cut to a few kilobytes.
         body: String,
@@ -79,9 +66,7 @@ pub enum ChannelError {
     /// The request or the answer is over a size limit. Sending it again cannot help.
     #[error("the {what} {path} of {peer} is larger than allowed ({detail}); ask for less at once")]
     TooLarge {
-        /// The endpoint that was called.
         peer: String,
-        /// The path that was called.
         path: String,
         /// `request to`, `answer from` or `stream from`.
         what: &'static str,
@@ -93,37 +78,20 @@ pub enum ChannelError {
         "{path} of {peer} was cut off after {bytes} bytes: {reason}; check that xenon still runs there, and try again"
     )]
     CutOff {
-        /// The endpoint that was called.
         peer: String,
-        /// The path that was called.
         path: String,
-        /// Bytes that came before.
+        /// The number of bytes received.
         bytes: u64,
-        /// The operating system's error.
         reason: String,
-        /// The host neither accepted nor refused the connection, so the fault is not the agent's.
-        host_silent: bool,
     },
     /// The sender aborted the stream, so the data is incomplete.
     #[error("{peer} could not send all of {path}: {reason}")]
-    SourceFailed {
-        /// The endpoint that was called.
-        peer: String,
-        /// The path that was called.
-        path: String,
-        /// The sender's error message.
-        reason: String,
-    },
-    /// The two sides do not understand each other: no TLS, no HTTP, not the JSON that was expected.
+    SourceFailed { peer: String, path: String, reason: String },
+    /// The peer sent invalid TLS, HTTP or JSON.
     #[error(
         "{peer} and this host have a protocol mismatch: {reason}; check both versions of xenon, and the port"
     )]
-    Protocol {
-        /// The endpoint that was called.
-        peer: String,
-        /// What was not understood.
-        reason: String,
-    },
+    Protocol { peer: String, reason: String },
 }
 
 impl ChannelError {
@@ -183,7 +151,7 @@ impl ChannelError {
                 refused(format!("its certificate is not accepted here ({reason})"))
             }
             Tls::NoCertificatesPresented => refused("it presented no certificate".to_owned()),
-            Tls::AlertReceived(alert) if is_about_certificates(*alert) => {
+            Tls::AlertReceived(alert) if is_certificate_alert(*alert) => {
                 refused(format!("it does not accept this host's certificate ({alert:?})"))
             }
             other => Self::Protocol { peer, reason: format!("the TLS layer says: {other}") },
@@ -192,7 +160,7 @@ impl ChannelError {
 }
 
 /// Whether the alert means that the peer rejected this host's certificate.
-pub(crate) fn is_about_certificates(alert: AlertDescription) -> bool {
+pub(crate) fn is_certificate_alert(alert: AlertDescription) -> bool {
     use AlertDescription as A;
     matches!(
         alert,
@@ -213,7 +181,7 @@ pub(crate) fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
 }
 
-/// Whether a kept connection turned out to be dead before a byte of the answer came.
+/// Returns whether a pooled connection closed before the first byte of the response.
 pub(crate) fn is_stale(error: &hyper::Error) -> bool {
     if let Some(io) = io_error(error) {
         return tls_error(io).is_none();

@@ -4,10 +4,10 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::path::Path;
 
-/// Seconds since 1970 at which the first certificate of a PEM file ends.
+/// Returns the expiry of the first certificate in a PEM file, in Unix seconds.
 ///
 /// # Errors
-/// The file cannot be read, or holds no certificate that is understood: as a sentence.
+/// The file is unreadable or has no valid certificate.
 pub fn certificate_expiry(path: &Path) -> Result<i64, String> {
     let name = path.display();
     let mut certificates = CertificateDer::pem_file_iter(path).map_err(|error| format!("{name}: {error}"))?;
@@ -57,33 +57,15 @@ fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
 
 /// `YYMMDDHHMMSSZ` (tag 23, years 1950 to 2049) or `YYYYMMDDHHMMSSZ` (tag 24).
 fn time(tag: u8, text: &str) -> Option<i64> {
-    let digits = text.strip_suffix('Z').filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()))?;
-    let (year, rest) = match tag {
-        23 => {
-            let (year, rest) = digits.split_at_checked(2)?;
-            let year: i64 = year.parse().ok()?;
-            (if year < 50 { 2000 + year } else { 1900 + year }, rest)
-        }
-        24 => {
-            let (year, rest) = digits.split_at_checked(4)?;
-            (year.parse().ok()?, rest)
-        }
+    let century = match (tag, text.len()) {
+        (23, 13) if text < "50" => "20",
+        (23, 13) => "19",
+        (24, 15) => "",
         _ => return None,
     };
-    if rest.len() != 10 {
-        return None;
-    }
-    let part = |at: usize| rest.get(at..at + 2)?.parse::<i64>().ok();
-    let (month, day) = (part(0)?, part(2)?);
-    if !(1..=12).contains(&month) {
-        return None;
-    }
-    // Days since 1970 by the civil calendar: the year begins in March, so that the leap day is its last.
-    let (y, m) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days = 365 * y + y.div_euclid(4) - y.div_euclid(100) + y.div_euclid(400) + (153 * m + 2) / 5 + day
-        - 1
-        - 719_468;
-    Some(days * 86_400 + part(4)? * 3600 + part(6)? * 60 + part(8)?)
+    let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", format!("{century}{text}")).ok()?;
+    // A `Timestamp` cannot hold the end of 9999, which marks a certificate that never expires.
+    Some(time.duration_since(jiff::civil::date(1970, 1, 1).into()).as_secs())
 }
 
 #[cfg(test)]
@@ -91,17 +73,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates() {
+    fn parses_asn1_times() {
         assert_eq!(time(23, "700101000000Z"), Some(0));
         assert_eq!(time(24, "20000229120000Z"), Some(951_825_600));
         assert_eq!(time(23, "491231235959Z"), Some(2_524_607_999));
+        assert_eq!(time(24, "99991231235959Z"), Some(253_402_300_799));
         for bad in ["", "Z", "7001010000Z", "701301000000Z", "70010100000xZ"] {
             assert_eq!(time(23, bad), None, "{bad}");
         }
     }
 
     #[test]
-    fn a_certificate_of_our_own() {
+    fn reads_expiry_of_generated_certificate() {
         let key = rcgen::KeyPair::generate().expect("a key");
         let mut parameters = rcgen::CertificateParams::new(vec!["x".to_owned()]).expect("a name");
         parameters.not_after = rcgen::date_time_ymd(2031, 5, 6);

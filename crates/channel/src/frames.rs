@@ -10,14 +10,14 @@ pub(crate) const STREAM_TYPE: &str = "application/x-xenon-stream";
 
 /// The largest data frame: one TLS record. The agent's single runtime thread polls its sockets only every few dozen
 /// frames, so heartbeat latency grows in proportion to this size.
-pub(crate) const MAX_PIECE_BYTES: usize = 16 << 10;
+pub(crate) const CHUNK_BYTES_MAX: usize = 16 << 10;
 /// Longest reason why a stream failed, in bytes.
 const MAX_REASON_BYTES: usize = 4 << 10;
 /// The frame type and the payload length.
 const HEAD_BYTES: usize = 5;
 const MARK_BYTES: usize = 8 + 32;
 
-const PIECE: u8 = b'D';
+const CHUNK: u8 = b'D';
 const END: u8 = b'E';
 const FAILED: u8 = b'F';
 
@@ -31,8 +31,8 @@ pub struct EndMark {
 }
 
 /// Encodes a data frame.
-pub(crate) fn piece(bytes: &[u8]) -> Bytes {
-    frame(PIECE, bytes)
+pub(crate) fn chunk(bytes: &[u8]) -> Bytes {
+    frame(CHUNK, bytes)
 }
 
 /// Encodes the final frame of a complete stream.
@@ -59,11 +59,11 @@ fn frame(kind: u8, payload: &[u8]) -> Bytes {
     Bytes::from(frame)
 }
 
-/// One step of reading.
+/// The result of one decoding step.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Read {
     /// Bytes of the stream.
-    Piece(Bytes),
+    Chunk(Bytes),
     /// The sender declares the stream complete.
     End(EndMark),
     /// The sender aborted the stream.
@@ -74,22 +74,22 @@ pub(crate) enum Read {
 /// An incremental frame decoder. Buffers only the last input and less than one frame.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
-    held: Vec<u8>,
-    given: Bytes,
-    /// Bytes of the present piece that are still to come.
+    buffered: Vec<u8>,
+    input: Bytes,
+    /// The remaining bytes of the current data frame.
     left: usize,
 }
 
 impl Reader {
     /// Adds input. Call only after [`Read::NeedMore`], to keep the buffer bounded.
     pub(crate) fn feed(&mut self, bytes: Bytes) {
-        if self.given.is_empty() {
-            self.given = bytes;
+        if self.input.is_empty() {
+            self.input = bytes;
             return;
         }
-        let mut both = Vec::from(std::mem::take(&mut self.given));
+        let mut both = Vec::from(std::mem::take(&mut self.input));
         both.extend_from_slice(&bytes);
-        self.given = Bytes::from(both);
+        self.input = Bytes::from(both);
     }
 
     /// Decodes the next item.
@@ -98,21 +98,21 @@ impl Reader {
     /// The input is not a valid stream.
     pub(crate) fn read(&mut self) -> Result<Read, String> {
         if self.left == 0 {
-            if !self.hold(HEAD_BYTES) {
+            if !self.buffer_prefix(HEAD_BYTES) {
                 return Ok(Read::NeedMore);
             }
             let (kind, length) = self.head();
             match kind {
-                PIECE if (1..=MAX_PIECE_BYTES).contains(&length) => {
-                    self.held.clear();
+                CHUNK if (1..=CHUNK_BYTES_MAX).contains(&length) => {
+                    self.buffered.clear();
                     self.left = length;
                 }
                 END if length == MARK_BYTES => return Ok(self.mark()),
                 FAILED if length <= MAX_REASON_BYTES => {
-                    if !self.hold(HEAD_BYTES + length) {
+                    if !self.buffer_prefix(HEAD_BYTES + length) {
                         return Ok(Read::NeedMore);
                     }
-                    let reason = self.held.get(HEAD_BYTES..).unwrap_or_default();
+                    let reason = self.buffered.get(HEAD_BYTES..).unwrap_or_default();
                     return Ok(Read::Failed(String::from_utf8_lossy(reason).into_owned()));
                 }
                 _ => {
@@ -122,36 +122,36 @@ impl Reader {
                 }
             }
         }
-        if self.given.is_empty() {
+        if self.input.is_empty() {
             return Ok(Read::NeedMore);
         }
-        let piece = self.given.split_to(self.left.min(self.given.len()));
-        self.left -= piece.len();
-        Ok(Read::Piece(piece))
+        let chunk = self.input.split_to(self.left.min(self.input.len()));
+        self.left -= chunk.len();
+        Ok(Read::Chunk(chunk))
     }
 
     fn mark(&mut self) -> Read {
-        if !self.hold(HEAD_BYTES + MARK_BYTES) {
+        if !self.buffer_prefix(HEAD_BYTES + MARK_BYTES) {
             return Read::NeedMore;
         }
-        let payload = self.held.get(HEAD_BYTES..).unwrap_or_default();
+        let payload = self.buffered.get(HEAD_BYTES..).unwrap_or_default();
         let (bytes, sha256) = payload.split_at(payload.len().min(8));
-        // `hold` has checked both lengths.
+        // `buffer_prefix` has checked both lengths.
         let bytes = bytes.try_into().map_or(0, u64::from_be_bytes);
         let sha256 = sha256.try_into().unwrap_or([0; 32]);
         Read::End(EndMark { bytes, sha256 })
     }
 
-    /// Whether `wanted` bytes from the start of the present frame are held now.
-    fn hold(&mut self, wanted: usize) -> bool {
-        let missing = wanted.saturating_sub(self.held.len()).min(self.given.len());
-        self.held.extend_from_slice(&self.given.split_to(missing));
-        self.held.len() >= wanted
+    /// Buffers the first `wanted` bytes of the current frame. Returns `false` if more input is needed.
+    fn buffer_prefix(&mut self, wanted: usize) -> bool {
+        let missing = wanted.saturating_sub(self.buffered.len()).min(self.input.len());
+        self.buffered.extend_from_slice(&self.input.split_to(missing));
+        self.buffered.len() >= wanted
     }
 
     fn head(&self) -> (u8, usize) {
-        let kind = self.held.first().copied().unwrap_or_default();
-        let length = self.held.get(1..HEAD_BYTES).and_then(|length| length.try_into().ok());
+        let kind = self.buffered.first().copied().unwrap_or_default();
+        let length = self.buffered.get(1..HEAD_BYTES).and_then(|length| length.try_into().ok());
         let length = length.map_or(u32::MAX, u32::from_be_bytes);
         (kind, usize::try_from(length).unwrap_or(usize::MAX))
     }
@@ -169,7 +169,7 @@ mod tests {
             reader.feed(Bytes::copy_from_slice(some));
             loop {
                 match reader.read()? {
-                    Read::Piece(piece) => got.extend_from_slice(&piece),
+                    Read::Chunk(chunk) => got.extend_from_slice(&chunk),
                     Read::NeedMore => break,
                     last => return Ok((got, last)),
                 }
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn round_trips_with_any_chunk_size() {
         let mark = EndMark { bytes: 7, sha256: [9; 32] };
-        let sent = [piece(b"abcd"), piece(b"efg"), end(&mark)].concat();
+        let sent = [chunk(b"abcd"), chunk(b"efg"), end(&mark)].concat();
         for cut in 1..=sent.len() {
             let (got, last) = read_all(&sent, cut).unwrap();
             assert_eq!((got.as_slice(), last), (&b"abcdefg"[..], Read::End(mark.clone())), "cut at {cut}");
@@ -202,11 +202,11 @@ mod tests {
 
     #[test]
     fn rejects_invalid_frames() {
-        let too_long = u32::try_from(MAX_PIECE_BYTES + 1).unwrap().to_be_bytes();
+        let too_long = u32::try_from(CHUNK_BYTES_MAX + 1).unwrap().to_be_bytes();
         for garbage in [
             b"HTTP/1.1 200 OK".to_vec(),
-            [&[PIECE][..], &too_long].concat(),
-            [&[PIECE][..], &[0; 4]].concat(),
+            [&[CHUNK][..], &too_long].concat(),
+            [&[CHUNK][..], &[0; 4]].concat(),
             [&[END][..], &[0; 4]].concat(),
             [&[FAILED][..], &[0xff; 4]].concat(),
         ] {

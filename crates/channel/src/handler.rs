@@ -1,7 +1,7 @@
 //! The request handler interface: requests, responses and the authenticated peer.
 
 use crate::names::{self, CLI_NAME, Naming};
-use crate::outflow::StreamedAnswer;
+use crate::stream_writer::StreamedAnswer;
 use hyper::body::Bytes;
 use rustls::CertificateError;
 use rustls::client::verify_server_name;
@@ -16,13 +16,11 @@ use std::sync::{Arc, OnceLock};
 /// The future that a [`Handler`] returns.
 pub type HandlerFuture<'a> = Pin<Box<dyn Future<Output = Answer> + Send + 'a>>;
 
-/// Answers requests. Every `Fn(Incoming) -> impl Future<Output = impl Into<Answer>>` is one.
+/// A request handler, implemented by every `Fn(Incoming) -> impl Future<Output = impl Into<Answer>>`.
 pub trait Handler: Send + Sync + 'static {
-    /// Answers one request.
+    /// Handles one request, which may be a duplicate (see [`crate::Client::call`]).
     ///
-    /// The future is dropped where it stands when the caller hangs up, when a limit passes, or at the end of a
-    /// shutdown's grace: hand work that must be finished to a task, and only wait for its answer here. A request can
-    /// come twice (see [`crate::Client::call`]).
+    /// The future is dropped on a disconnect, a timeout or a shutdown. Run work that must finish in a separate task.
     fn handle(&self, incoming: Incoming) -> HandlerFuture<'_>;
 }
 
@@ -73,15 +71,14 @@ impl From<StreamedAnswer> for Answer {
 /// The answer to one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outgoing {
-    /// The HTTP status, 200–599: 200 with what the caller expects, anything from 300 on reaches it as
-    /// [`crate::ChannelError::Refused`] with the body as text.
+    /// The HTTP status, 200–599. The caller receives 300 and above as [`crate::ChannelError::Refused`].
     pub status: u16,
     /// The body: JSON, or text with an error status.
     pub body: Vec<u8>,
 }
 
 impl Outgoing {
-    /// Status 200 with `value` as JSON; 500 should it not be serializable.
+    /// Builds a 200 response with `value` as JSON, or a 500 response if serialization fails.
     pub fn json<T: Serialize + ?Sized>(value: &T) -> Self {
         match serde_json::to_vec(value) {
             Ok(body) => Self { status: 200, body },
@@ -102,12 +99,12 @@ pub struct Peer {
     naming: Naming,
     addr: SocketAddr,
     /// Caches a verified name, because every message checks it.
-    known_as: Arc<OnceLock<String>>,
+    verified_name: Arc<OnceLock<String>>,
 }
 
 impl Peer {
     pub(crate) fn new(certificate: CertificateDer<'static>, naming: Naming, addr: SocketAddr) -> Self {
-        Self { certificate: Arc::new(certificate), naming, addr, known_as: Arc::default() }
+        Self { certificate: Arc::new(certificate), naming, addr, verified_name: Arc::default() }
     }
 
     /// Whether the certificate is valid for the sender `endpoint` (`host:port`, or [`CLI_NAME`]).
@@ -115,7 +112,7 @@ impl Peer {
     /// With a shared secret the certificate must name exactly this endpoint. With the operator's own CA it must be
     /// valid for the host, and every certificate of that CA may speak as the command line.
     pub fn is_named(&self, endpoint: &str) -> bool {
-        let is_known = self.known_as.get().is_some_and(|name| name == endpoint);
+        let is_known = self.verified_name.get().is_some_and(|name| name == endpoint);
         if is_known || (self.naming == Naming::Host && endpoint == CLI_NAME) {
             return true;
         }
@@ -125,19 +122,19 @@ impl Peer {
         let is_named = ParsedCertificate::try_from(&*self.certificate)
             .is_ok_and(|certificate| verify_server_name(&certificate, &name).is_ok());
         if is_named {
-            self.known_as.get_or_init(|| endpoint.to_owned());
+            self.verified_name.get_or_init(|| endpoint.to_owned());
         }
         is_named
     }
 
-    /// The names in the certificate, for messages to people.
+    /// Returns the names in the certificate, for messages.
     pub fn names(&self) -> String {
         // The library lists the names of a certificate only when it explains why another one does not match.
         let parsed = ParsedCertificate::try_from(&*self.certificate).ok();
-        let Some((certificate, nobody)) = parsed.zip(names::nobody()) else {
+        let Some((certificate, unmatchable_name)) = parsed.zip(names::unmatchable_name()) else {
             return names::readable(&[]);
         };
-        match verify_server_name(&certificate, &nobody) {
+        match verify_server_name(&certificate, &unmatchable_name) {
             Err(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext {
                 presented,
                 ..

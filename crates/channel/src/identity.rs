@@ -1,4 +1,4 @@
-//! Who this process is on the channel: its certificate, and whose certificates it accepts.
+//! The TLS identity of this process: its certificate and its trusted CA.
 
 use crate::messages;
 use crate::names::{self, Naming};
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Both ends send this protocol ID, so a connection meant for another service of a shared CA fails in the handshake.
 const ALPN: &[u8] = b"http/1.1";
-/// 2026-01-01: inside the window of every certificate made from a secret.
+/// 2026-01-01, which is within the validity period of every certificate derived from a secret.
 const FIXED_TIME_UNIX_S: u64 = 1_767_225_600;
 
 /// The certificate and key of this process, and the authority whose certificates it accepts. Cheap to clone.
@@ -126,7 +126,7 @@ impl Identity {
         })
     }
 
-    /// The name this process goes by: its endpoint, or [`crate::CLI_NAME`].
+    /// Returns this process's endpoint, or [`crate::CLI_NAME`].
     pub fn name(&self) -> &str {
         &self.inner.name
     }
@@ -192,13 +192,13 @@ pub enum IdentityError {
     /// The name is not an endpoint.
     #[error("{name:?} is not a valid endpoint; give its endpoint as host:port, or [address]:port for IPv6")]
     BadName {
-        /// What was given.
+        /// The invalid name.
         name: String,
     },
     /// A file cannot be used.
     #[error("{role} {}: {problem}; {hint}", path.display())]
     File {
-        /// What the file is for: `CA file`, `certificate file`, `key file`.
+        /// The file's role: `CA file`, `certificate file` or `key file`.
         role: &'static str,
         /// The file's path.
         path: PathBuf,

@@ -1,17 +1,17 @@
-//! Bounds on what the channel accepts, keeps and waits for.
+//! The channel's size limits, connection limits and timeouts.
 
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The clock cannot count further than this, and no process lives as long.
-const FOREVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+/// The cap on timeouts, which prevents an `Instant` from overflowing.
+const TIMEOUT_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// Returns `start + wait`, capped to avoid overflow.
 pub(crate) fn deadline_after(start: Instant, wait: Duration) -> Instant {
-    start.checked_add(wait.min(FOREVER)).unwrap_or(start)
+    start.checked_add(wait.min(TIMEOUT_MAX)).unwrap_or(start)
 }
 
-/// What a server accepts from its clients. Every queue, buffer and wait of the server is bounded by one of these.
+/// The limits for every queue, buffer and wait of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
     /// Largest body of a request, in bytes; more is answered with 413.
@@ -24,16 +24,16 @@ pub struct Limits {
     pub small_body_bytes: usize,
     /// Largest head of a request (request line and headers), in bytes, at least 8 KiB; more is answered with 431.
     pub max_head_bytes: usize,
-    /// Connections with a verified certificate at once; one more is closed after its handshake.
+    /// Concurrent authenticated connections. Further ones are closed after their handshake.
     pub max_connections: usize,
     /// Connections per certificate, so that one faulty peer cannot lock out the others.
     pub max_connections_per_peer: usize,
-    /// Streams at once, each on a connection of its own; one more is answered with 503. Far below
-    /// [`Limits::max_connections`], so that they leave room for heartbeats.
+    /// Concurrent streams; further requests get 503. Each uses a connection, so this must be far below
+    /// [`Limits::max_connections`] to leave some for heartbeats.
     pub max_streams: usize,
     /// Concurrent streams per certificate.
     pub max_streams_per_peer: usize,
-    /// Connections that have not shown a certificate yet; for one more, the oldest of them is closed.
+    /// Concurrent TLS handshakes. At the limit, a new one evicts the oldest.
     pub max_handshakes: usize,
     /// From accepting a connection to the end of its TLS handshake.
     pub handshake_timeout: Duration,
@@ -41,9 +41,9 @@ pub struct Limits {
     pub head_timeout: Duration,
     /// From the first byte of a request to the last byte of its body.
     pub request_timeout: Duration,
-    /// How long a handler may take. The caller's deadline is shorter: this only bounds what a bug could hold.
+    /// The time limit for a handler. Callers have shorter deadlines, so this only contains bugs.
     pub handler_timeout: Duration,
-    /// From the handler's answer to its last byte having been taken by the network.
+    /// The time limit for writing a response.
     pub response_timeout: Duration,
     /// How long the socket of a stream may accept no data. Socket buffers hold several megabytes, so a very slow reader
     /// can appear stalled.
@@ -81,7 +81,7 @@ impl Default for Limits {
     }
 }
 
-/// How a client connects and what it accepts.
+/// A client's limits and timeouts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientOptions {
     /// Largest body of a request, in bytes; checked before anything is sent.
@@ -90,14 +90,13 @@ pub struct ClientOptions {
     pub max_response_bytes: usize,
     /// Longest wait for a TCP connection and its TLS handshake; a call's own deadline also bounds it.
     pub connect_timeout: Duration,
-    /// Calls to one peer in progress at once (each needs its own connection); further ones wait within their deadline.
+    /// Concurrent calls to one peer, each on its own connection. Further calls wait.
     pub max_connections_per_peer: usize,
-    /// Streams from one peer at once (each has its own connection, beside those of calls); further ones wait within
-    /// their deadline.
+    /// Concurrent streams from one peer, in addition to calls. Further streams wait.
     pub max_streams_per_peer: usize,
     /// Connections to one peer that are kept open between calls.
     pub max_idle_per_peer: usize,
-    /// How long a message of a [`crate::Link`] is worth delivering, counted from `send`.
+    /// The time after `send` at which a [`crate::Link`] discards an undelivered message.
     pub link_deadline: Duration,
 }
 

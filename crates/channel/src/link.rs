@@ -15,12 +15,11 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
-/// A task that sends messages to one path of one peer, in order. Dropping it ends the task and forgets the queue.
+/// A task that sends messages to one path of one peer, in order. Dropping the link discards its queue.
 ///
-/// Each message is worth delivering for [`crate::ClientOptions::link_deadline`] from `send` on; one that has waited
-/// longer is forgotten. When the queue is full, its oldest message is forgotten: newer ones supersede it. What the peer
-/// has not confirmed when a connection ends is sent once more, so it may arrive twice. There is no back-off: a peer that
-/// has come back gets the next message at once, and without messages nothing is tried and nothing wakes up.
+/// A message expires after [`crate::ClientOptions::link_deadline`]. A full queue drops its oldest message, which newer
+/// ones supersede. Unconfirmed messages are resent once after a disconnect, so they may arrive twice. There is no
+/// backoff: each new message triggers a connection attempt, and an idle link does nothing.
 #[derive(Debug)]
 pub struct Link {
     shared: Arc<Shared>,
@@ -63,7 +62,7 @@ impl Link {
         Self { shared, task: task.abort_handle() }
     }
 
-    /// Queues a message; never waits. One above [`crate::ClientOptions::max_request_bytes`] is forgotten.
+    /// Queues a message without blocking. A message above [`crate::ClientOptions::max_request_bytes`] is dropped.
     pub fn send(&self, body: Bytes) {
         let Shared { client, peer, deadline, .. } = &*self.shared;
         if body.len() > client.options().max_request_bytes {
@@ -91,7 +90,7 @@ impl Shared {
         messages.drain(..messages.len().saturating_sub(self.capacity));
     }
 
-    /// Waits for a message that is still worth delivering, and leaves it in the queue.
+    /// Waits until the queue has an unexpired message.
     async fn has_message(&self) {
         loop {
             {
@@ -117,9 +116,9 @@ struct LinkConnection {
     stream: Box<Tls>,
     /// The pool at connection time. Certificate renewal replaces the client's pool.
     pool: Arc<Pool>,
-    /// When a confirmation was last asked for, and whether it has come.
-    asked: Option<(Instant, bool)>,
-    /// Messages that the awaited confirmation is for, and later ones.
+    /// The time of the last confirmation request, and whether the peer has answered it.
+    confirmation_request: Option<(Instant, bool)>,
+    /// The messages sent before the pending confirmation request, and those sent after it.
     unconfirmed: [VecDeque<Message>; 2],
 }
 
@@ -147,7 +146,7 @@ impl Sender {
         }
         let Some(message) = shared.queue().pop_front() else { return Ok(()) };
         if self.open.is_none() && !(self.is_http_only && pool.has_idle()) {
-            // On the heap: the states of connecting and TLS are large.
+            // The connection and TLS futures are large, so they are boxed.
             self.open = Box::pin(LinkConnection::connect(pool, &shared.path, message.until)).await?;
             self.is_http_only = self.open.is_none();
         }
@@ -177,7 +176,7 @@ impl Sender {
 async fn confirmation(open: Option<&mut LinkConnection>) -> io::Result<()> {
     let Some(open) = open else { return std::future::pending().await };
     open.stream.read_u8().await?;
-    let Some((_, has_come @ false)) = &mut open.asked else {
+    let Some((_, has_come @ false)) = &mut open.confirmation_request else {
         return Err(io::Error::other("it sent an unexpected acknowledgement"));
     };
     *has_come = true;
@@ -201,7 +200,12 @@ impl LinkConnection {
         let stream = timeout_at(until, work).await;
         let stream =
             stream.map_err(|_| pool.unreachable("the connection attempt timed out".to_owned()))??;
-        Ok(stream.map(|stream| Self { stream, pool, asked: None, unconfirmed: Default::default() }))
+        Ok(stream.map(|stream| Self {
+            stream,
+            pool,
+            confirmation_request: None,
+            unconfirmed: Default::default(),
+        }))
     }
 
     fn close_reason(&self, pool: &Arc<Pool>, deadline: Duration) -> Option<&'static str> {
@@ -209,7 +213,8 @@ impl LinkConnection {
             return Some("this node's certificate is renewed");
         }
         // TCP cannot detect this: a hung peer still acknowledges, as does a proxy in front of a dead one.
-        let is_overdue = self.asked.is_some_and(|(at, has_come)| !has_come && at.elapsed() >= deadline);
+        let is_overdue =
+            self.confirmation_request.is_some_and(|(at, has_come)| !has_come && at.elapsed() >= deadline);
         is_overdue.then_some("the peer does not confirm")
     }
 
@@ -221,9 +226,12 @@ impl LinkConnection {
             shared.keep_newest(later);
         }
         // Confirm in batches, because a confirmation costs both sides as much as a message.
-        if self.asked.is_none_or(|(at, has_come)| has_come && at.elapsed() >= shared.deadline / 2) {
+        if self
+            .confirmation_request
+            .is_none_or(|(at, has_come)| has_come && at.elapsed() >= shared.deadline / 2)
+        {
             bytes.extend(CONFIRM.to_be_bytes());
-            self.asked = Some((Instant::now(), false));
+            self.confirmation_request = Some((Instant::now(), false));
             std::mem::swap(awaited, later);
         }
         let write = async {

@@ -15,22 +15,22 @@ pub(crate) struct LogThrottle {
 #[derive(Debug, Default)]
 struct State {
     last: Option<Instant>,
-    left_out: u64,
+    suppressed: u64,
     total: u64,
 }
 
 impl LogThrottle {
-    /// The number of messages left out since the last one, if this one may be logged.
+    /// Returns the number of messages suppressed since the last one, or `None` to suppress this one too.
     pub(crate) fn allow(&self) -> Option<u64> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         state.total += 1;
         if state.last.is_some_and(|last| now.duration_since(last) < INTERVAL) {
-            state.left_out += 1;
+            state.suppressed += 1;
             return None;
         }
         state.last = Some(now);
-        Some(std::mem::take(&mut state.left_out))
+        Some(std::mem::take(&mut state.suppressed))
     }
 
     /// Returns the number of messages, including suppressed ones.
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn one_message_in_a_while_with_the_number_left_out() {
+    async fn throttles_and_counts_suppressed_messages() {
         let quiet = LogThrottle::default();
         assert_eq!(quiet.allow(), Some(0));
         assert_eq!(quiet.allow(), None);

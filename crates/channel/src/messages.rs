@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::SemaphorePermit;
 
 pub(crate) const ALPN: &[u8] = b"xenon-link/1";
-/// In place of a length: asks for a byte when all earlier messages are handled.
+/// A reserved length that requests a one-byte confirmation of all earlier messages.
 pub(crate) const CONFIRM: u32 = u32::MAX;
 
 pub(crate) fn frame(body: &[u8]) -> Vec<u8> {
@@ -22,7 +22,7 @@ pub(crate) fn frame(body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Hands messages to the handler until the connection ends, which is the error.
+/// Passes messages to the handler, and returns the error that ends the connection.
 pub(crate) async fn receive<IO>(
     mut io: IO,
     peer: &Peer,
@@ -41,7 +41,7 @@ where
         let length = io.read_u32().await?;
         if length == CONFIRM {
             clock.enter(Phase::Responding);
-            // The last messages of a sender that is gone are still to be read.
+            // Continue after a failed write, because the sender's last messages may still be buffered.
             let _ = io.write_u8(0).await.and(io.flush().await);
             continue;
         }
@@ -62,9 +62,9 @@ fn log_refusal(answer: &Outgoing, peer: &Peer, shared: &Shared) {
     if answer.status >= 500 {
         tracing::debug!(peer = %peer.addr(), why = ?why(), "a message was rejected");
     } else if answer.status >= 300
-        && let Some(left_out) = shared.refusals.allow()
+        && let Some(suppressed) = shared.refusals.allow()
     {
-        tracing::warn!(peer = %peer.addr(), why = ?why(), left_out, "refused a message");
+        tracing::warn!(peer = %peer.addr(), why = ?why(), suppressed, "refused a message");
     }
 }
 

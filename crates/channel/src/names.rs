@@ -13,12 +13,12 @@ pub const CLI_NAME: &str = "cli";
 
 /// Reserved by ICANN for private use, so no public certificate can ever carry such a name.
 const SUFFIX: &str = ".xenon.internal";
-/// Even, so that no byte is split between two labels; with the `n-` of the first one under the limit of 63.
+/// Hex digits per DNS label: an even number that stays within 63 characters together with the `n-` prefix.
 const LABEL_HEX: usize = 60;
 /// More bytes than this would not fit into the 253 characters of a DNS name.
 const UNHASHED_BYTES_MAX: usize = 112;
 
-/// Which names the certificates of this cluster carry.
+/// The naming scheme of the cluster's certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Naming {
     /// The encoded endpoint: certificates made from the shared secret.
@@ -58,7 +58,7 @@ fn labels(bytes: &[u8]) -> String {
     text
 }
 
-/// The endpoint that a certificate's DNS name stands for, for messages to people; `None` for any other name.
+/// Decodes a certificate's DNS name into an endpoint. Returns `None` for any other name.
 pub(crate) fn decode(dns_name: &str) -> Option<String> {
     let hex: Vec<u8> =
         dns_name.strip_prefix("n-")?.strip_suffix(SUFFIX)?.bytes().filter(|byte| *byte != b'.').collect();
@@ -86,7 +86,7 @@ pub(crate) fn readable(presented: &[String]) -> String {
 }
 
 /// A name that no certificate of any cluster carries.
-pub(crate) fn nobody() -> Option<ServerName<'static>> {
+pub(crate) fn unmatchable_name() -> Option<ServerName<'static>> {
     ServerName::try_from("nobody.invalid").ok()
 }
 

@@ -23,7 +23,7 @@ const KEY: &str = "key file";
 /// A chain of certificates has a few kilobytes; more is a mistaken path, such as a device or a log.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The permission bits that let users outside owner and group read or write.
-const OTHERS: u32 = 0o006;
+const WORLD_ACCESS_BITS: u32 = 0o006;
 
 pub(crate) struct Files {
     pub(crate) roots: RootCertStore,
@@ -68,7 +68,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, IdentityError> {
     // Check the open file, because the path could be replaced before the read.
     let metadata = opened.metadata().map_err(|error| file(KEY, path, error, "check the path"))?;
     let mode = metadata.permissions().mode() & 0o7777;
-    if mode & OTHERS != 0 {
+    if mode & WORLD_ACCESS_BITS != 0 {
         let path = path.to_owned();
         return Err(IdentityError::KeyExposed { path, mode });
     }

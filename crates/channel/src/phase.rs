@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// What a connection is doing.
+/// The current activity of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// Between requests.
@@ -21,7 +21,7 @@ pub(crate) enum Phase {
     Head,
     /// Reading the body of a request.
     Body,
-    /// The handler is at work.
+    /// Running the handler.
     Handling,
     /// Writing the answer.
     Responding,
@@ -60,7 +60,7 @@ impl PhaseClock {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// When the present phase has lasted too long.
+    /// Returns the deadline of the current phase.
     pub(crate) fn deadline(&self, limits: &Limits) -> Instant {
         let (phase, since) = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         deadline_after(since, phase.limit(limits))
@@ -92,7 +92,7 @@ impl PhaseClock {
     }
 }
 
-/// A stream that sets its clock when a request begins to arrive and when an answer has left.
+/// A socket wrapper that updates the phase when a request starts and when a response is flushed.
 pub(crate) struct PhaseTrackingIo<IO> {
     pub(crate) io: IO,
     pub(crate) clock: PhaseClock,

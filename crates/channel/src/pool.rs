@@ -22,7 +22,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 
-/// Largest head of an answer.
+/// The size limit for response headers.
 const MAX_HEAD_BYTES: usize = 16 << 10;
 
 pub(crate) type Tls = tokio_rustls::client::TlsStream<TcpStream>;
@@ -33,9 +33,9 @@ pub(crate) struct Pool {
     pub(crate) naming: Naming,
     /// The endpoint as the `Host` header.
     pub(crate) host: HeaderValue,
-    /// One permit a call in progress.
+    /// One permit per call in progress.
     pub(crate) slots: Semaphore,
-    /// One permit a stream in progress.
+    /// One permit per stream in progress.
     pub(crate) streams: Arc<Semaphore>,
     name: ServerName<'static>,
     tls: TlsConnector,
@@ -74,7 +74,7 @@ impl Pool {
         })
     }
 
-    /// A kept connection that is not known to be dead.
+    /// Takes an idle connection that is not known to be closed.
     pub(crate) fn take_idle(&self) -> Option<Connection> {
         let mut idle = self.lock_idle();
         while let Some(connection) = idle.pop() {
@@ -106,7 +106,7 @@ impl Pool {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A new connection to the peer, whose certificate names it; the caller bounds its time.
+    /// Connects and verifies the peer's name. The caller sets the deadline.
     pub(crate) async fn connect(&self, progress: &Progress) -> Result<Connection, ChannelError> {
         self.start_http(self.connect_tls(&self.tls, progress).await?).await
     }
@@ -122,7 +122,7 @@ impl Pool {
         let stream = self.connect_tcp(&addresses).await?;
         progress.enter(Stage::Handshake);
         let broken = |error| ChannelError::from_io(&self.endpoint, self.naming, &error);
-        sockets::tune(&stream).map_err(broken)?;
+        sockets::set_tcp_options(&stream).map_err(broken)?;
         tls.connect(self.name.clone(), stream).await.map_err(broken)
     }
 
@@ -139,7 +139,7 @@ impl Pool {
         Ok(Connection { sender, task: task.abort_handle() })
     }
 
-    /// Tries the addresses in turn; one that swallows packets leaves time for the next.
+    /// Tries the addresses in turn, with a timeout that leaves time for the next one.
     async fn connect_tcp(&self, addresses: &[SocketAddr]) -> Result<TcpStream, ChannelError> {
         let until = deadline_after(Instant::now(), self.connect_timeout);
         let mut last = "it has no address".to_owned();
@@ -194,15 +194,11 @@ impl Drop for Connection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Stage {
-    /// For one of the peer's slots.
+    /// Waiting for a free connection slot.
     Queued,
-    /// For the name service.
     Resolving,
-    /// For TCP.
     Connecting,
-    /// For TLS.
     Handshake,
-    /// For the answer.
     Answer,
 }
 
@@ -218,7 +214,7 @@ impl Stage {
     }
 }
 
-/// The present stage of one call.
+/// The current stage of one call.
 pub(crate) struct Progress(AtomicU8);
 
 impl Progress {

@@ -21,7 +21,7 @@ pub(crate) struct Resolver {
 
 #[derive(Default)]
 struct Lookup {
-    /// What the last successful lookup found.
+    /// The result of the last successful lookup.
     known: Option<Arc<[SocketAddr]>>,
     /// The lookup in progress, or the last one. A lookup cannot be cancelled and may take many seconds, so there is
     /// never more than one for a peer.

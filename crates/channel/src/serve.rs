@@ -5,9 +5,9 @@ use crate::handler::{Answer, Handler, Incoming, Outgoing, Peer};
 use crate::limits::Limits;
 use crate::log_throttle::LogThrottle;
 use crate::messages;
-use crate::outflow::StreamBody;
 use crate::phase::{Phase, PhaseClock, PhaseTrackingIo};
 use crate::slots::Slots;
+use crate::stream_writer::StreamBody;
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::{Body, Bytes, Incoming as HttpBody};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -32,7 +32,7 @@ const DRAIN_FACTOR: u64 = 4;
 pub(crate) struct Shared {
     pub(crate) limits: Limits,
     pub(crate) handler: Arc<dyn Handler>,
-    /// One permit a byte of [`Limits::max_bodies_bytes`].
+    /// One permit per byte of [`Limits::max_bodies_bytes`].
     pub(crate) bodies: Semaphore,
     /// One slot per stream in progress.
     pub(crate) streams: Arc<Slots>,
@@ -108,7 +108,7 @@ async fn run_with_deadlines<E: Display>(
     limits: &Limits,
 ) {
     let mut served = pin!(served);
-    let mut alarm = pin!(sleep_until(clock.deadline(limits)));
+    let mut timer = pin!(sleep_until(clock.deadline(limits)));
     poll_fn(|cx| {
         if let Poll::Ready(end) = served.as_mut().poll(cx) {
             if let Err(error) = end {
@@ -118,11 +118,11 @@ async fn run_with_deadlines<E: Display>(
         }
         loop {
             let deadline = clock.deadline(limits);
-            // A later deadline leaves the alarm as it is: it is checked again when it rings.
-            if deadline < alarm.deadline() {
-                alarm.as_mut().reset(deadline);
+            // A later deadline needs no reset, because it is checked again when the timer fires.
+            if deadline < timer.deadline() {
+                timer.as_mut().reset(deadline);
             }
-            ready!(alarm.as_mut().poll(cx));
+            ready!(timer.as_mut().poll(cx));
             if deadline <= Instant::now() {
                 let phase = clock.phase();
                 if phase != Phase::Idle {
@@ -131,7 +131,7 @@ async fn run_with_deadlines<E: Display>(
                 }
                 return Poll::Ready(());
             }
-            alarm.as_mut().reset(deadline);
+            timer.as_mut().reset(deadline);
         }
     })
     .await;

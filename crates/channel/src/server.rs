@@ -47,12 +47,12 @@ impl Server {
         Ok(Self { local_addr, acceptor, stop, ended, task: task.abort_handle() })
     }
 
-    /// The address listened on, with the port that the system chose if none was asked for.
+    /// Returns the listening address, with the actual port if port 0 was requested.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
-    /// Shows `identity` to connections accepted from now on: a certificate of the operator's own CA was renewed.
+    /// Uses a renewed certificate for new connections.
     pub fn renew(&self, identity: Identity) {
         self.acceptor.renew(identity);
     }
@@ -84,46 +84,34 @@ pub struct ServerState {
     pub connections: usize,
     /// Connections refused since the start because one side did not trust the other's certificate.
     pub untrusted: u64,
-    /// Connections dropped since the start that were no clients of this port: scanners, health checks, other protocols.
+    /// Connections dropped since the start for using another protocol, such as those of port scanners and health
+    /// checks.
     pub garbage: u64,
     /// Connections closed since the start because a limit on their number was reached.
     pub turned_away: u64,
 }
 
-/// Why a server cannot listen.
+/// A failure to listen on `addr`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages explain the fields")]
 pub enum BindError {
     /// Another process listens there.
     #[error(
         "{addr} is in use by another process; see which with `ss -ltnp`, stop it, or change server.endpoint"
     )]
-    AddressInUse {
-        /// The address asked for.
-        addr: SocketAddr,
-    },
+    AddressInUse { addr: SocketAddr },
     /// No interface of this host has the address.
     #[error("{addr} is not an address of this host; see `ip address`, and correct server.endpoint")]
-    AddressNotHere {
-        /// The address asked for.
-        addr: SocketAddr,
-    },
+    AddressNotHere { addr: SocketAddr },
     /// The port is reserved for privileged users.
     #[error(
         "this user may not listen on {addr}; use a port from 1024 on, or give the service CAP_NET_BIND_SERVICE"
     )]
-    NotAllowed {
-        /// The address asked for.
-        addr: SocketAddr,
-    },
-    /// Anything else.
+    NotAllowed { addr: SocketAddr },
+    /// Another error of the operating system.
     #[error("cannot listen on {addr}: {reason}; check server.endpoint and the limits of this process")]
-    Other {
-        /// The address asked for.
-        addr: SocketAddr,
-        /// The operating system's error.
-        reason: String,
-    },
-    /// A mistake in the program.
+    Other { addr: SocketAddr, reason: String },
+    /// The server was started outside a tokio runtime, which is a bug.
     #[error("a server must be made inside a tokio runtime; please report this")]
     NoRuntime,
 }

@@ -11,18 +11,17 @@ pub(crate) use tokio::net::{TcpListener, TcpStream};
 
 const BACKLOG: u32 = 1024;
 
-/// How long sent bytes may stay unacknowledged: a peer whose host vanished is noticed after this, not after the
-/// kernel's quarter of an hour.
-const UNACKNOWLEDGED_MS: u32 = 10_000;
+/// `TCP_USER_TIMEOUT`. By default the kernel takes 15 minutes to detect a dead host.
+const TCP_USER_TIMEOUT_MS: u32 = 10_000;
 /// An idle connection is probed after this long, so that a vanished host frees its slot.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_PROBES: u32 = 3;
 
 /// Disables Nagle's algorithm and enables the detection of dead peers.
-pub(crate) fn tune(stream: &TcpStream) -> io::Result<()> {
+pub(crate) fn set_tcp_options(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    sockopt::set_tcp_user_timeout(stream, UNACKNOWLEDGED_MS)?;
+    sockopt::set_tcp_user_timeout(stream, TCP_USER_TIMEOUT_MS)?;
     sockopt::set_tcp_keepidle(stream, KEEPALIVE_IDLE)?;
     sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
     sockopt::set_tcp_keepcnt(stream, KEEPALIVE_PROBES)?;
@@ -48,7 +47,7 @@ pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let name = (host.to_owned(), port);
     let (answer, answered) = oneshot::channel();
     let work = move || {
-        // Whoever asked may be gone.
+        // The caller may have timed out.
         let _ = answer.send(name.to_socket_addrs().map(Iterator::collect));
     };
     std::thread::Builder::new().name("name-lookup".to_owned()).spawn(work)?;

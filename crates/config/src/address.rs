@@ -1,7 +1,7 @@
 //! Addresses: the endpoint that names a node, and where the HTTP API listens.
 
 use crate::field::{Field, Mismatch, text};
-use crate::node::{Node, quoted};
+use crate::tree::{Node, quoted};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use std::borrow::Cow;
 use std::fmt;
@@ -42,14 +42,13 @@ impl Endpoint {
         self.port
     }
 
-    /// The host is this very machine's loopback, which no other node can reach.
+    /// Returns whether the host is a loopback address, which no other node can reach.
     pub fn is_loopback(&self) -> bool {
         is_loopback(&self.host)
     }
 }
 
 impl Default for Endpoint {
-    /// 127.0.0.1:8080.
     fn default() -> Self {
         Endpoint { host: Ipv4Addr::LOCALHOST.to_string(), port: 8080 }
     }
@@ -61,7 +60,6 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// An address or name of this very machine's loopback.
 pub(crate) fn is_loopback(host: &str) -> bool {
     match host.parse::<IpAddr>() {
         Ok(address) => address.is_loopback(),
@@ -128,7 +126,6 @@ impl ListenAddress {
 }
 
 impl Default for ListenAddress {
-    /// :6060.
     fn default() -> Self {
         ListenAddress { host: None, port: 6060 }
     }
@@ -152,7 +149,7 @@ impl FromStr for ListenAddress {
     }
 }
 
-/// Host (absent in `:8080`) and port of a text.
+/// Splits `host:port`. The host is absent in `:8080`.
 fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
     let example = "write it like \"192.168.0.11:8801\"";
     if text.is_empty() {
@@ -197,7 +194,7 @@ fn split(text: &str) -> Result<(Option<String>, u16), AddressError> {
 }
 
 /// Checks a host without port, an IPv6 address without brackets; it must be one host that others can reach.
-pub(crate) fn check_lone_host(host: &str) -> Result<(), AddressError> {
+pub(crate) fn check_host_without_port(host: &str) -> Result<(), AddressError> {
     if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
         return invalid(format!("{} is a wildcard address", quoted(host)), "write the host's own address");
     }

@@ -1,21 +1,21 @@
 //! Validates ranges and the relations between keys: timeouts, port conflicts, accounts and secrets.
 
-use crate::address::{check_lone_host, is_loopback};
+use crate::address::{check_host_without_port, is_loopback};
 use crate::config::Config;
 use crate::finding::{Finding, Findings, Place, Severity};
 use crate::keywords::Hook;
 use crate::name::Name;
-use crate::read::GivenKeys;
+use crate::read::ExplicitKeys;
 use crate::secret::Secret;
 use crate::sysvars::SysVars;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
-/// Above this an election timeout is a mistake of units.
+/// A longer election timeout probably has the wrong unit.
 const ELECTION_MAX_MS: u64 = 3_600_000;
-/// Below this a pause of the scheduler would depose a leader.
+/// With a shorter election timeout, a scheduling delay would depose a leader.
 const ELECTION_MIN_MS: u64 = 100;
-/// The longest time that any other key may ask for: a day.
+/// The limit for all other durations: one day.
 const TIME_MAX_MS: u64 = 86_400_000;
 /// The longest pause between two purges of binary logs: 31 days.
 const INTERVAL_MAX_MS: u64 = 31 * TIME_MAX_MS;
@@ -28,7 +28,7 @@ const SERVICE_ADDRESSES_MAX: usize = 8;
 const SECRET_MIN_BYTES: usize = 16;
 
 /// Completes defaults that depend on other keys, then checks the whole.
-pub(crate) fn check(config: &mut Config, given: &GivenKeys, findings: &mut Findings) {
+pub(crate) fn check(config: &mut Config, given: &ExplicitKeys, findings: &mut Findings) {
     default_empty_paths(config);
     let mut check = Check { given, findings };
     check.names(config);
@@ -48,7 +48,7 @@ pub(crate) fn check(config: &mut Config, given: &GivenKeys, findings: &mut Findi
 }
 
 struct Check<'a> {
-    given: &'a GivenKeys,
+    given: &'a ExplicitKeys,
     findings: &'a mut Findings,
 }
 
@@ -135,7 +135,7 @@ impl Check<'_> {
             if let Some(Err(error)) = name.as_deref().map(str::parse::<Name>) {
                 let what = format!(
                     "{} {}, so it is not used",
-                    crate::node::quoted(&name.take().unwrap_or_default()),
+                    crate::tree::quoted(&name.take().unwrap_or_default()),
                     error.what
                 );
                 self.warn(key, what, error.hint);
@@ -181,7 +181,7 @@ impl Check<'_> {
         }
     }
 
-    /// Heartbeat and election timeout, each of which has a default that follows the other.
+    /// Checks the heartbeat and election timeouts. If only one is set, derives the other from it.
     fn timeouts(&mut self, config: &mut Config) {
         const HEARTBEAT: &str = "raft.heartbeat-timeout";
         const ELECTION: &str = "raft.election-timeout";
@@ -322,7 +322,7 @@ impl Check<'_> {
                 if name.len() > 15
                     || name.contains(|letter: char| letter == '/' || letter.is_whitespace()) =>
             {
-                let what = format!("{} is not a valid interface name", crate::node::quoted(name));
+                let what = format!("{} is not a valid interface name", crate::tree::quoted(name));
                 self.error("address.service-interface", what, "see their names with: ip link");
             }
             _ => {}
@@ -350,7 +350,7 @@ impl Check<'_> {
         if !VERSIONS.contains(&mysql.version.as_str()) {
             let what = format!(
                 "{} is unknown; the agent detects the server's version",
-                crate::node::quoted(&mysql.version)
+                crate::tree::quoted(&mysql.version)
             );
             self.warn("mysql.version", what, format!("known are {}", VERSIONS.join(", ")));
         }
@@ -389,7 +389,7 @@ impl Check<'_> {
             self.warn("replication.passwd", what, "give a random password");
         }
         if let Some(host) = &replication.host
-            && let Err(error) = check_lone_host(host)
+            && let Err(error) = check_host_without_port(host)
         {
             self.error("replication.host", error.what, error.hint);
         }
@@ -432,7 +432,7 @@ impl Check<'_> {
         {
             let what = format!(
                 "{} is relative, and it names the server's data folder",
-                crate::node::quoted(&directory.to_string_lossy())
+                crate::tree::quoted(&directory.to_string_lossy())
             );
             self.warn("backup.backupdir", what, "give the data folder's full path");
         }

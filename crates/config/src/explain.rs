@@ -1,4 +1,4 @@
-//! Every setting with where it comes from, and the JSON schema of the file.
+//! Lists the effective settings with their origins, and generates the JSON schema.
 
 use crate::config::Config;
 use crate::legacy::LEGACY_KEYS;
@@ -6,12 +6,12 @@ use crate::parse::Loaded;
 use serde_json::{Value, json};
 use std::fmt;
 
-/// Where a setting comes from.
+/// The origin of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Origin {
-    /// The file does not give it.
+    /// The file does not set the key.
     Default,
-    /// The file gives it on this line, counted from 1.
+    /// The file sets the key on this line, counted from 1.
     Line(usize),
 }
 
@@ -24,29 +24,29 @@ impl fmt::Display for Origin {
     }
 }
 
-/// One key with its value in force.
+/// A key with its effective value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
     /// `section.key`.
     pub key: String,
     /// The value as the file would spell it, text without quotes; `***` for a secret, empty for an absent value.
     pub value: String,
-    /// Where it comes from.
+    /// The value's origin.
     pub origin: Origin,
 }
 
-/// Every key with its value in force and its origin, in the order of the documentation. Secrets are masked.
+/// Returns all effective settings in the order of the documentation. Secrets are masked.
 pub fn explain(loaded: &Loaded) -> Vec<Setting> {
     let settings = loaded.config.show().into_iter();
     settings
         .map(|(key, value)| {
             let origin = loaded.source.place(&key).map_or(Origin::Default, |place| Origin::Line(place.line));
-            Setting { key, value: spelled(&value), origin }
+            Setting { key, value: display_value(&value), origin }
         })
         .collect()
 }
 
-fn spelled(value: &Value) -> String {
+fn display_value(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),

@@ -1,7 +1,7 @@
 //! Converts JSON values to typed fields, and back for display.
 
-use crate::node::{Node, Value, quoted};
 use crate::secret::Secret;
+use crate::tree::{Node, Value, quoted};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -20,10 +20,10 @@ impl Mismatch {
 
 /// A typed field of a section.
 pub(crate) trait Field: Sized {
-    /// The value of the file, or every reason why it does not fit. The caller has dealt with `null`.
+    /// Parses a non-null value, or returns all its problems.
     fn read(node: &Node) -> Result<Self, Vec<Mismatch>>;
 
-    /// The value as the file would spell it; `***` for a secret, `null` for an absent one.
+    /// Returns the value as JSON: `***` for a secret, and `null` if it is unset.
     fn show(&self) -> serde_json::Value;
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn text(node: &Node) -> Result<&str, Vec<Mismatch>> {
     }
 }
 
-/// Text of one line that may end up in a path, a name or a command.
+/// Reads a single-line string for use in a path, name or command.
 fn line(node: &Node) -> Result<&str, Vec<Mismatch>> {
     let text = text(node)?;
     if text.contains('\0') {

@@ -91,10 +91,10 @@ fn read(path: &Path, limit: u64) -> Result<(String, Metadata), Finding> {
     }
 }
 
-/// Content and metadata of a regular file, both of the same open file.
+/// Reads a regular file, and takes its metadata from the same descriptor.
 fn read_bytes(path: &Path, limit: u64) -> Result<(Vec<u8>, Metadata), Finding> {
     let unreadable = |error: io::Error| unreadable(&error, &user_name());
-    // Checked before it is opened: opening a pipe would wait for its writer.
+    // Check the type first, because opening a pipe would block.
     let before = std::fs::metadata(path).map_err(unreadable)?;
     if !before.is_file() {
         let what = if before.is_dir() { "is a folder" } else { "is not a regular file" };
@@ -126,7 +126,7 @@ fn unreadable(error: &io::Error, user: &str) -> Finding {
 
 fn not_utf8(severity: Severity, bytes: &[u8], valid: usize) -> Finding {
     let before = String::from_utf8_lossy(bytes.get(..valid).unwrap_or_default());
-    let place = crate::places::places_end(&before);
+    let place = crate::positions::end_position(&before);
     Finding::new(severity, Some(place), "", "not UTF-8 from here on", "save it as UTF-8")
 }
 

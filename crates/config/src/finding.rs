@@ -3,18 +3,18 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// How much a [`Finding`] matters.
+/// The severity of a [`Finding`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
-    /// Worth knowing; nothing has to be done.
+    /// No action is needed.
     Note,
-    /// The file loads, and something in it is unsafe or probably not meant.
+    /// The file loads, but a setting is unsafe or probably unintended.
     Warning,
     /// The file does not load.
     Error,
 }
 
-/// A place in a text, as an editor shows it.
+/// A line and column in the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Place {
     /// Line, counted from 1.
@@ -23,7 +23,6 @@ pub struct Place {
     pub column: usize,
 }
 
-/// The first place of a text.
 impl Default for Place {
     fn default() -> Self {
         Place { line: 1, column: 1 }
@@ -43,7 +42,7 @@ pub struct Finding {
     pub what: String,
     /// A suggested remedy; empty if the message implies it.
     pub hint: String,
-    /// Whether the file loads nevertheless.
+    /// An error prevents the file from loading.
     pub severity: Severity,
 }
 
@@ -65,7 +64,7 @@ impl Finding {
         }
     }
 
-    /// Where in the file it is, when it has a place.
+    /// Returns the position in the file, if there is one.
     pub fn place(&self) -> Option<Place> {
         Some(Place { line: self.line?, column: self.column? })
     }
@@ -96,7 +95,7 @@ impl fmt::Display for Finding {
 /// Warnings and notes say so after the place.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Findings {
-    /// The file that they are about.
+    /// The configuration file.
     pub file: PathBuf,
     list: Vec<Finding>,
 }

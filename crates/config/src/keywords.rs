@@ -1,12 +1,12 @@
 //! Settings whose value is a keyword, and hook commands.
 
 use crate::field::{Field, Mismatch, choice, text};
-use crate::node::Node;
+use crate::tree::Node;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use std::borrow::Cow;
 use std::fmt;
 
-/// How much the agent logs.
+/// The minimum severity that the agent logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum LogLevel {
     /// Everything.
@@ -23,7 +23,7 @@ pub enum LogLevel {
 }
 
 impl LogLevel {
-    const WORDS: [(&'static str, LogLevel); 7] = [
+    const KEYWORDS: [(&'static str, LogLevel); 7] = [
         ("DEBUG", LogLevel::Debug),
         ("INFO", LogLevel::Info),
         ("WARNING", LogLevel::Warning),
@@ -33,7 +33,7 @@ impl LogLevel {
         ("WARN", LogLevel::Warning),
     ];
 
-    /// As the file spells it: `INFO`.
+    /// Returns the keyword, such as `INFO`.
     pub fn as_str(self) -> &'static str {
         match self {
             LogLevel::Debug => "DEBUG",
@@ -45,20 +45,20 @@ impl LogLevel {
     }
 }
 
-/// How a log line looks.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum LogFormat {
-    /// For operators.
+    /// Plain text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 impl LogFormat {
-    const WORDS: [(&'static str, LogFormat); 2] = [("text", LogFormat::Text), ("json", LogFormat::Json)];
+    const KEYWORDS: [(&'static str, LogFormat); 2] = [("text", LogFormat::Text), ("json", LogFormat::Json)];
 
-    /// As the file spells it: `text`.
+    /// Returns the keyword, such as `text`.
     pub fn as_str(self) -> &'static str {
         match self {
             LogFormat::Text => "text",
@@ -77,10 +77,10 @@ pub enum FencePolicy {
 }
 
 impl FencePolicy {
-    const WORDS: [(&'static str, Self); 2] = [("continue", Self::Continue), ("wait", Self::Wait)];
+    const KEYWORDS: [(&'static str, Self); 2] = [("continue", Self::Continue), ("wait", Self::Wait)];
 
     fn as_str(self) -> &'static str {
-        word_of(self, &Self::WORDS)
+        keyword_of(self, &Self::KEYWORDS)
     }
 }
 
@@ -106,7 +106,7 @@ pub enum WebhookService {
 }
 
 impl WebhookService {
-    const WORDS: [(&'static str, Self); 8] = [
+    const KEYWORDS: [(&'static str, Self); 8] = [
         ("auto", Self::Auto),
         ("generic", Self::Generic),
         ("slack", Self::Slack),
@@ -118,11 +118,11 @@ impl WebhookService {
     ];
 
     fn as_str(self) -> &'static str {
-        word_of(self, &Self::WORDS)
+        keyword_of(self, &Self::KEYWORDS)
     }
 }
 
-fn word_of<T: PartialEq>(value: T, words: &[(&'static str, T)]) -> &'static str {
+fn keyword_of<T: PartialEq>(value: T, words: &[(&'static str, T)]) -> &'static str {
     words.iter().find(|(_, known)| *known == value).map_or("", |(word, _)| word)
 }
 
@@ -136,7 +136,7 @@ macro_rules! word_field {
 
         impl Field for $type {
             fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
-                choice(node, &Self::WORDS)
+                choice(node, &Self::KEYWORDS)
             }
 
             fn show(&self) -> serde_json::Value {
@@ -154,7 +154,7 @@ macro_rules! word_field {
             }
 
             fn json_schema(_: &mut SchemaGenerator) -> Schema {
-                json_schema!({"type": "string", "enum": Self::WORDS.map(|(word, _)| word)})
+                json_schema!({"type": "string", "enum": Self::KEYWORDS.map(|(word, _)| word)})
             }
         }
     };

@@ -12,8 +12,8 @@ const fn legacy(section: &'static str, key: &'static str, why: &'static str) -> 
     LegacyKey { section, key, why }
 }
 
-/// Found in files of the Kubernetes operator and in those that the Go tool wrote itself: it wrote its internal copies of
-/// other sections' values too, under these capitalised names, and overwrote them after reading.
+/// Keys in files that the Kubernetes operator or the Go tool generated. The capitalised ones are the Go tool's internal
+/// copies of other settings, which it overwrote after reading.
 pub(crate) const LEGACY_KEYS: &[LegacyKey] = &[
     legacy(
         "raft",
@@ -33,7 +33,7 @@ pub(crate) const LEGACY_KEYS: &[LegacyKey] = &[
     legacy("backup", "DefaultsFile", ""),
 ];
 
-/// The accepted key of this name; the Go tool ignored case.
+/// Looks up a legacy key, ignoring case as the Go tool did.
 pub(crate) fn legacy_key(section: &str, key: &str) -> Option<&'static LegacyKey> {
     LEGACY_KEYS.iter().find(|known| known.section == section && known.key.eq_ignore_ascii_case(key))
 }
@@ -97,7 +97,7 @@ const GO_KEYS: &[(&str, &[&str])] = &[
 
 /// Whether the key is unknown to the Go tool, so that no legacy file uses it. Such keys include secrets and
 /// certificates, where a typo must not be ignored.
-pub(crate) fn is_new(section: &str, key: &str) -> bool {
+pub(crate) fn is_unknown_to_go_tool(section: &str, key: &str) -> bool {
     !GO_KEYS.iter().any(|(name, keys)| *name == section && keys.contains(&key))
 }
 
@@ -121,7 +121,7 @@ pub(crate) fn is_unused(name: &str) -> bool {
 }
 
 /// Words that mark a key as a comment.
-const NOTE_WORDS: &[&str] = &[
+const COMMENT_WORDS: &[&str] = &[
     "comment",
     "comments",
     "note",
@@ -137,12 +137,12 @@ const NOTE_WORDS: &[&str] = &[
 
 /// Whether a key serves as a comment, which JSON lacks: `"_why"`, `"//"`, `"#"`, `"comment"`, `"port-note"`, or text
 /// with non-ASCII letters. Also accepts the `"$schema"` of editors.
-pub(crate) fn is_note(key: &str) -> bool {
+pub(crate) fn is_comment_key(key: &str) -> bool {
     let marked = key.starts_with(['_', '#', '$']) || key.starts_with("//") || key.trim().is_empty();
     let foreign = || key.chars().any(|c| !c.is_ascii() && c.is_alphabetic());
     let named = || {
         key.split(|c: char| !c.is_ascii_alphabetic())
-            .any(|word| NOTE_WORDS.iter().any(|note| note.eq_ignore_ascii_case(word)))
+            .any(|word| COMMENT_WORDS.iter().any(|note| note.eq_ignore_ascii_case(word)))
     };
     marked || foreign() || named()
 }
@@ -158,7 +158,7 @@ mod tests {
     use crate::read::sections;
 
     #[test]
-    fn every_key_of_the_go_tool_is_known_and_none_is_taken_for_a_note() {
+    fn recognizes_all_go_tool_keys() {
         for (section, keys) in GO_KEYS {
             let (_, known) = sections().into_iter().find(|(name, _)| name == section).unwrap();
             for key in *keys {
@@ -167,7 +167,7 @@ mod tests {
         }
         for (section, keys) in sections() {
             for key in keys {
-                assert!(!is_note(key), "{section}.{key}");
+                assert!(!is_comment_key(key), "{section}.{key}");
             }
         }
     }

@@ -1,9 +1,9 @@
 //! `peers.json` of the Go tool: the member list that it kept under `raft.meta-datadir`.
 
 use crate::address::{AddressError, Endpoint};
-use crate::node::{Node, Value};
 use crate::parse::TEXT_LIMIT_BYTES;
-use crate::places::places;
+use crate::positions::places;
+use crate::tree::{Node, Value};
 
 /// The cluster membership that the Go tool stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,13 +1,12 @@
-//! The configuration file xenon.json: parse, defaults, old keys, findings with line and hint.
+//! Reads and validates the configuration file xenon.json.
 //!
-//! [`load`] reads a file; [`parse`] does the same with a text and is pure. Either gives the complete [`Config`] with
-//! its warnings, or *all* problems of the file at once, each with line, column and what to do about it ([`Findings`]).
+//! [`load`] reads a file, and [`parse`] reads a text without IO. Both return the complete [`Config`] with its warnings,
+//! or all problems at once, each with a position and a hint ([`Findings`]).
 //!
-//! Files for Xenon (the Go tool) load unchanged, `//` comments included: their spelling of keys, keys that only their
-//! tools wrote, notes as keys, defaults that they rely on. What that tool ignored is ignored, with a warning that
-//! names line, column and the nearest known key; a key that is probably meant for one that it never had is an error.
+//! Files for the Go version of Xenon load unchanged, with their comments, key spellings and defaults. An unknown key
+//! causes a warning, because the Go tool ignored it. A likely typo of a key that the Go tool never had is an error.
 //!
-//! Secrets never leave through `Debug`, `Display`, [`explain`] or a finding.
+//! Secrets never appear in `Debug`, `Display`, [`explain`] or a finding.
 
 mod address;
 mod check;
@@ -21,9 +20,8 @@ mod legacy;
 mod legacy_peers;
 mod locate;
 mod name;
-mod node;
 mod parse;
-mod places;
+mod positions;
 mod read;
 mod secret;
 mod section;
@@ -33,6 +31,7 @@ mod sysvars;
 mod template;
 mod timers;
 mod tokens;
+mod tree;
 mod vip;
 mod webhook;
 

@@ -1,4 +1,4 @@
-//! Short names: of nodes, of clusters, and of what xenoncli keeps about them.
+//! Short names for nodes, clusters and `xenoncli` contexts.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_words_are_names() {
+    fn validates_names() {
         for good in ["a", "db1", "node-1", "db1.example.com", "Shop_EU", "2nd", "1.2.3"] {
             assert_eq!(good.parse::<Name>().map(|name| name.to_string()).as_deref(), Ok(good));
         }

@@ -3,10 +3,10 @@
 use crate::check;
 use crate::config::Config;
 use crate::finding::{Finding, Findings, Place, Severity};
-use crate::node::{Node, Value};
-use crate::places::places;
-use crate::read::{GivenKeys, read};
+use crate::positions::places;
+use crate::read::{ExplicitKeys, read};
 use crate::syntax;
+use crate::tree::{Node, Value};
 use std::path::{Path, PathBuf};
 
 /// The longest text that is read, bytes. Real files have a few thousand.
@@ -31,7 +31,7 @@ pub struct Loaded {
 pub struct Source {
     /// The file, as it was named.
     pub path: PathBuf,
-    pub(crate) given: GivenKeys,
+    pub(crate) given: ExplicitKeys,
 }
 
 impl Source {
@@ -40,17 +40,16 @@ impl Source {
         self.given.contains_key(key)
     }
 
-    /// Where the file gives this key (`section.key`) or section.
+    /// Returns the position of a key (`section.key`) or section.
     pub fn place(&self, key: &str) -> Option<Place> {
         self.given.get(key)?.key
     }
 }
 
-/// Reads and checks a text. `path` is for the findings and for relative paths of secrets and certificates.
+/// Parses and validates a text. `path` labels the findings, and is the base for relative secret and certificate paths.
 ///
 /// # Errors
-/// Everything that keeps the text from being a configuration, together with its warnings and notes; of a text that is
-/// no JSON5 at all, the first mistake.
+/// Returns all errors, warnings and notes, or only the first syntax error if the text is not JSON5.
 pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
     let mut findings = Findings::new(path);
     let fail = |mut findings: Findings, finding: Finding| {

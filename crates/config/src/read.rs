@@ -2,15 +2,15 @@
 
 use crate::config::Config;
 use crate::finding::{Finding, Findings, Place, Severity};
-use crate::legacy::{is_new, is_note, is_sentence, is_unused, legacy_key};
-use crate::node::{Member, Node, Value, quoted};
+use crate::legacy::{is_comment_key, is_sentence, is_unknown_to_go_tool, is_unused, legacy_key};
 use crate::section::Section;
 use crate::suggest::nearest;
+use crate::tree::{Member, Node, Value, quoted};
 use std::collections::BTreeMap;
 
 /// The position and validity of a key that the file sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Given {
+pub(crate) struct ExplicitKey {
     pub(crate) key: Option<Place>,
     pub(crate) value: Option<Place>,
     /// The value was parsed. Otherwise the default applies.
@@ -18,7 +18,7 @@ pub(crate) struct Given {
 }
 
 /// Every `section` and `section.key` that the file gives, with a value other than `null`.
-pub(crate) type GivenKeys = BTreeMap<String, Given>;
+pub(crate) type ExplicitKeys = BTreeMap<String, ExplicitKey>;
 
 /// A section's name with its keys.
 type KeyList = (&'static str, &'static [&'static str]);
@@ -51,7 +51,7 @@ pub(crate) fn sections() -> [KeyList; 13] {
 }
 
 /// Reads the tree. Invalid values add a finding and keep their defaults.
-pub(crate) fn read(root: &Node, findings: &mut Findings) -> (Config, GivenKeys) {
+pub(crate) fn read(root: &Node, findings: &mut Findings) -> (Config, ExplicitKeys) {
     let mut reader = Reader { findings, given: BTreeMap::new() };
     let mut config = Config::default();
     let Value::Object(members) = &root.value else {
@@ -71,7 +71,7 @@ pub(crate) fn read(root: &Node, findings: &mut Findings) -> (Config, GivenKeys) 
 
 struct Reader<'a> {
     findings: &'a mut Findings,
-    given: GivenKeys,
+    given: ExplicitKeys,
 }
 
 impl Reader<'_> {
@@ -91,7 +91,7 @@ impl Reader<'_> {
 
     /// Records that a key is set. For duplicates the last one wins, as is usual in JSON.
     fn record_key(&mut self, name: &str, member: &Member) {
-        let given = Given { key: member.place, value: member.node.place, is_valid: true };
+        let given = ExplicitKey { key: member.place, value: member.node.place, is_valid: true };
         if let Some(before) = self.given.insert(name.to_owned(), given) {
             let line = before.key.map_or(String::new(), |place| format!(", first on line {}", place.line));
             let what = format!("given twice{line}; this one counts");
@@ -99,7 +99,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The known name that a key means. The Go tool ignored case, so its files may spell keys in any.
+    /// Matches a key to a known name, ignoring case as the Go tool did.
     fn known(&mut self, section: &str, member: &Member, known: &[&'static str]) -> Option<&'static str> {
         let found = known.iter().copied().find(|known| known.eq_ignore_ascii_case(&member.key))?;
         if found != member.key {
@@ -111,7 +111,7 @@ impl Reader<'_> {
     }
 
     fn top(&mut self, member: &Member, config: &mut Config) {
-        if is_note(&member.key) {
+        if is_comment_key(&member.key) {
             return;
         }
         let names = sections().map(|(name, _)| name);
@@ -156,7 +156,7 @@ impl Reader<'_> {
     }
 
     fn key<S: Section>(&mut self, member: &Member, section: &mut S) {
-        if is_note(&member.key) {
+        if is_comment_key(&member.key) {
             return;
         }
         // Check legacy keys before the case-insensitive match: the Go tool wrote "Passwd" beside "ssh-passwd".
@@ -201,8 +201,15 @@ impl Reader<'_> {
 
     /// Reports an unknown key. This is a warning, because the Go tool ignored unknown keys and files rely on that. A
     /// likely typo of a newer key is an error, because a missing secret or certificate would go unnoticed.
-    fn unknown(&mut self, member: &Member, name: String, kind: &str, hint: String, is_new: bool) {
-        match is_new {
+    fn unknown(
+        &mut self,
+        member: &Member,
+        name: String,
+        kind: &str,
+        hint: String,
+        is_unknown_to_go_tool: bool,
+    ) {
+        match is_unknown_to_go_tool {
             true => self.error(member.place, name, format!("unknown {kind}"), hint),
             false => self.warn(member.place, name, format!("unknown {kind}, ignored"), hint),
         }
@@ -219,24 +226,24 @@ impl Reader<'_> {
         if near.is_none() && homes.is_empty() && is_sentence(&member.key) {
             return;
         }
-        let (kind, is_new) = match &member.node.value {
+        let (kind, is_unknown_to_go_tool) = match &member.node.value {
             Value::Object(members) => {
                 let new = |name: &str| members.iter().any(|member| is_known_and_new(name, &member.key));
                 ("section", near.is_some_and(new))
             }
             _ => ("key", near.is_none() && is_new_in(&homes, &member.key)),
         };
-        self.unknown(member, shortened(&member.key), kind, hint, is_new);
+        self.unknown(member, shortened(&member.key), kind, hint, is_unknown_to_go_tool);
     }
 
     fn unknown_key(&mut self, member: &Member, section: &str, keys: &[&'static str]) {
         let elsewhere = sections().into_iter().filter(|(name, _)| *name != section);
         let all = elsewhere.flat_map(|(_, keys)| keys.iter().copied());
         let homes = sections_with_key(&member.key, section);
-        let (hint, is_new) = if !homes.is_empty() {
+        let (hint, is_unknown_to_go_tool) = if !homes.is_empty() {
             (format!("it belongs in the section {}", listed(&homes)), is_new_in(&homes, &member.key))
         } else if let Some(near) = nearest(&member.key, keys.iter().copied()) {
-            (format!("did you mean \"{near}\"?"), is_new(section, near))
+            (format!("did you mean \"{near}\"?"), is_unknown_to_go_tool(section, near))
         } else if let Some(near) = nearest(&member.key, all) {
             let home = listed(&sections_with_key(near, section));
             (format!("did you mean \"{near}\" of the section {home}?"), false)
@@ -245,7 +252,7 @@ impl Reader<'_> {
         } else {
             (format!("the keys of \"{section}\" are {}", keys.join(", ")), false)
         };
-        self.unknown(member, path(section, &shortened(&member.key)), "key", hint, is_new);
+        self.unknown(member, path(section, &shortened(&member.key)), "key", hint, is_unknown_to_go_tool);
     }
 }
 
@@ -253,7 +260,7 @@ fn path(section: &str, key: &str) -> String {
     if section.is_empty() { key.to_owned() } else { format!("{section}.{key}") }
 }
 
-/// A key as it stands when it is plain; otherwise in quotes, escaped and shortened.
+/// Formats a key for a message. An unusual key is quoted, escaped and truncated.
 fn shortened(key: &str) -> String {
     let plain = !key.is_empty()
         && key.len() <= 64
@@ -273,11 +280,12 @@ fn listed(sections: &[&str]) -> String {
     sections.iter().map(|name| format!("\"{name}\"")).collect::<Vec<_>>().join(" or ")
 }
 
-/// Whichever of the sections is meant, the Go tool does not know the key.
+/// Returns whether the Go tool knows the key in none of these sections.
 fn is_new_in(sections: &[&str], key: &str) -> bool {
-    !sections.is_empty() && sections.iter().all(|section| is_new(section, key))
+    !sections.is_empty() && sections.iter().all(|section| is_unknown_to_go_tool(section, key))
 }
 
 fn is_known_and_new(section: &str, key: &str) -> bool {
-    sections().iter().any(|(name, keys)| *name == section && keys.contains(&key)) && is_new(section, key)
+    sections().iter().any(|(name, keys)| *name == section && keys.contains(&key))
+        && is_unknown_to_go_tool(section, key)
 }

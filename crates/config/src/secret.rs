@@ -14,7 +14,7 @@ impl Secret {
         &self.0
     }
 
-    /// No secret at all, as in `"passwd": ""`.
+    /// Returns whether the secret is empty, as in `"passwd": ""`.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -63,12 +63,12 @@ impl JsonSchema for Secret {
 pub struct ClusterSecret {
     /// The secret's bytes. Not a key yet: derive one (HKDF).
     pub bytes: Vec<u8>,
-    /// Where it came from.
+    /// The secret's origin.
     pub source: ClusterSecretSource,
 }
 
 impl ClusterSecret {
-    /// A warning for the operator about where the secret comes from; `None` when nothing is wrong with it.
+    /// Returns a warning if the secret's origin is unsafe.
     pub fn warning(&self) -> Option<&'static str> {
         match self.source {
             ClusterSecretSource::Explicit | ClusterSecretSource::File => None,
@@ -87,14 +87,14 @@ impl fmt::Debug for ClusterSecret {
     }
 }
 
-/// Where a [`ClusterSecret`] came from.
+/// The origin of a [`ClusterSecret`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterSecretSource {
     /// `server.secret`.
     Explicit,
     /// The file named by `server.secret-file`.
     File,
-    /// Neither is given: made of `replication.user` and `replication.passwd`. It is as hard to guess as that password.
+    /// Derived from `replication.user` and `replication.passwd`, and only as strong as that password.
     DerivedFromReplicationAccount,
 }
 

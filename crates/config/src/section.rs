@@ -1,7 +1,7 @@
 //! A section of the file, declared once: its keys give the struct, the defaults, the reader, `explain` and the schema.
 
 use crate::field::Mismatch;
-use crate::node::Node;
+use crate::tree::Node;
 
 /// Generic access to the keys of a section.
 pub(crate) trait Section: Default {
@@ -45,7 +45,7 @@ macro_rules! section {
             fn set(
                 &mut self,
                 key: &str,
-                node: &$crate::node::Node,
+                node: &$crate::tree::Node,
             ) -> Result<(), Vec<$crate::field::Mismatch>> {
                 match key {
                     $( $key => self.$field = $crate::field::Field::read(node)?, )*

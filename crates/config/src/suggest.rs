@@ -1,6 +1,6 @@
 //! Suggests the closest known key for a mistyped one.
 
-/// The nearest of the words, when it is near enough that it was probably meant.
+/// Returns the closest known word, if the difference is small enough for a typo.
 pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // No known key is this long, and the edit distance takes quadratic time.
     if word.len() > 64 {
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_word_or_none() {
+    fn suggests_only_close_words() {
         let known = ["election-timeout", "heartbeat-timeout", "user", "passwd", "port"];
         let table = [
             ("electon-timeout", Some("election-timeout")),

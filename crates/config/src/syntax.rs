@@ -1,11 +1,11 @@
 //! Turns JSON5 syntax errors into findings with hints.
 
 use crate::finding::{Finding, Place, Severity};
-use crate::places::Places;
+use crate::positions::Positions;
 use json5::ErrorCode;
 
-/// The finding for a mistake of syntax; the parser stops at the first, so there is one.
-pub(crate) fn finding(error: &json5::Error, places: &Places) -> Finding {
+/// Describes the syntax error at which the parser stopped.
+pub(crate) fn finding(error: &json5::Error, places: &Positions) -> Finding {
     let at = |place, what: String, hint| Finding::new(Severity::Error, Some(place), "", what, hint);
     let place = error.position().map_or(places.end, |at| Place { line: at.line + 1, column: at.column + 1 });
     let Some(code) = error.code() else {

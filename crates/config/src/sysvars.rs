@@ -3,7 +3,7 @@
 //! Values go into SQL verbatim, so only a single number, keyword or quoted string is accepted.
 
 use crate::field::{Field, Mismatch, text};
-use crate::node::{Node, quoted};
+use crate::tree::{Node, quoted};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use std::borrow::Cow;
 use std::fmt;
@@ -11,14 +11,14 @@ use std::fmt;
 /// One global variable and the value to give it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SysVar {
-    /// The variable's name in small letters: letters, digits, `_` and `.` only.
+    /// The variable's name in lower case, with only letters, digits, `_` and `.`.
     pub name: String,
-    /// A number, a word (`default`, `ON`, `ROW`) or a text in quotes: safe to write into a statement as it stands.
+    /// A number, keyword or quoted string that is safe to insert into SQL verbatim.
     pub value: String,
 }
 
 impl SysVar {
-    /// The statement that sets it.
+    /// Returns the `SET GLOBAL` statement.
     pub fn statement(&self) -> String {
         format!("SET GLOBAL {} = {}", self.name, self.value)
     }
@@ -102,7 +102,7 @@ impl JsonSchema for SysVars {
     }
 }
 
-/// The parts between semicolons that are outside of quotes, without blanks around them and without empty ones.
+/// Splits at semicolons outside quotes, trims the entries and drops empty ones.
 fn items(text: &str) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut quote = None;
@@ -140,7 +140,7 @@ fn variable(item: &str) -> Result<SysVar, Mismatch> {
         return problem(format!("{name} has no value"), "give one, or write default");
     }
     // `1G` is fine in my.cnf, and an error in `SET GLOBAL`.
-    if let Some(bytes) = with_unit(value) {
+    if let Some(bytes) = size_in_bytes(value) {
         return Ok(SysVar { name: name.to_ascii_lowercase(), value: bytes.to_string() });
     }
     if !(is_number(value) || is_word(value) || is_quoted(value)) {
@@ -152,8 +152,8 @@ fn variable(item: &str) -> Result<SysVar, Mismatch> {
     Ok(SysVar { name: name.to_ascii_lowercase(), value: value.to_owned() })
 }
 
-/// `1G` in bytes, when that is not too large.
-fn with_unit(value: &str) -> Option<u64> {
+/// Converts a size such as `1G` to bytes. Returns `None` on overflow.
+fn size_in_bytes(value: &str) -> Option<u64> {
     let unit = value.chars().last()?;
     let shift = match unit.to_ascii_uppercase() {
         'K' => 10,
@@ -184,7 +184,7 @@ fn is_word(value: &str) -> bool {
         && value.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// In quotes, with neither quotes nor backslashes nor control characters inside.
+/// Accepts a quoted string without inner quotes, backslashes or control characters.
 fn is_quoted(value: &str) -> bool {
     let inside = |quote: char| value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
     inside('\'')

@@ -113,14 +113,14 @@ pub fn template(options: &InitOptions) -> String {
 // The file holds secrets: keep it readable by its owner only (chmod 600). Times are in milliseconds.
 {{
   "server": {{
-    // This node's address, by which the others know it: differs on every node.
+    // The address at which other agents reach this one. It differs on every node.
     "endpoint": {endpoint}{names}{secret}
   }},
 
   "raft": {{
-    // The agent's durable record: on a disk that survives a restart.
+    // The agent's election state. Keep it on a disk that survives a reboot.
     "meta-datadir": {meta_datadir},{priority}
-    // A leader shows itself so often; without one for election-timeout another node campaigns.
+    // The leader's heartbeat interval. After election-timeout without a heartbeat, an election starts.
     "heartbeat-timeout": 200,
     "election-timeout": 1000,
     // Run with bash when this node becomes and when it stops being the primary, as the agent's user; nop does nothing.
@@ -177,7 +177,7 @@ fn json_path(path: &std::path::Path) -> String {
     json(&path.to_string_lossy())
 }
 
-/// The two short names, as far as they are given, each with the comma before it.
+/// Formats the node and cluster names that are set, each with a leading comma.
 fn names(options: &InitOptions) -> String {
     let line = |about: &str, key: &str, name: &Option<Name>| {
         let name = name.as_ref().map(Name::as_str);

@@ -1,4 +1,4 @@
-//! The timers of the protocol (its section 11), from the configuration.
+//! Derives the protocol's timers from the configuration.
 
 use crate::config::Config;
 
@@ -20,18 +20,18 @@ pub struct Timers {
     pub lease_ms: u64,
     /// Pause between the starts of two probes of mysqld, milliseconds.
     pub probe_interval_ms: u64,
-    /// A probe that has no answer by then has failed, milliseconds.
+    /// The timeout of one probe.
     pub probe_deadline_ms: u64,
-    /// So many failed probes in a row make mysqld dead; at least 1.
+    /// The number of consecutive failed probes after which mysqld counts as dead; at least 1.
     pub probe_misses: u32,
 }
 
 impl Config {
-    /// The timers that this configuration asks for.
+    /// Returns the configured timers.
     ///
-    /// The lease is 80 % of `election-timeout`. Probes: `ping-timeout` is the pause between two, held within 50 ms and
-    /// 2 s; it is also how long one may take, but at least 1 s and at most 10 s, since a server under load answers late
-    /// and is not dead; `admit-defeat-ping-count` is how many must fail. Without these keys: 250 ms, 1 s, two.
+    /// `ping-timeout` sets the probe interval, clamped to 50 ms–2 s, and the probe timeout, clamped to 1–10 s because a
+    /// loaded server answers slowly. `admit-defeat-ping-count` sets the number of failures. The defaults are 250 ms, 1
+    /// s and two.
     pub fn timers(&self) -> Timers {
         let ping = self.mysql.ping_timeout_ms;
         Timers {

@@ -1,8 +1,8 @@
-//! The tokens of the HTTP API: who may read, and who may change something.
+//! Parses the HTTP API's token file.
 
 use crate::secret::Secret;
 
-/// The shortest token: shorter ones could be guessed by asking.
+/// A shorter token could be found by brute force.
 pub(crate) const TOKEN_MIN_BYTES: usize = 16;
 /// More tokens than this are a mistake.
 pub(crate) const TOKENS_MAX: usize = 256;
@@ -10,9 +10,9 @@ pub(crate) const TOKENS_MAX: usize = 256;
 /// The access level of an HTTP API login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ApiRole {
-    /// Read.
+    /// Read-only access.
     Read,
-    /// Read, and change something.
+    /// Access to operations that change the cluster.
     Operate,
 }
 

@@ -1,7 +1,7 @@
 //! A virtual IP address, which follows the primary.
 
 use crate::field::{Field, Mismatch, text};
-use crate::node::{Node, Value, quoted};
+use crate::tree::{Node, Value, quoted};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use std::borrow::Cow;
 use std::fmt;

@@ -1,8 +1,8 @@
 //! Webhook settings: the URL, the selected events and the body template.
 
-use crate::address::check_lone_host;
+use crate::address::check_host_without_port;
 use crate::field::{Field, Mismatch, choice, text};
-use crate::node::{Node, Value};
+use crate::tree::{Node, Value};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::json;
 use std::borrow::Cow;
@@ -92,7 +92,7 @@ impl FromStr for WebhookUrl {
             Some(_) => return refuse("has an invalid port", "give a port from 1 to 65535, or none"),
         };
         let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-        if check_lone_host(host).is_err() {
+        if check_host_without_port(host).is_err() {
             return refuse("names no host", example);
         }
         let is_sent_as_is =
@@ -153,7 +153,7 @@ impl WebhookEvent {
         WebhookEvent("agent"),
     ];
 
-    /// As the file spells it.
+    /// Returns the topic's keyword.
     pub fn word(self) -> &'static str {
         self.0
     }

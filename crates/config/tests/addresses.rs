@@ -1,4 +1,4 @@
-//! Endpoints and listen addresses: what passes, and why the rest does not.
+//! Validation of endpoints and listen addresses.
 
 use xenon_config::{Endpoint, ListenAddress};
 
@@ -70,7 +70,7 @@ fn listen_addresses() {
 }
 
 #[test]
-fn loopback_is_no_name_for_others() {
+fn detects_loopback_endpoints() {
     for (text, wanted) in [
         ("127.0.0.1:1", true),
         ("[::1]:1", true),

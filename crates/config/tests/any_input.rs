@@ -1,4 +1,4 @@
-//! Nothing that a file may hold makes the reader panic, and what it says is well formed.
+//! Arbitrary input causes no panic and yields well-formed findings.
 
 use proptest::prelude::*;
 use std::ffi::OsStr;
@@ -134,7 +134,7 @@ proptest! {
     }
 
     #[test]
-    fn what_passes_as_a_variable_is_one_value(text in "[a-c=;'\"\\\\ ()0-9x.,-]{0,20}") {
+    fn accepted_variables_have_one_literal(text in "[a-c=;'\"\\\\ ()0-9x.,-]{0,20}") {
         let text = format!("{{\"mysql\": {{\"slave-sysvars\": {}}}}}", serde_json::Value::from(text));
         if let Ok(loaded) = parse(&text, Path::new("f")) {
             for variable in loaded.config.mysql.slave_sysvars.iter() {
@@ -149,7 +149,7 @@ proptest! {
 }
 
 #[test]
-fn a_name_that_is_no_text_is_found_all_the_same() {
+fn locates_non_utf8_path() {
     use std::os::unix::ffi::OsStrExt;
     let name = OsStr::from_bytes(b"/no/\xff.json");
     let found = xenon_config::locate(None, Some(name), Path::new("/"), Path::new("/"));

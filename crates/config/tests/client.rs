@@ -1,10 +1,10 @@
-//! Ports for clients: what the file may say.
+//! Validation of the client ports.
 
 use std::path::Path;
 use xenon_config::parse;
 
-/// Findings of either kind, without their places.
-fn told(client: &str) -> String {
+/// Returns errors and warnings without their positions.
+fn reported(client: &str) -> String {
     let text = format!(
         "{{server: {{endpoint: 'h:8801'}}, mysql: {{port: 3306}}, replication: {{user: 'u', passwd: 'p'}}, client: {{{client}}}}}"
     );
@@ -16,7 +16,7 @@ fn told(client: &str) -> String {
 }
 
 #[test]
-fn what_works_and_what_does_not() {
+fn validates_client_settings() {
     for good in [
         "listen: ':6446', 'read-listen': ':6447'",
         "'read-listen': '10.0.0.1:6447'",
@@ -24,7 +24,7 @@ fn what_works_and_what_does_not() {
         "listen: '10.0.0.1:3306'",
         "listen: ':6446', 'tls-cert': 'c', 'tls-key': 'k'",
     ] {
-        assert_eq!(told(good), "", "{good}");
+        assert_eq!(reported(good), "", "{good}");
     }
     for (bad, what) in [
         ("wait: 5", "client: has no effect without client.listen"),
@@ -36,6 +36,6 @@ fn what_works_and_what_does_not() {
         ("listen: ':1', 'max-connections': 0", "client.max-connections: 0 would refuse all clients"),
         ("listen: 'x'", "client.listen"),
     ] {
-        assert!(told(bad).contains(what), "{bad}\n{}", told(bad));
+        assert!(reported(bad).contains(what), "{bad}\n{}", reported(bad));
     }
 }

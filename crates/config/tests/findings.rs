@@ -3,7 +3,7 @@
 use std::path::Path;
 use xenon_config::parse;
 
-/// A file whose sections hold nothing to complain about, with one more member put into one of them.
+/// Returns a valid file with one extra key in a section.
 fn with(section: &str, member: &str) -> String {
     let plain = [
         ("server", r#""endpoint": "10.0.0.1:8801""#),
@@ -24,8 +24,8 @@ fn with(section: &str, member: &str) -> String {
     format!("{{\n{}\n}}", sections.join(",\n"))
 }
 
-/// Errors and warnings alike, one a line, without the file's name.
-fn told(text: &str) -> String {
+/// Returns errors and warnings, one per line, without the file name.
+fn reported(text: &str) -> String {
     let findings = match parse(text, Path::new("f")) {
         Ok(loaded) => loaded.warnings,
         Err(findings) => findings,
@@ -40,13 +40,13 @@ fn told(text: &str) -> String {
 fn check(table: &[(&str, &str, &str)]) {
     for (section, member, wanted) in table {
         let text = with(section, member);
-        assert_eq!(told(&text).trim_end(), *wanted, "{section} {{ {member} }}\n{text}");
+        assert_eq!(reported(&text).trim_end(), *wanted, "{section} {{ {member} }}\n{text}");
     }
 }
 
 #[test]
-fn the_plain_file_has_nothing_to_tell() {
-    assert_eq!(told(&with("", "")), "");
+fn valid_file_has_no_findings() {
+    assert_eq!(reported(&with("", "")), "");
 }
 
 #[test]
@@ -106,13 +106,13 @@ fn unknown_keys_and_sections() {
         ),
     ];
     for (text, wanted) in table {
-        assert!(told(text).lines().any(|line| line == wanted), "{text}\n{}", told(text));
+        assert!(reported(text).lines().any(|line| line == wanted), "{text}\n{}", reported(text));
     }
 }
 
-/// The Go tool knows none of them, so nobody's file has them by accident, and one that is left out unseen may leave a door open.
+/// No legacy file has these keys, and ignoring a misspelled one could disable a safety setting.
 #[test]
-fn mistyped_keys_that_the_go_tool_never_had_end_the_start() {
+fn typos_of_new_keys_are_errors() {
     check(&[
         ("server", r#""secert": "x""#, r#"4:1: server.secert: unknown key; did you mean "secret"?"#),
         ("raft", r#""witnes": true"#, r#"6:1: raft.witnes: unknown key; did you mean "witness"?"#),
@@ -126,18 +126,18 @@ fn mistyped_keys_that_the_go_tool_never_had_end_the_start() {
         ),
         (r#"{"secret": "x"}"#, r#"1:2: secret: unknown key; it belongs in the section "server""#),
     ] {
-        assert!(told(text).lines().any(|line| line == wanted), "{text}\n{}", told(text));
+        assert!(reported(text).lines().any(|line| line == wanted), "{text}\n{}", reported(text));
     }
 }
 
 #[test]
-fn notes_are_not_talked_about() {
+fn ignores_comment_keys() {
     let notes = r#""MySQL启动的配置文件": "", "备注": 1, "comment": "x", "Port-Comment": 2, "note1": 3, "see the wiki page": 4"#;
     for section in ["server", "raft", "mysql", "replication", "backup", "rpc", "log"] {
-        assert_eq!(told(&with(section, notes)), "", "{section}");
+        assert_eq!(reported(&with(section, notes)), "", "{section}");
     }
     let text = with("", "").replacen('{', r#"{"说明": {"谁": "我"}, "Remark": 1, "who wrote this": "x","#, 1);
-    assert_eq!(told(&text), "");
+    assert_eq!(reported(&text), "");
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn keys_given_twice() {
     ]);
     let text = "{\"log\": {\"level\": \"DEBUG\", \"format\": \"json\"},\n \"log\": {\"format\": \"text\"}}";
     let wanted = "2:2: warning: log: given twice, first on line 1; this one counts; keep one of them\n";
-    assert!(told(text).contains(wanted), "{}", told(text));
+    assert!(reported(text).contains(wanted), "{}", reported(text));
     let log = parse(text, Path::new("f")).expect("it loads").config.log;
     assert_eq!(log, xenon_config::Log::default(), "nothing of the first is left");
 }
@@ -234,11 +234,11 @@ fn values_of_the_wrong_type() {
         ),
     ]);
     assert!(
-        told(r#"{"raft": []}"#)
+        reported(r#"{"raft": []}"#)
             .contains(r#"1:10: raft: expected an object with keys, found a list; write "raft": { … }"#)
     );
     assert_eq!(
-        told("[]").lines().next(),
+        reported("[]").lines().next(),
         Some("1:1: expected an object with sections, found a list; begin with { and end with }")
     );
 }
@@ -303,7 +303,7 @@ fn timeouts_that_cannot_work() {
 }
 
 #[test]
-fn a_value_that_does_not_fit_is_told_once() {
+fn reports_invalid_value_once() {
     check(&[
         (
             "raft",
@@ -323,7 +323,7 @@ fn a_value_that_does_not_fit_is_told_once() {
     ]);
 }
 
-/// They are there to be read, and keep no agent from starting.
+/// Names are only for display, so an invalid one must not prevent a start.
 #[test]
 fn bad_names_are_not_used() {
     let hint = "write a short word of letters, digits, -, _ and ., like db1";
@@ -332,7 +332,7 @@ fn bad_names_are_not_used() {
         "4:9: warning: server.name: \"my db\" contains invalid characters, so it is not used; {hint}\n\
          4:34: warning: server.cluster-name: \"10.0.0.1\" is an address, so it is not used; {hint}\n"
     );
-    assert_eq!(told(&text), wanted);
+    assert_eq!(reported(&text), wanted);
     let server = parse(&text, Path::new("f")).expect("it starts").config.server;
     assert_eq!((server.name, server.cluster_name), (None, None));
 }
@@ -454,12 +454,12 @@ fn secrets_certificates_and_accounts() {
         (r#"{"mysql": {"admin": "a\nb"}}"#, "1:21: mysql.admin: holds a control character; remove it"),
     ];
     for (text, wanted) in table {
-        assert!(told(text).lines().any(|line| line == wanted), "{text}\n{}", told(text));
+        assert!(reported(text).lines().any(|line| line == wanted), "{text}\n{}", reported(text));
     }
 }
 
 #[test]
-fn everything_is_told_at_once_in_the_order_of_the_lines() {
+fn reports_all_findings_in_line_order() {
     let text = r#"{
   "server": {"endpoint": "0.0.0.0:8801"},
   "raft": {
@@ -471,7 +471,7 @@ fn everything_is_told_at_once_in_the_order_of_the_lines() {
   "log": {"level": "LOUD"}
 }"#;
     assert_eq!(
-        told(text),
+        reported(text),
         r#"2:26: server.endpoint: "0.0.0.0:8801" is a wildcard address, but other nodes connect to this endpoint; write this host's own address, like "192.168.0.11:8801"
 4:5: warning: raft.electon-timeout: unknown key, ignored; did you mean "election-timeout"?
 5:26: raft.heartbeat-timeout: expected a whole number, found the text "1"; write 1 without quotes
@@ -485,7 +485,7 @@ fn everything_is_told_at_once_in_the_order_of_the_lines() {
 }
 
 #[test]
-fn mistakes_of_syntax() {
+fn reports_syntax_errors() {
     let deep = "[".repeat(100_000);
     let table = [
         ("", "1:1: the file ends where a value should be; add what is missing at the end"),
@@ -526,17 +526,20 @@ fn mistakes_of_syntax() {
     ];
     for (text, wanted) in table {
         let short: String = text.chars().take(60).collect();
-        assert_eq!(told(text).trim_end(), wanted, "{short}");
+        assert_eq!(reported(text).trim_end(), wanted, "{short}");
     }
     let large = " ".repeat(xenon_config::TEXT_LIMIT_BYTES + 1);
-    assert_eq!(told(&large).trim_end(), "the file has 1048577 bytes, more than 1048576; name the right file");
+    assert_eq!(
+        reported(&large).trim_end(),
+        "the file has 1048577 bytes, more than 1048576; name the right file"
+    );
 }
 
 #[test]
 fn nesting_up_to_the_limit_is_read() {
     for (depth, wanted) in [(30, "unknown key"), (31, "nested deeper than 32")] {
         let text = format!("{{\"raft\": {{\"x\": {}{}}}}}", "[".repeat(depth), "]".repeat(depth));
-        assert!(told(&text).contains(wanted), "{depth}: {}", told(&text));
+        assert!(reported(&text).contains(wanted), "{depth}: {}", reported(&text));
     }
 }
 

@@ -21,7 +21,7 @@ fn read(text: &str) -> String {
 }
 
 #[test]
-fn what_is_found_in_the_field() {
+fn parses_known_variants() {
     let table = [
         (
             r#"{"ViewID":182,"EpochID":2,"Peers":["10.0.0.1:8801","10.0.0.2:8801"],"IdlePeers":["10.0.0.3:8801"]}"#,

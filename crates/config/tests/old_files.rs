@@ -86,7 +86,7 @@ xenon.json:41:15: note: backup.ssh-host: not used: agents talk to each other, wi
     assert_eq!(loaded.config.backup.backupdir.as_deref(), Some(Path::new("/u01/backup")));
 }
 
-/// The Go tool took all of it, and so ran for years.
+/// The Go tool accepted all these mistakes, so existing files may have them.
 #[test]
 fn a_file_with_notes_as_keys_and_values_that_went_unnoticed() {
     let loaded = loaded(WITH_NOTES);

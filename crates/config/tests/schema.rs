@@ -18,8 +18,8 @@ fn keys_of_schema(schema: &Value) -> Vec<(String, Value)> {
     keys
 }
 
-/// What an editor would underline: the place, and the schema's word for it.
-fn underlined(text: &str) -> Vec<String> {
+/// Returns the schema violations, each with its path and keyword.
+fn violations(text: &str) -> Vec<String> {
     let value = json5::from_str::<Value>(text).unwrap();
     let rules = jsonschema::validator_for(&schema()).unwrap();
     rules
@@ -40,7 +40,7 @@ fn editors_accept_good_files_and_underline_mistakes() {
         include_str!("files/by-the-go-tool.json"),
         include_str!("files/operator.json"),
     ] {
-        assert_eq!(underlined(good), [""; 0], "{good}");
+        assert_eq!(violations(good), [""; 0], "{good}");
     }
     for (good, planted, where_) in [
         ("\"heartbeat-timeout\": 200", "\"heartbeat-timeout\": \"200\"", "/raft/heartbeat-timeout: type"),
@@ -50,7 +50,7 @@ fn editors_accept_good_files_and_underline_mistakes() {
         ("\"log\": {", "\"logs\": {", ": additionalProperties"),
     ] {
         assert!(sample.contains(good), "{good}");
-        assert_eq!(underlined(&sample.replacen(good, planted, 1)), [where_]);
+        assert_eq!(violations(&sample.replacen(good, planted, 1)), [where_]);
     }
 }
 
@@ -96,9 +96,9 @@ fn the_schema_says_types_defaults_and_that_nothing_is_required() {
 #[test]
 fn the_defaults_are_those_of_the_interface() {
     let loaded = parse("{}", Path::new("f")).unwrap();
-    let told: String = explain(&loaded).into_iter().map(|s| format!("{}={}\n", s.key, s.value)).collect();
+    let reported: String = explain(&loaded).into_iter().map(|s| format!("{}={}\n", s.key, s.value)).collect();
     assert_eq!(
-        told,
+        reported,
         "\
 server.endpoint=127.0.0.1:8080
 server.name=

@@ -1,4 +1,4 @@
-//! Secrets stay secret, and files that others can read are told.
+//! Secrets are never printed, and unsafe file permissions are reported.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap in a helper is a failed test")]
 
@@ -20,8 +20,8 @@ fn config(server: &str) -> String {
     )
 }
 
-/// What load tells, with the folder's name taken out.
-fn told(folder: &Path, result: &Result<Loaded, Findings>) -> String {
+/// Returns the findings of `load` without the directory name.
+fn reported(folder: &Path, result: &Result<Loaded, Findings>) -> String {
     let findings = match result {
         Ok(loaded) => &loaded.warnings,
         Err(findings) => findings,
@@ -46,16 +46,19 @@ fn tokens_of_the_api_are_for_their_owner_only() {
     );
     let load = || load(&folder.path().join("xenon.json"));
     let at = "xenon.json:2:77: server.api-tokens-file: tokens";
-    assert_eq!(told(folder.path(), &load()), format!("{at}: no such file; make it, or correct the path\n"));
+    assert_eq!(
+        reported(folder.path(), &load()),
+        format!("{at}: no such file; make it, or correct the path\n")
+    );
     file(folder.path(), "tokens", &format!("operate {token} ann\n"), 0o644);
     assert_eq!(
-        told(folder.path(), &load()),
+        reported(folder.path(), &load()),
         format!(
             "{at}: tokens in a file that everybody on this host can read (mode 0644); chmod 600 tokens\n"
         )
     );
     file(folder.path(), "tokens", &format!("operator {token} ann\n"), 0o600);
-    let findings = told(folder.path(), &load());
+    let findings = reported(folder.path(), &load());
     assert!(
         findings.starts_with(&format!("{at}: line 1 does not begin with a role; write: read")),
         "{findings}"
@@ -82,7 +85,7 @@ fn no_secret_is_ever_printed() {
     }
     let bytes = format!("{:?}", GOOD.as_bytes());
     assert!(!printed.contains(&bytes[1..20]));
-    // Neither of a wrong one.
+    // An invalid secret is not printed either.
     for wrong in ["[\"my-pass\"]", "{\"my-pass\": 1}", "12345678"] {
         let text = format!("{{\"mysql\": {{\"passwd\": {wrong}}}, \"server\": {{\"secret\": {wrong}}}}}");
         let findings = parse(&text, Path::new("f")).unwrap_err().to_string();
@@ -154,15 +157,15 @@ fn files_that_others_can_read() {
         file(folder.path(), "xenon.json", &config(server), mode);
         let result = load(&path);
         assert!(result.is_ok());
-        assert_eq!(told(folder.path(), &result), wanted, "{mode:o} {server}");
+        assert_eq!(reported(folder.path(), &result), wanted, "{mode:o} {server}");
     }
-    // Nothing secret in it: anybody may read it.
+    // A file without secrets may be world-readable.
     file(folder.path(), "xenon.json", "{server: {endpoint: 'h:1'}, mysql: {}, replication: {}}", 0o644);
-    assert!(!told(folder.path(), &load(&path)).contains("mode"));
+    assert!(!reported(folder.path(), &load(&path)).contains("mode"));
 }
 
 #[test]
-fn the_secrets_own_file() {
+fn reads_secret_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("xenon.json");
     file(folder.path(), "xenon.json", &config(", \"secret-file\": \"key\""), 0o600);
@@ -170,7 +173,7 @@ fn the_secrets_own_file() {
     let result = load(&path);
     assert!(result.is_err());
     assert_eq!(
-        told(folder.path(), &result),
+        reported(folder.path(), &result),
         format!("{at}: server.secret-file: key: no such file; make it, or correct the path\n")
     );
 
@@ -210,12 +213,12 @@ fn the_secrets_own_file() {
     for (text, mode, loads, wanted) in table {
         file(folder.path(), "key", text, mode);
         let result = load(&path);
-        assert_eq!((result.is_ok(), told(folder.path(), &result)), (loads, wanted), "{text:?} {mode:o}");
+        assert_eq!((result.is_ok(), reported(folder.path(), &result)), (loads, wanted), "{text:?} {mode:o}");
     }
     fs::remove_file(folder.path().join("key")).unwrap();
     fs::create_dir(folder.path().join("key")).unwrap();
     assert_eq!(
-        told(folder.path(), &load(&path)),
+        reported(folder.path(), &load(&path)),
         format!("{at}: server.secret-file: key: is a folder; name the file\n")
     );
 }
@@ -224,7 +227,7 @@ fn the_secrets_own_file() {
 fn files_that_cannot_be_read() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
-    let tell = |name: &str| told(folder.path(), &load(&at(name)));
+    let tell = |name: &str| reported(folder.path(), &load(&at(name)));
 
     assert_eq!(
         tell("absent.json"),
@@ -243,14 +246,15 @@ fn files_that_cannot_be_read() {
     );
     fs::write(at("file"), "").unwrap();
     assert!(tell("file/x.json").contains("cannot read it: Not a directory"), "{}", tell("file/x.json"));
-    // A mark of the byte order is no mistake.
+    // A byte order mark is accepted.
     fs::write(at("bom.json"), "\u{feff}{}").unwrap();
     assert!(load(&at("bom.json")).is_ok());
 }
 
-/// As editors and other systems save it. Notes in an old coding were no matter for the Go tool; a password in one is another password.
+/// The Go tool tolerated comments in a legacy encoding. A password in one must be rejected, because decoding changes
+/// it.
 #[test]
-fn a_file_in_another_coding() {
+fn reads_other_encodings() {
     let folder = tempfile::tempdir().unwrap();
     let text = format!("{{\"备注\": \"主库\",\r\n{}", &config("").replace('\n', "\r\n")[1..]);
     let utf16 = |unit: fn(u16) -> [u8; 2]| {
@@ -265,7 +269,7 @@ fn a_file_in_another_coding() {
         file(folder.path(), name, "", 0o600);
         fs::write(folder.path().join(name), bytes).unwrap();
         let loaded = load(&folder.path().join(name));
-        assert_eq!(told(folder.path(), &loaded), "", "{name}");
+        assert_eq!(reported(folder.path(), &loaded), "", "{name}");
         assert_eq!(loaded.unwrap().config, plain, "{name}");
     }
 
@@ -277,13 +281,16 @@ fn a_file_in_another_coding() {
     file(folder.path(), "gbk", "", 0o600);
     fs::write(folder.path().join("gbk"), gbk("")).unwrap();
     let loaded = load(&folder.path().join("gbk"));
-    assert_eq!(told(folder.path(), &loaded), "gbk:1:11: warning: not UTF-8 from here on; save it as UTF-8\n");
+    assert_eq!(
+        reported(folder.path(), &loaded),
+        "gbk:1:11: warning: not UTF-8 from here on; save it as UTF-8\n"
+    );
     assert_eq!(loaded.unwrap().config, plain);
 
     fs::write(folder.path().join("gbk"), b"{\"mysql\": {\"passwd\": \"\xc3\xdc\"}}").unwrap();
     let wanted = "gbk:1:22: mysql.passwd: holds characters that are not UTF-8; save the file as UTF-8\n";
-    let told = told(folder.path(), &load(&folder.path().join("gbk")));
-    assert!(told.contains(wanted), "{told}");
+    let reported = reported(folder.path(), &load(&folder.path().join("gbk")));
+    assert!(reported.contains(wanted), "{reported}");
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn read(address: &str) -> Config {
     parse(&text(address, ""), Path::new("f")).unwrap_or_else(|findings| panic!("{findings}")).config
 }
 
-fn told(address: &str, raft: &str) -> String {
+fn reported(address: &str, raft: &str) -> String {
     let findings = match parse(&text(address, raft), Path::new("f")) {
         Ok(loaded) => loaded.warnings,
         Err(findings) => findings,
@@ -29,7 +29,7 @@ fn told(address: &str, raft: &str) -> String {
 }
 
 #[test]
-fn one_or_several_or_none() {
+fn accepts_any_number_of_addresses() {
     let list = |address: &str| -> Vec<String> {
         read(address).address.service_address.iter().map(ToString::to_string).collect()
     };
@@ -48,7 +48,7 @@ fn one_or_several_or_none() {
 }
 
 #[test]
-fn what_cannot_be_one_is_refused_with_its_place() {
+fn rejects_invalid_address_with_position() {
     let table = [
         (r#""service-address": ["10.0.0"]"#, "\"10.0.0\" is not an IP address"),
         (r#""service-address": ["10.0.0.100/33"]"#, "is not an IP address"),
@@ -65,30 +65,31 @@ fn what_cannot_be_one_is_refused_with_its_place() {
         ),
     ];
     for (address, wanted) in table {
-        let told = told(address, "");
-        assert!(told.contains(wanted) && told.contains("f:3:"), "{address}: {told}");
+        let reported = reported(address, "");
+        assert!(reported.contains(wanted) && reported.contains("f:3:"), "{address}: {reported}");
     }
     let many: Vec<String> = (1..=9).map(|last| format!("\"10.1.0.{last}/24\"")).collect();
     assert!(
-        told(&format!("\"service-address\": [{}]", many.join(",")), "").contains("9 addresses are too many")
+        reported(&format!("\"service-address\": [{}]", many.join(",")), "")
+            .contains("9 addresses are too many")
     );
 }
 
 #[test]
-fn what_is_odd_is_warned_of() {
-    let both = told(
+fn warns_of_suspicious_settings() {
+    let both = reported(
         r#""service-address": ["10.0.0.9/24"]"#,
         r#""leader-start-command": "ip addr add 10.0.0.9/24 dev eth0", "leader-stop-command": "true""#,
     );
     assert!(both.contains("warning") && both.contains("10.0.0.9 is moved by the agent and by"), "{both}");
-    let other = told(
+    let other = reported(
         r#""service-address": ["10.0.0.9/24"]"#,
         r#""leader-start-command": "curl http://10.0.0.99/", "leader-stop-command": "true""#,
     );
     assert_eq!(other, "", "another address that begins like it");
-    assert!(told(r#""service-interface": "eth0""#, "").contains("does nothing without service-address"));
+    assert!(reported(r#""service-interface": "eth0""#, "").contains("does nothing without service-address"));
     assert!(
-        told(r#""service-address": ["10.0.0.9/24"]"#, r#""witness": true"#)
+        reported(r#""service-address": ["10.0.0.9/24"]"#, r#""witness": true"#)
             .contains("a witness never holds it")
     );
 }

@@ -1,9 +1,9 @@
-//! Variables to set: what passes is one plain value, and nothing that could be more.
+//! Role variables accept only single literal values.
 
 use std::path::Path;
 use xenon_config::parse;
 
-/// The variables as read, then what was told of them.
+/// Returns the parsed variables, followed by the findings.
 fn read(key: &str, value: &str) -> String {
     let value = serde_json::Value::from(value);
     let text = format!(
@@ -14,8 +14,9 @@ fn read(key: &str, value: &str) -> String {
             let mysql = &loaded.config.mysql;
             let variables =
                 if key == "master-sysvars" { &mysql.master_sysvars } else { &mysql.slave_sysvars };
-            let told: String = loaded.warnings.iter().map(|w| format!(" | {}; {}", w.what, w.hint)).collect();
-            format!("{variables}{told}")
+            let reported: String =
+                loaded.warnings.iter().map(|w| format!(" | {}; {}", w.what, w.hint)).collect();
+            format!("{variables}{reported}")
         }
         Err(findings) => {
             findings.iter().map(|f| format!("{}; {}", f.what, f.hint)).collect::<Vec<_>>().join(" | ")
@@ -24,7 +25,7 @@ fn read(key: &str, value: &str) -> String {
 }
 
 #[test]
-fn values_that_pass() {
+fn accepts_literals() {
     let table = [
         ("", ""),
         (" ; ;", ""),
@@ -49,7 +50,7 @@ fn values_that_pass() {
 }
 
 #[test]
-fn anything_else_is_left_out() {
+fn skips_other_values() {
     let plain = "is not one plain value, and is left out; give a number, a word, or a text in single quotes";
     let name = "is not a valid variable name, and is left out; use letters, digits, _ and . only, without @@ or GLOBAL";
     let table = [
@@ -79,7 +80,7 @@ fn anything_else_is_left_out() {
     ];
     for (value, wanted) in table {
         let read = read("master-sysvars", value);
-        assert_eq!(read.split_once(" | ").map(|(_, told)| told), Some(wanted.as_str()), "{value}");
+        assert_eq!(read.split_once(" | ").map(|(_, reported)| reported), Some(wanted.as_str()), "{value}");
     }
     assert_eq!(
         read("slave-sysvars", "a=1;c;b=3;A=2"),
@@ -88,7 +89,7 @@ fn anything_else_is_left_out() {
 }
 
 #[test]
-fn who_is_writable_is_left_to_the_agent() {
+fn ignores_read_only_variables() {
     let out = "contradicts the role and is left out: only the agent decides who is writable; remove";
     let table = [
         ("master-sysvars", "super_read_only=0;read_only=OFF;a=1", "a=1".to_owned()),

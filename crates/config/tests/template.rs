@@ -1,4 +1,4 @@
-//! A fresh configuration has nothing to complain about, whatever its values hold.
+//! A generated configuration loads without findings.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap in a helper is a failed test")]
 
@@ -26,7 +26,7 @@ fn read(options: &InitOptions) -> Loaded {
 }
 
 #[test]
-fn the_least_that_must_be_said() {
+fn generates_minimal_file() {
     let text = template(&options());
     assert_eq!(
         text,
@@ -34,16 +34,16 @@ fn the_least_that_must_be_said() {
 // The file holds secrets: keep it readable by its owner only (chmod 600). Times are in milliseconds.
 {
   "server": {
-    // This node's address, by which the others know it: differs on every node.
+    // The address at which other agents reach this one. It differs on every node.
     "endpoint": "192.168.0.11:8801",
     // The same random text on every node of the cluster, and nowhere else.
     "secret": "f3a9c1d47be8025613fa9d0e84c7b265"
   },
 
   "raft": {
-    // The agent's durable record: on a disk that survives a restart.
+    // The agent's election state. Keep it on a disk that survives a reboot.
     "meta-datadir": "/var/lib/xenon",
-    // A leader shows itself so often; without one for election-timeout another node campaigns.
+    // The leader's heartbeat interval. After election-timeout without a heartbeat, an election starts.
     "heartbeat-timeout": 200,
     "election-timeout": 1000,
     // Run with bash when this node becomes and when it stops being the primary, as the agent's user; nop does nothing.
@@ -84,7 +84,7 @@ fn the_least_that_must_be_said() {
 }
 
 #[test]
-fn all_options_come_back_as_they_went_in() {
+fn options_round_trip() {
     let nasty = "q\"uo'te\\ // /* { \u{2028}\t端";
     let given = InitOptions {
         address: "fd00::11".to_owned(),

@@ -28,7 +28,7 @@ fn timers_follow_the_file() {
     for (raft, mysql, wanted) in table {
         let text = format!("{{raft: {{{raft}}}, mysql: {{{mysql}}}}}");
         let timers = parse(&text, Path::new("f")).unwrap().config.timers();
-        let told = format!(
+        let reported = format!(
             "{} {} {}; {} {} {}",
             timers.heartbeat_ms,
             timers.election_ms,
@@ -37,7 +37,7 @@ fn timers_follow_the_file() {
             timers.probe_deadline_ms,
             timers.probe_misses
         );
-        assert_eq!(told, wanted, "{text}");
+        assert_eq!(reported, wanted, "{text}");
     }
 }
 

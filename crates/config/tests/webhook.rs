@@ -1,4 +1,4 @@
-//! Messages about events: what the file may say, and that nothing of a URL but its host is ever shown.
+//! Validation of the webhook settings, and masking of the URL's path.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap in a helper is a failed test")]
 
@@ -17,8 +17,8 @@ fn read(webhook: &str) -> Loaded {
     parse(&config(webhook), Path::new("f")).unwrap_or_else(|findings| panic!("{webhook}: {findings}"))
 }
 
-/// Findings of either kind, without their places.
-fn told(webhook: &str) -> String {
+/// Returns errors and warnings without their positions.
+fn reported(webhook: &str) -> String {
     let findings = match parse(&config(webhook), Path::new("f")) {
         Ok(loaded) => loaded.warnings,
         Err(findings) => findings,
@@ -57,20 +57,20 @@ fn urls() {
         "https://host/\ngeheim",
         "https://host/geheim\u{e4}",
     ] {
-        let told = told(&format!("url: {}", serde_json::Value::from(text)));
-        assert!(told.starts_with("webhook.url: ") && !told.contains("geh"), "{text}: {told}");
+        let reported = reported(&format!("url: {}", serde_json::Value::from(text)));
+        assert!(reported.starts_with("webhook.url: ") && !reported.contains("geh"), "{text}: {reported}");
     }
 }
 
 #[test]
-fn nothing_behind_the_host_is_ever_shown() {
+fn masks_url_path() {
     let loaded = read("url: 'https://chat.example.com/services/geheim?key=geheim'");
     let printed = format!("{loaded:?} {:?}", explain(&loaded));
     assert!(printed.contains("https://chat.example.com/***") && !printed.contains("geheim"), "{printed}");
 }
 
 #[test]
-fn what_cannot_be_meant_is_told() {
+fn reports_invalid_settings() {
     for (webhook, wanted) in [
         ("", "warning: webhook: sends nothing without webhook.url; give it, or remove the section\n"),
         (
@@ -104,8 +104,8 @@ fn what_cannot_be_meant_is_told() {
         ("url: 'http://h/', proxy: 'https://p'", "webhook.proxy: is not the URL of an HTTP proxy"),
         ("ulr: 'http://h/'", "webhook.ulr: unknown key; did you mean \"url\"?\n"),
     ] {
-        assert!(told(webhook).contains(wanted), "{webhook}: {}", told(webhook));
-        assert!(!wanted.is_empty() || told(webhook).is_empty(), "{webhook}: {}", told(webhook));
+        assert!(reported(webhook).contains(wanted), "{webhook}: {}", reported(webhook));
+        assert!(!wanted.is_empty() || reported(webhook).is_empty(), "{webhook}: {}", reported(webhook));
     }
 }
 

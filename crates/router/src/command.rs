@@ -1,6 +1,6 @@
 //! A client's command.
 
-use crate::link::{HEADER, Head, PART_MAX};
+use crate::link::{HEADER, Head, PAYLOAD_MAX};
 use crate::reply::Shape;
 use crate::sql::{Kind, Statement};
 use bytes::BytesMut;
@@ -66,7 +66,7 @@ impl Command {
 
     /// Returns whether more packets follow. They are streamed, so the command cannot be sent twice.
     pub(crate) fn is_partial(&self) -> bool {
-        self.packet.len() == HEADER + PART_MAX
+        self.packet.len() == HEADER + PAYLOAD_MAX
     }
 
     pub(crate) fn shape(&self) -> Shape {

@@ -29,9 +29,9 @@ pub fn packets(mut data: &[u8]) {
         round_trips(content);
         command(&mut state, head, content);
         for reply in &mut replies {
-            match reply.is_end(head) {
-                true => _ = reply.on_end(content),
-                false => reply.on_passed(head, content),
+            match reply.is_status_packet(head) {
+                true => _ = reply.on_status_packet(content),
+                false => reply.on_forwarded(head, content),
             }
         }
         let answer =

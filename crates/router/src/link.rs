@@ -1,4 +1,4 @@
-//! One end of a session: packets in, packets out.
+//! Buffered reading and writing of MySQL packets on a client or server connection.
 
 use bytes::{Buf, BytesMut};
 use std::io::{self, ErrorKind};
@@ -8,42 +8,39 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
 
-/// Length and number of a packet.
+/// The size of a packet header: payload length and sequence number.
 pub(crate) const HEADER: usize = 4;
-/// A packet of this length goes on in the next one.
-pub(crate) const PART_MAX: usize = 0xFF_FFFF;
-/// Read at once.
-const READ: usize = 16 << 10;
-/// Room for what a client that is quiet sends next.
-const READ_FIRST: usize = 2 << 10;
-/// Written at once.
-const WRITE: usize = 32 << 10;
+/// A payload of this length continues in the next packet.
+pub(crate) const PAYLOAD_MAX: usize = 0xFF_FFFF;
+const READ_BUFFER_BYTES: usize = 16 << 10;
+/// The input buffer of an idle connection.
+const IDLE_BUFFER_BYTES: usize = 2 << 10;
+const WRITE_BUFFER_BYTES: usize = 32 << 10;
 
-/// How long a goodbye may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A connection, encrypted or not.
+/// A TCP or TLS connection.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
-/// The beginning of a packet.
+/// A packet's header and first payload byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Head {
-    /// Without the header.
+    /// The payload length.
     pub(crate) len: usize,
     pub(crate) number: u8,
-    /// The first byte of its content; 0 when it is empty.
+    /// The first payload byte, or 0 if the payload is empty.
     pub(crate) first: u8,
 }
 
-/// Which end of a session is gone.
+/// The side of a session whose connection failed.
 #[derive(Debug)]
 pub(crate) enum Broken {
     From,
     To,
 }
 
-/// A connection with what has come in and was not taken, and what is to go out.
+/// A connection with its input and output buffers.
 pub(crate) struct Link {
     stream: Box<dyn Stream>,
     input: BytesMut,
@@ -57,7 +54,7 @@ impl Link {
         Link { stream, input: BytesMut::new(), output: BytesMut::new(), sequence: 0 }
     }
 
-    /// The next packet's beginning, when it has come in.
+    /// Returns the head of the next packet if it is buffered.
     pub(crate) fn head(&self) -> Option<Head> {
         let [a, b, c, number] = *self.input.first_chunk::<HEADER>()?;
         let len = u32::from_le_bytes([a, b, c, 0]) as usize;
@@ -68,7 +65,7 @@ impl Link {
         Some(Head { len, number, first })
     }
 
-    /// Waits for the next packet's beginning. May be given up and called again.
+    /// Waits for the head of the next packet. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> io::Result<Head> {
         loop {
             if let Some(head) = self.head() {
@@ -79,14 +76,14 @@ impl Link {
     }
 
     async fn fill(&mut self) -> io::Result<()> {
-        self.input.reserve(if self.input.is_empty() { READ_FIRST } else { READ });
+        self.input.reserve(if self.input.is_empty() { IDLE_BUFFER_BYTES } else { READ_BUFFER_BYTES });
         match self.stream.read_buf(&mut self.input).await? {
             0 => Err(ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),
         }
     }
 
-    /// At least so many bytes of the next packet's content, or all of it, to be changed in place.
+    /// Buffers at least the requested prefix of the next payload, and returns it for editing in place.
     pub(crate) async fn front(&mut self, least: usize) -> io::Result<&mut [u8]> {
         let wanted = HEADER + self.next().await?.len.min(least);
         while self.input.len() < wanted {
@@ -95,7 +92,7 @@ impl Link {
         Ok(self.input.get_mut(HEADER..wanted).unwrap_or_default())
     }
 
-    /// Takes the next packet, header and all.
+    /// Reads the next packet, including its header.
     pub(crate) async fn take(&mut self, most: usize) -> io::Result<BytesMut> {
         let Head { len, number, .. } = self.next().await?;
         if len > most {
@@ -108,27 +105,27 @@ impl Link {
         Ok(self.input.split_to(HEADER + len))
     }
 
-    /// Takes the next packet's content.
-    pub(crate) async fn take_content(&mut self, most: usize) -> io::Result<BytesMut> {
+    /// Reads the next packet's payload.
+    pub(crate) async fn take_payload(&mut self, most: usize) -> io::Result<BytesMut> {
         let mut packet = self.take(most).await?;
         packet.advance(HEADER);
         Ok(packet)
     }
 
-    /// Adds a packet, header and all.
+    /// Queues a packet that already has a header.
     pub(crate) fn put(&mut self, packet: &[u8]) {
         self.output.extend_from_slice(packet);
     }
 
-    /// Adds a packet with this content.
-    pub(crate) fn put_content(&mut self, number: u8, content: &[u8]) {
+    /// Queues a packet with this payload.
+    pub(crate) fn put_payload(&mut self, number: u8, content: &[u8]) {
         self.output.extend_from_slice(&header(content.len(), number));
         self.output.extend_from_slice(content);
     }
 
     /// Sends the next packet of an exchange.
     pub(crate) async fn send(&mut self, content: &[u8]) -> io::Result<()> {
-        self.put_content(self.sequence, content);
+        self.put_payload(self.sequence, content);
         self.sequence = self.sequence.wrapping_add(1);
         self.flush().await
     }
@@ -150,51 +147,51 @@ impl Link {
         }
         self.stream.write_all(&self.output).await?;
         self.stream.flush().await?;
-        match self.output.capacity() > 2 * WRITE {
+        match self.output.capacity() > 2 * WRITE_BUFFER_BYTES {
             true => self.output = BytesMut::new(),
             false => self.output.clear(),
         }
         Ok(())
     }
 
-    /// Sends what is left, and says that nothing follows.
+    /// Flushes the output and shuts the connection down.
     pub(crate) async fn close(mut self) {
         let goodbye = async {
             let _ = self.flush().await;
             let _ = self.stream.shutdown().await;
         };
-        // An end that does not read is left without it.
+        // A peer that does not read in time loses the remaining output.
         let _ = timeout(CLOSE_TIMEOUT, goodbye).await;
     }
 
-    /// The connection, for TLS to begin on it. What has come in already is read first.
-    pub(crate) fn into_stream(self) -> Begun {
-        Begun { read: self.input, stream: self.stream }
+    /// Returns the connection for a TLS handshake, which reads any buffered input first.
+    pub(crate) fn into_stream(self) -> PrefixedStream {
+        PrefixedStream { read: self.input, stream: self.stream }
     }
 
-    /// Gives back what a long answer has taken.
+    /// Frees the buffer space that a large reply needed.
     pub(crate) fn shrink(&mut self) {
         for buffer in [&mut self.input, &mut self.output] {
-            if buffer.is_empty() && buffer.capacity() > READ_FIRST {
+            if buffer.is_empty() && buffer.capacity() > IDLE_BUFFER_BYTES {
                 *buffer = BytesMut::new();
             }
         }
     }
 }
 
-/// Of a packet that is no part of a longer one.
+/// Builds the header of a single packet.
 pub(crate) fn header(len: usize, number: u8) -> [u8; HEADER] {
     let [a, b, c, _] = u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
     [a, b, c, number]
 }
 
-/// A connection of which something was read.
-pub(crate) struct Begun {
+/// A connection that replays already buffered input before reading more.
+pub(crate) struct PrefixedStream {
     read: BytesMut,
     stream: Box<dyn Stream>,
 }
 
-impl AsyncRead for Begun {
+impl AsyncRead for PrefixedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -209,7 +206,7 @@ impl AsyncRead for Begun {
     }
 }
 
-impl AsyncWrite for Begun {
+impl AsyncWrite for PrefixedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
@@ -223,7 +220,7 @@ impl AsyncWrite for Begun {
     }
 }
 
-/// Passes the next packet on, however long it is. What is short leaves with the next flush.
+/// Forwards the next packet of any size. A short packet stays buffered until the next flush.
 pub(crate) async fn relay(from: &mut Link, to: &mut Link, head: Head) -> Result<(), Broken> {
     let mut left = HEADER + head.len;
     loop {
@@ -231,7 +228,7 @@ pub(crate) async fn relay(from: &mut Link, to: &mut Link, head: Head) -> Result<
         to.output.extend_from_slice(from.input.get(..part).unwrap_or_default());
         from.input.advance(part);
         left -= part;
-        if to.output.len() >= WRITE {
+        if to.output.len() >= WRITE_BUFFER_BYTES {
             to.flush().await.map_err(|_| Broken::To)?;
         }
         if left == 0 {
@@ -253,14 +250,14 @@ mod tests {
     #[tokio::test]
     async fn packets_arrive_whole_and_in_order() {
         let (mut one, mut other) = pair();
-        one.put_content(0, b"");
-        one.put_content(1, &[7; 5000]);
+        one.put_payload(0, b"");
+        one.put_payload(1, &[7; 5000]);
         let sent = async { one.flush().await.expect("taken") };
         let read = async {
             assert_eq!(other.next().await.expect("a packet"), Head { len: 0, number: 0, first: 0 });
-            assert!(other.take_content(0).await.expect("empty").is_empty());
+            assert!(other.take_payload(0).await.expect("empty").is_empty());
             assert!(other.take(4999).await.is_err(), "it is longer");
-            assert_eq!(other.take_content(5000).await.expect("whole"), vec![7; 5000]);
+            assert_eq!(other.take_payload(5000).await.expect("whole"), vec![7; 5000]);
         };
         tokio::join!(sent, read);
         drop(one);
@@ -271,8 +268,8 @@ mod tests {
     async fn a_long_packet_is_passed_on_in_parts() {
         let (mut source, mut from) = pair();
         let (mut to, mut sink) = pair();
-        source.put_content(3, &vec![1; 200_000]);
-        source.put_content(4, b"next");
+        source.put_payload(3, &vec![1; 200_000]);
+        source.put_payload(4, b"next");
         let (sent, passed, read) = tokio::join!(
             source.flush(),
             async {
@@ -280,10 +277,10 @@ mod tests {
                 relay(&mut from, &mut to, head).await.expect("both live");
                 to.flush().await
             },
-            sink.take_content(PART_MAX)
+            sink.take_payload(PAYLOAD_MAX)
         );
         (sent, passed).0.and(Ok(())).expect("sent");
         assert_eq!(read.expect("whole").len(), 200_000);
-        assert_eq!(from.take_content(9).await.expect("the next is still there"), b"next"[..]);
+        assert_eq!(from.take_payload(9).await.expect("the next is still there"), b"next"[..]);
     }
 }

@@ -17,23 +17,23 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
-/// After a failed accept (mostly: no file descriptors left) the next one would fail at once, too.
-const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
-/// An end that is silent for so long is asked whether it is there, and given up after some questions.
-const KEEPALIVE: Duration = Duration::from_secs(30);
+/// The pause after a failed accept. The usual cause, a lack of file descriptors, would make an immediate retry fail.
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The idle time before TCP keepalive probes start.
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
-const KEEPALIVE_QUESTIONS: u32 = 3;
+const KEEPALIVE_PROBES: u32 = 3;
 
-/// How sessions are led.
+/// The settings of the client ports.
 #[derive(Clone)]
 pub struct Options {
     /// How long a client waits for a primary before it gets an error.
     pub wait: Duration,
-    /// Sessions at once.
+    /// The maximum number of concurrent sessions.
     pub sessions_max: usize,
-    /// What clients are offered for TLS.
+    /// The certificate that is offered to clients.
     pub tls: Option<Tls>,
-    /// Servers learn where the client is, by the PROXY protocol.
+    /// Sends the client's address to the server with the PROXY protocol.
     pub proxy_protocol: bool,
     /// Clients on other hosts may use accounts that are restricted to this node's address.
     pub allow_node_accounts: bool,
@@ -43,16 +43,16 @@ pub struct Options {
     pub peers: Option<Arc<dyn Peers>>,
 }
 
-/// Counts since the start, and sessions at present.
+/// The current number of sessions, and counters since the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Clients that are connected.
     pub sessions: u64,
-    /// Sessions that were taken to another server.
+    /// Sessions that were moved to another server.
     pub moved: u64,
-    /// Statements that were sent again, since a server had refused them.
+    /// Statements that were retried after a server refused them.
     pub repeated: u64,
-    /// Statements that ended with an error since their server was lost while they ran.
+    /// Statements that failed because their server was lost.
     pub lost: u64,
 }
 
@@ -77,7 +77,7 @@ impl Counters {
     }
 }
 
-/// What all sessions use.
+/// The state that all sessions share.
 pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) routes: watch::Receiver<Routes>,
@@ -91,14 +91,14 @@ pub(crate) struct Shared {
     slots: Semaphore,
 }
 
-/// Leads clients to servers. Cheap to clone.
+/// Routes clients to servers. Cheap to clone.
 #[derive(Clone)]
 pub struct Router {
     shared: Arc<Shared>,
 }
 
 impl Router {
-    /// Sessions follow `routes`.
+    /// Creates a router whose sessions follow `routes`.
     pub fn new(options: Options, routes: watch::Receiver<Routes>) -> Router {
         let shared = Shared {
             routes,
@@ -114,7 +114,7 @@ impl Router {
         Router { shared: Arc::new(shared) }
     }
 
-    /// What has happened so far.
+    /// Returns the current counters.
     pub fn counts(&self) -> Counts {
         let counts = &self.shared.counts;
         Counts {
@@ -182,28 +182,28 @@ impl Router {
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot accept a client");
-                    sleep(ACCEPT_AGAIN).await;
+                    sleep(ACCEPT_RETRY_INTERVAL).await;
                 }
             }
         }
     }
 }
 
-/// Statements are short and waited for; an end that is gone without a word is noticed.
-pub(crate) fn tune(stream: &TcpStream) {
-    // Where one of these is not to be had, the connection works all the same.
+/// Disables Nagle's algorithm and enables TCP keepalive.
+pub(crate) fn set_tcp_options(stream: &TcpStream) {
+    // The connection works without these options, so errors are ignored.
     let _ = stream.set_nodelay(true);
     let _ = sockopt::set_socket_keepalive(stream, true);
-    let _ = sockopt::set_tcp_keepidle(stream, KEEPALIVE);
+    let _ = sockopt::set_tcp_keepidle(stream, KEEPALIVE_IDLE);
     let _ = sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL);
-    let _ = sockopt::set_tcp_keepcnt(stream, KEEPALIVE_QUESTIONS);
+    let _ = sockopt::set_tcp_keepcnt(stream, KEEPALIVE_PROBES);
 }
 
 async fn client(shared: Arc<Shared>, port: Port, stream: TcpStream, stopping: watch::Receiver<bool>) {
-    tune(&stream);
+    set_tcp_options(&stream);
     let Ok(_slot) = shared.slots.try_acquire() else {
         let mut client = Link::new(Box::new(stream));
-        client.put_content(
+        client.put_payload(
             0,
             &before_greeting(&error(1040, *b"08004", "Too many connections to the client port")),
         );

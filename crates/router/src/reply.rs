@@ -1,6 +1,6 @@
 //! Follows a server's reply to its end, and parses the packets that carry the session's status.
 
-use crate::link::{Head, PART_MAX};
+use crate::link::{Head, PAYLOAD_MAX};
 use mysql_common::constants::{CapabilityFlags, StatusFlags};
 use mysql_common::io::{BufMutExt, ParseBuf};
 use std::io;
@@ -9,7 +9,7 @@ pub(crate) const OK: u8 = 0x00;
 pub(crate) const ERR: u8 = 0xFF;
 const EOF: u8 = 0xFE;
 const LOCAL_INFILE: u8 = 0xFB;
-/// The end of a result set without [`CapabilityFlags::CLIENT_DEPRECATE_EOF`] is shorter; a row that begins alike is longer.
+/// The length limit that distinguishes an EOF packet from a row with the same first byte.
 const EOF_LEN_MAX: usize = 8;
 
 /// The shape of a command's answer.
@@ -17,17 +17,17 @@ const EOF_LEN_MAX: usize = 8;
 pub(crate) enum Shape {
     /// OK, an error, or result sets.
     Results,
-    /// Rows without a head: COM_STMT_FETCH, COM_FIELD_LIST.
+    /// Rows without column definitions: COM_STMT_FETCH, COM_FIELD_LIST.
     Rows,
     /// COM_STMT_PREPARE.
     Prepared,
-    /// One packet, whatever it is: COM_STATISTICS.
+    /// A single packet of any type: COM_STATISTICS.
     One,
-    /// Nothing is answered.
+    /// The server sends no reply.
     Nothing,
 }
 
-/// What the next packet is.
+/// The expected type of the next packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Next {
     First,
@@ -129,19 +129,19 @@ pub(crate) struct Summary {
     pub(crate) has_several_results: bool,
 }
 
-/// A statement that was prepared.
+/// The reply to a successful COM_STMT_PREPARE.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PreparedOk {
     pub(crate) id: u32,
     pub(crate) parameters: u16,
 }
 
-/// Follows one answer.
+/// A state machine that finds the end of one reply.
 #[derive(Debug)]
 pub(crate) struct Reply {
     next: Next,
     capabilities: CapabilityFlags,
-    /// The packet before was a part of a longer one.
+    /// The next packet continues the previous payload.
     continued: bool,
     pub(crate) summary: Summary,
 }
@@ -162,7 +162,7 @@ impl Reply {
         self.next == Next::Done
     }
 
-    /// What comes next begins an answer, and is to be read when it is passed on.
+    /// Returns whether the next packet starts a result, so that [`Reply::on_forwarded`] needs its payload.
     pub(crate) fn is_first(&self) -> bool {
         self.next == Next::First
     }
@@ -172,22 +172,21 @@ impl Reply {
         matches!(self.next, Next::Columns(_))
     }
 
-    /// The client is to send a file.
-    pub(crate) fn takes_file(&self) -> bool {
+    /// Returns whether the server waits for the file of a `LOAD DATA LOCAL`.
+    pub(crate) fn expects_file(&self) -> bool {
         self.next == Next::File
     }
 
-    /// The file has been sent.
     pub(crate) fn file_sent(&mut self) {
         self.next = Next::First;
     }
 
-    fn short_ends(&self) -> bool {
+    fn uses_eof_packets(&self) -> bool {
         !self.capabilities.contains(CapabilityFlags::CLIENT_DEPRECATE_EOF)
     }
 
-    /// This packet says something of the session: it is to be read whole, and given to [`Reply::on_end`].
-    pub(crate) fn is_end(&self, head: Head) -> bool {
+    /// Returns whether this is a status packet, which must be parsed and passed to [`Reply::on_status_packet`].
+    pub(crate) fn is_status_packet(&self, head: Head) -> bool {
         if self.continued {
             return false;
         }
@@ -197,17 +196,17 @@ impl Reply {
             Next::Definitions(_) => head.first == EOF,
             Next::Rows => match head.first {
                 ERR => true,
-                EOF if self.short_ends() => head.len <= EOF_LEN_MAX,
-                EOF => head.len < PART_MAX,
+                EOF if self.uses_eof_packets() => head.len <= EOF_LEN_MAX,
+                EOF => head.len < PAYLOAD_MAX,
                 _ => false,
             },
             _ => false,
         }
     }
 
-    /// A packet that was passed on; `content` is its beginning, where [`Reply::is_first`] holds.
-    pub(crate) fn on_passed(&mut self, head: Head, content: &[u8]) {
-        let continued = std::mem::replace(&mut self.continued, head.len == PART_MAX);
+    /// Records a forwarded packet. `content` is the start of its payload if [`Reply::is_first`] is true.
+    pub(crate) fn on_forwarded(&mut self, head: Head, content: &[u8]) {
+        let continued = std::mem::replace(&mut self.continued, head.len == PAYLOAD_MAX);
         if continued {
             return;
         }
@@ -217,7 +216,7 @@ impl Reply {
                 0 => Next::Rows,
                 columns => Next::Columns(columns),
             },
-            Next::Columns(0 | 1) if self.short_ends() => Next::ColumnsEnd,
+            Next::Columns(0 | 1) if self.uses_eof_packets() => Next::ColumnsEnd,
             Next::Columns(0 | 1) => Next::Rows,
             Next::Columns(left) => Next::Columns(left - 1),
             Next::Definitions(0 | 1) | Next::One => Next::Done,
@@ -226,8 +225,8 @@ impl Reply {
         };
     }
 
-    /// A packet for which [`Reply::is_end`] holds. `None`: an error.
-    pub(crate) fn on_end<'a>(&mut self, content: &'a [u8]) -> io::Result<Option<OkPacket<'a>>> {
+    /// Records a status packet. `None` stands for an error packet.
+    pub(crate) fn on_status_packet<'a>(&mut self, content: &'a [u8]) -> io::Result<Option<OkPacket<'a>>> {
         let Some((&first, rest)) = content.split_first() else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "an empty answer"));
         };
@@ -241,7 +240,8 @@ impl Reply {
                 |at: usize| rest.get(at..at + 2).map_or(0, |two| u32::from(two[0]) | u32::from(two[1]) << 8);
             let (columns, parameters) = (number(4), number(6));
             self.summary.has_warnings = number(9) > 0;
-            let ends = u32::from(self.short_ends()) * (u32::from(columns > 0) + u32::from(parameters > 0));
+            let ends =
+                u32::from(self.uses_eof_packets()) * (u32::from(columns > 0) + u32::from(parameters > 0));
             self.next = match columns + parameters + ends {
                 0 => Next::Done,
                 left => Next::Definitions(left),
@@ -256,7 +256,7 @@ impl Reply {
         self.summary.has_several_results |= status.contains(StatusFlags::SERVER_MORE_RESULTS_EXISTS);
         self.next = match self.next {
             Next::Definitions(left @ 2..) => Next::Definitions(left - 1),
-            // With a cursor, the rows are asked for.
+            // With a cursor, the client fetches the rows separately.
             Next::ColumnsEnd if !status.contains(StatusFlags::SERVER_STATUS_CURSOR_EXISTS) => Next::Rows,
             _ if status.contains(StatusFlags::SERVER_MORE_RESULTS_EXISTS) => Next::First,
             _ => Next::Done,
@@ -271,7 +271,7 @@ pub(crate) fn prepared(content: &[u8]) -> Option<PreparedOk> {
     Some(PreparedOk { id: u32::from_le_bytes([a, b, c, d]), parameters: u16::from_le_bytes([low, high]) })
 }
 
-/// A number of variable length, as the count of columns is.
+/// Reads a length-encoded integer, such as a column count.
 fn count(content: &[u8]) -> u64 {
     ParseBuf(content).checked_eat_lenenc_int().unwrap_or(0)
 }

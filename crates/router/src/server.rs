@@ -1,7 +1,7 @@
 //! A session on a server, and the queries that the port runs in it for itself.
 
 use crate::command::{QUERY, QUIT};
-use crate::link::{Link, PART_MAX};
+use crate::link::{Link, PAYLOAD_MAX};
 use crate::login::Greeting;
 use crate::reply::{Reply, Shape};
 use crate::routes::Target;
@@ -150,7 +150,7 @@ impl Server {
     }
 
     pub(crate) fn queue(&mut self, code: u8, argument: &[u8]) {
-        self.link.put_content(0, &[&[code], argument].concat());
+        self.link.put_payload(0, &[&[code], argument].concat());
     }
 
     /// Sends the queued commands and reads the next reply.
@@ -160,12 +160,12 @@ impl Server {
             let (mut reply, mut answer) = (Reply::new(shape, self.capabilities), Answer::default());
             while !reply.is_done() {
                 let head = self.link.next().await?;
-                let content = self.link.take_content(PART_MAX - 1).await?;
-                let (is_end, is_column) = (reply.is_end(head), reply.is_column());
-                if is_end {
-                    reply.on_end(&content)?;
+                let content = self.link.take_payload(PAYLOAD_MAX - 1).await?;
+                let (is_status_packet, is_column) = (reply.is_status_packet(head), reply.is_column());
+                if is_status_packet {
+                    reply.on_status_packet(&content)?;
                 } else {
-                    reply.on_passed(head, &content);
+                    reply.on_forwarded(head, &content);
                 }
                 if reply.summary.failed {
                     return Err(Failure::Refused(content.to_vec()));
@@ -173,7 +173,7 @@ impl Server {
                     answer.first = content;
                 } else if is_column {
                     answer.columns.push(content);
-                } else if !is_end {
+                } else if !is_status_packet {
                     answer.rows.push(content);
                 }
             }

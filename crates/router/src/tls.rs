@@ -1,4 +1,4 @@
-//! Certificates: what clients are shown, and what is taken from servers.
+//! The TLS configurations for client and server connections.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring};
@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
-/// Why clients cannot be offered TLS.
+/// An error in setting up TLS for clients.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read, or has no certificate or key.
@@ -17,15 +17,15 @@ pub enum TlsError {
     File {
         /// The file.
         file: PathBuf,
-        /// Why.
+        /// The error message.
         reason: String,
     },
-    /// Certificate and key do not go together.
+    /// The certificate does not match the key.
     #[error("{0}")]
     Pair(String),
 }
 
-/// The certificate that clients are shown.
+/// The TLS configuration that is offered to clients.
 #[derive(Debug, Clone)]
 pub struct Tls {
     pub(crate) config: Arc<ServerConfig>,
@@ -34,10 +34,10 @@ pub struct Tls {
     pub(crate) is_configured: bool,
 }
 
-/// A certificate and its key in PEM files.
+/// Loads a certificate and its key from PEM files.
 ///
 /// # Errors
-/// They cannot be used.
+/// A file is unreadable or invalid.
 pub fn tls_from_files(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
     let failed = |file: &Path, reason: String| TlsError::File { file: file.to_owned(), reason };
     let chain: Result<Vec<CertificateDer<'static>>, _> =
@@ -47,10 +47,10 @@ pub fn tls_from_files(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
     Ok(Tls { is_configured: true, ..server(chain, key)? })
 }
 
-/// A certificate made on the spot, as mysqld makes one: it encrypts, and says nothing of who is there.
+/// Generates a self-signed certificate, as mysqld does. It provides encryption without authentication.
 ///
 /// # Errors
-/// None could be made.
+/// Key generation fails.
 pub fn tls_of_its_own(name: &str) -> Result<Tls, TlsError> {
     let failed = |error: rcgen::Error| TlsError::Pair(error.to_string());
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).map_err(failed)?;
@@ -72,8 +72,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// Servers are taken at their word, as by replicas and by clients with `ssl-mode=REQUIRED`: mysqld's own certificates name
-/// nobody.
+/// Accepts any server certificate, like `ssl-mode=REQUIRED`, because those that mysqld generates name no host.
 pub(crate) fn client() -> Arc<ClientConfig> {
     static CONFIG: LazyLock<Arc<ClientConfig>> = LazyLock::new(|| {
         let provider = provider();

@@ -24,8 +24,8 @@ impl AddressManager {
             self.remove_unwanted(&changes);
             // Drain the sockets of an early probe, or `poll` would always return at once.
             self.read_claims();
-            if self.asked.is_some_and(|asked| asked.elapsed() > PROBE_AGE_MAX) {
-                self.asked = None;
+            if self.probed.is_some_and(|probed| probed.elapsed() > PROBE_AGE_MAX) {
+                self.probed = None;
                 self.close();
             }
             if !changes.is_empty() || self.check_at.is_some() {
@@ -83,7 +83,7 @@ impl AddressManager {
         };
         let mut warnings = Vec::new();
         for service in self.settings.services.clone() {
-            let old = self.here.get(&service).map(|here| here.link.clone());
+            let old = self.assigned.get(&service).map(|assigned| assigned.link.clone());
             if let Some(old) = &old {
                 warnings.extend(self.check_link(service, old, &host));
             }
@@ -109,16 +109,16 @@ impl AddressManager {
     /// Returns a warning if the interface is unusable. Announces the address again when the interface recovers.
     fn check_link(&mut self, service: Service, old: &Link, host: &Host) -> Option<String> {
         let Some(now) = host.links.iter().find(|link| link.index == old.index) else {
-            self.wires.remove(&old.index);
+            self.neighbour_sockets.remove(&old.index);
             return Some(format!("interface {} is gone, and {} with it", old.name, service.ip));
         };
         let link_problem = link_problem(now);
-        if let Some(here) = self.here.get_mut(&service) {
-            here.link = now.clone();
+        if let Some(assigned) = self.assigned.get_mut(&service) {
+            assigned.link = now.clone();
             if link_problem.is_none() && !(old.up && old.carrier) {
                 // Hosts that asked meanwhile got no answer.
-                here.schedule.begin(Instant::now());
-                if let Some(wire) = self.wires.get(&old.index) {
+                assigned.schedule.begin(Instant::now());
+                if let Some(wire) = self.neighbour_sockets.get(&old.index) {
                     let _ = wire.announce(service.ip);
                 }
             }
@@ -128,14 +128,14 @@ impl AddressManager {
 
     fn announce_again(&mut self, now: Instant) {
         self.others.retain(|_, heard| now.duration_since(*heard) < CONFLICT_TIMEOUT);
-        for (service, here) in &mut self.here {
+        for (service, assigned) in &mut self.assigned {
             let contested = self
                 .others
                 .iter()
                 .any(|((ip, _), heard)| *ip == service.ip && *heard >= now - CHECK_INTERVAL);
-            let defends = contested && here.schedule.defends(now);
-            if (here.schedule.take_due(now) || defends)
-                && let Some(wire) = self.wires.get(&here.link.index)
+            let should_defend = contested && assigned.schedule.should_defend(now);
+            if (assigned.schedule.take_due(now) || should_defend)
+                && let Some(wire) = self.neighbour_sockets.get(&assigned.link.index)
             {
                 // Announcements are repeated, so one failure is harmless.
                 let _ = wire.announce(service.ip);

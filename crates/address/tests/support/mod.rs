@@ -1,4 +1,4 @@
-//! Two hosts with a cable between them, as network namespaces.
+//! Two network namespaces that are connected by a veth pair.
 #![allow(dead_code, missing_docs)]
 #![allow(
     clippy::unwrap_used,
@@ -26,15 +26,15 @@ impl Host {
             .stderr(Stdio::null())
             .spawn()
             .ok()?;
-        let mut said = [0; 5];
-        let made = child.stdout.take()?.read_exact(&mut said).is_ok();
+        let mut ip_output = [0; 5];
+        let made = child.stdout.take()?.read_exact(&mut ip_output).is_ok();
         let file = File::open(format!("/proc/{}/ns/net", child.id()));
         drop(child.stdin.take());
         let _ = child.wait();
         if made { Some(Host(file.ok()?)) } else { None }
     }
 
-    /// Does something inside, on a thread of its own; threads that it starts stay there.
+    /// Runs a closure on a new thread inside the namespace. Its child threads inherit the namespace.
     pub(crate) fn within<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         std::thread::scope(|scope| {
             let inside = scope.spawn(|| {
@@ -45,7 +45,7 @@ impl Host {
         })
     }
 
-    /// `ip -batch` inside; panics with what it says.
+    /// Runs `ip -batch` in the namespace, and panics on failure.
     pub(crate) fn ip(&self, lines: &str) {
         let output = self.within(|| {
             let mut child = Command::new("ip")
@@ -60,14 +60,14 @@ impl Host {
         assert!(output.status.success(), "{lines}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// What `ip` prints inside.
-    pub(crate) fn said(&self, arguments: &[&str]) -> String {
+    /// Returns the output of `ip` in the namespace.
+    pub(crate) fn ip_output(&self, arguments: &[&str]) -> String {
         let output = self.within(|| Command::new("ip").args(arguments).output().unwrap());
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
     pub(crate) fn has(&self, ip: &str) -> bool {
-        self.said(&["-o", "addr", "show"]).contains(&format!(" {ip}/"))
+        self.ip_output(&["-o", "addr", "show"]).contains(&format!(" {ip}/"))
     }
 }
 
@@ -90,7 +90,6 @@ pub(crate) fn neighbours() -> Option<(Host, Host)> {
     Some((a, b))
 }
 
-/// Waits until it is so.
 pub(crate) fn until(bound: Duration, what: &str, mut holds: impl FnMut() -> bool) {
     let end = Instant::now() + bound;
     while !holds() {

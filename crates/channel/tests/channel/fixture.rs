@@ -1,4 +1,4 @@
-//! What the tests share: servers, clients, and an own CA that lets a test speak raw TLS.
+//! Shared servers and clients, and a CA that lets tests use raw TLS.
 
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -15,7 +15,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use xenon_channel::{Client, ClientOptions, Handler, Identity, Incoming, Limits, Outgoing, Server};
 
 pub(crate) const SECRET: &[u8] = b"a secret of this test cluster";
-/// Long enough never to pass on a busy machine: what a test that hangs waits for.
+/// A timeout that only a hung test reaches, even on a busy machine.
 pub(crate) const LONG: Duration = Duration::from_secs(20);
 
 /// A port of `ip` that was free a moment ago; nobody else uses this address.
@@ -106,12 +106,12 @@ impl OwnCa {
         roots
     }
 
-    /// A TLS connection whose every byte the test decides.
+    /// Opens a raw TLS connection.
     pub(crate) async fn raw_client(&self, addr: SocketAddr, issued: &Issued) -> TlsStream<TcpStream> {
         self.raw_client_of(addr, issued, &[]).await
     }
 
-    /// The same, which offers these protocols.
+    /// Opens a raw TLS connection that offers these ALPN protocols.
     pub(crate) async fn raw_client_of(
         &self,
         addr: SocketAddr,
@@ -130,12 +130,12 @@ impl OwnCa {
         TlsConnector::from(Arc::new(config)).connect(name, tcp).await.unwrap()
     }
 
-    /// A server side whose every byte the test decides; it asks no certificate.
+    /// Returns a raw TLS acceptor that requests no client certificate.
     pub(crate) fn raw_acceptor(&self, issued: &Issued) -> TlsAcceptor {
         self.raw_acceptor_of(issued, &[])
     }
 
-    /// The same, which knows these protocols.
+    /// Returns a raw TLS acceptor for these ALPN protocols.
     pub(crate) fn raw_acceptor_of(&self, issued: &Issued, protocols: &[&str]) -> TlsAcceptor {
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13])

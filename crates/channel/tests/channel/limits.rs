@@ -40,7 +40,7 @@ impl Raw {
     }
 }
 
-/// What comes until the other side closes.
+/// Reads until the peer closes the connection.
 async fn until_closed(stream: &mut (impl AsyncRead + Unpin)) -> String {
     let mut all = Vec::new();
     // A reset is as good as an end here.
@@ -79,7 +79,7 @@ async fn an_oversized_answer_is_refused() {
 }
 
 #[tokio::test]
-async fn bodies_are_bounded_in_sum() {
+async fn limits_total_size_of_bodies() {
     let addr = free_addr("127.0.104.3");
     let limits =
         Limits { max_body_bytes: 1000, max_bodies_bytes: 1500, small_body_bytes: 100, ..Limits::default() };
@@ -105,7 +105,7 @@ async fn bodies_are_bounded_in_sum() {
     entered.acquire().await.unwrap().forget();
     let error = client.call_bytes(&peer, "/", big.clone(), LONG).await.unwrap_err();
     assert!(matches!(error, ChannelError::Refused { status: 503, .. }), "{error:?}");
-    // Small ones get in whatever large ones do.
+    // Small requests are exempt from the limit.
     for _ in 0..20 {
         client.call_bytes(&peer, "/", Bytes::from(vec![b'1'; 100]), LONG).await.unwrap();
     }
@@ -143,7 +143,7 @@ async fn garbage_is_dropped_before_and_after_the_handshake() {
 
 #[tokio::test]
 async fn slow_clients_are_dropped_wherever_they_stall() {
-    // In the handshake, for which the others get more time.
+    // Stall in the handshake. Only this case has a short handshake timeout.
     let limits = Limits { handshake_timeout: SHORT, ..Limits::default() };
     let raw = Raw::serve("127.0.104.5", limits);
     until_closed(&mut TcpStream::connect(raw.addr).await.unwrap()).await;
@@ -151,13 +151,13 @@ async fn slow_clients_are_dropped_wherever_they_stall() {
     let limits =
         Limits { head_timeout: SHORT, request_timeout: SHORT * 2, idle_timeout: SHORT, ..Limits::default() };
     let raw = Raw::serve("127.0.104.5", limits);
-    // Before a request, within its head, within its body.
+    // Stall before a request, in its header and in its body.
     for begun in ["", "POST / HTTP/1.1\r\nHo", "POST / HTTP/1.1\r\nContent-Length: 100\r\n\r\nabc"] {
         let mut stream = raw.connect().await;
         stream.write_all(begun.as_bytes()).await.unwrap();
         assert_eq!(until_closed(&mut stream).await, "", "{begun:?}");
     }
-    // A byte now and then does not stretch it, neither in the head nor in the body.
+    // Trickling bytes does not extend the timeout of the header or the body.
     for (begun, more) in
         [("POST / HTTP/1.1\r\nX: ", "x"), ("POST / HTTP/1.1\r\nContent-Length: 999999\r\n\r\n", "1")]
     {
@@ -186,7 +186,7 @@ async fn a_client_that_does_not_read_its_answer_is_dropped() {
     let server = Server::bind(addr, &ca.identity(&issued, addr), limits, Arc::new(handler)).unwrap();
     let mut stream = ca.raw_client(addr, &issued).await;
     stream.write_all(b"POST / HTTP/1.1\r\nContent-Length: 0\r\n\r\n").await.unwrap();
-    // Past the limit the answer is cut, wherever it stands.
+    // The response is truncated at the timeout.
     sleep(SHORT * 4).await;
     let answer = until_closed(&mut stream).await;
     assert!(answer.len() < 64 << 20, "{}", answer.len());
@@ -225,7 +225,7 @@ async fn connections_are_bounded() {
     }
     assert_eq!(until_closed(&mut raw.connect().await).await, "");
     open.pop();
-    // The server learns of the close in its own time; from then on there is room again.
+    // The slot is free once the server notices the disconnect.
     let client = Client::new(raw.ca.identity(&raw.issued, CLI_NAME), ClientOptions::default());
     timeout(LONG, async {
         while client.call::<_, u8>(&raw.addr.to_string(), "/", &5, LONG).await.is_err() {
@@ -239,7 +239,7 @@ async fn connections_are_bounded() {
 }
 
 #[tokio::test]
-async fn one_peer_leaves_room_for_the_others() {
+async fn limits_connections_per_peer() {
     let limits = Limits { max_connections: 10, max_connections_per_peer: 2, ..Limits::default() };
     let raw = Raw::serve("127.0.104.11", limits);
     let mut hoard = Vec::new();
@@ -256,7 +256,7 @@ async fn one_peer_leaves_room_for_the_others() {
 }
 
 #[tokio::test]
-async fn silent_strangers_push_out_only_themselves() {
+async fn idle_handshakes_do_not_evict_members() {
     let raw = Raw::serve("127.0.104.10", Limits { max_handshakes: 2, ..Limits::default() });
     let mut silent = Vec::new();
     for _ in 0..20 {
@@ -270,7 +270,7 @@ async fn silent_strangers_push_out_only_themselves() {
 }
 
 #[tokio::test]
-async fn requests_may_come_in_one_piece() {
+async fn accepts_pipelined_requests() {
     let raw = Raw::serve("127.0.104.9", Limits::default());
     let mut stream = raw.connect().await;
     let three = "POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\n42".repeat(2)

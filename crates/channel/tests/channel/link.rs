@@ -22,18 +22,18 @@ fn within(link_deadline: Duration) -> ClientOptions {
     ClientOptions { link_deadline, ..ClientOptions::default() }
 }
 
-/// What a server has heard.
-struct Heard(UnboundedReceiver<Incoming>);
+/// The messages that a server has received.
+struct Inbox(UnboundedReceiver<Incoming>);
 
-impl Heard {
-    /// It refuses everything, which ends no link.
-    fn new() -> (impl Handler, Heard) {
-        let (hears, heard) = unbounded_channel();
+impl Inbox {
+    /// The handler rejects every message, which must not close the link.
+    fn new() -> (impl Handler, Inbox) {
+        let (hears, inbox) = unbounded_channel();
         let handler = move |incoming: Incoming| {
             let _ = hears.send(incoming);
             std::future::ready(Outgoing::text(503, "no"))
         };
-        (handler, Heard(heard))
+        (handler, Inbox(inbox))
     }
 
     async fn next(&mut self) -> Incoming {
@@ -41,7 +41,7 @@ impl Heard {
     }
 }
 
-/// A peer whose every byte the test decides, and a link to it.
+/// A raw TLS peer, and a link to it.
 struct Raw {
     ca: OwnCa,
     listener: TcpListener,
@@ -91,13 +91,13 @@ async fn expect(stream: &mut TlsStream<TcpStream>, texts: &[&str]) {
 #[tokio::test]
 async fn messages_arrive_in_order_on_one_connection() {
     let addr = free_addr("127.0.106.1");
-    let (handler, mut heard) = Heard::new();
+    let (handler, mut inbox) = Inbox::new();
     let _server = serve(addr, handler);
     let link = Link::spawn(Client::new(identity("a:1"), within(LONG)), &addr.to_string(), "/peer", 200);
     (0..200).for_each(|number| link.send(message(number)));
     let mut from = None;
     for number in 0..200 {
-        let Incoming { peer, path, body } = heard.next().await;
+        let Incoming { peer, path, body } = inbox.next().await;
         assert_eq!((path.as_str(), body), ("/peer", message(number)));
         assert!(peer.is_named("a:1") && !peer.is_named("b:1"));
         assert_eq!(*from.get_or_insert(peer.addr()), peer.addr());
@@ -105,12 +105,12 @@ async fn messages_arrive_in_order_on_one_connection() {
 }
 
 #[tokio::test]
-async fn a_refused_message_is_warned_of_in_one_line_and_not_each_time() {
+async fn throttles_warnings_about_refused_messages() {
     let log = tempfile::NamedTempFile::new().unwrap();
     let lines = tracing_subscriber::fmt().with_ansi(false).with_writer(log.reopen().unwrap());
     let _logs = tracing::subscriber::set_default(lines.finish());
     let addr = free_addr("127.0.106.1");
-    let (hears, heard) = unbounded_channel();
+    let (hears, inbox) = unbounded_channel();
     let _server = serve(addr, move |incoming: Incoming| {
         let (status, why) = if incoming.body == message(0) { (503, "behind") } else { (403, "not\nyou") };
         let _ = hears.send(incoming);
@@ -118,8 +118,8 @@ async fn a_refused_message_is_warned_of_in_one_line_and_not_each_time() {
     });
     let link = Link::spawn(Client::new(identity("a:1"), within(LONG)), &addr.to_string(), "/", 10);
     (0..4).for_each(|number| link.send(message(number)));
-    let mut heard = Heard(heard);
-    while heard.next().await.body != message(3) {}
+    let mut inbox = Inbox(inbox);
+    while inbox.next().await.body != message(3) {}
     let text = std::fs::read_to_string(log.path()).unwrap();
     let [line] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
     assert!(line.contains("WARN") && line.contains(r#"why="not\nyou""#), "{line}");
@@ -132,28 +132,28 @@ async fn a_peer_that_comes_back_gets_the_next_message() {
     link.send(message(0));
     assert!(client("b:1").call::<_, ()>(&addr.to_string(), "/", &(), LONG).await.is_err());
     for number in 1..=5 {
-        let (handler, mut heard) = Heard::new();
+        let (handler, mut inbox) = Inbox::new();
         let server = serve(addr, handler);
         link.send(message(number));
-        // Earlier ones may come again.
-        while heard.next().await.body != message(number) {}
+        // Earlier messages may be resent.
+        while inbox.next().await.body != message(number) {}
         server.shutdown().await;
     }
 }
 
 #[tokio::test]
-async fn a_full_queue_forgets_its_oldest_message_and_one_too_large_is_not_sent() {
+async fn drops_oldest_and_oversized_messages() {
     let addr = free_addr("127.0.106.3");
-    let (handler, mut heard) = Heard::new();
+    let (handler, mut inbox) = Inbox::new();
     let _server = serve(addr, handler);
     let options = ClientOptions { max_request_bytes: 1, ..within(LONG) };
     let link = Link::spawn(Client::new(identity("a:1"), options), &addr.to_string(), "/", 2);
     [1, 2, 3, 4, 55].into_iter().for_each(|number| link.send(message(number)));
-    assert_eq!([heard.next().await.body, heard.next().await.body], [message(3), message(4)]);
+    assert_eq!([inbox.next().await.body, inbox.next().await.body], [message(3), message(4)]);
 }
 
 #[tokio::test]
-async fn what_is_not_confirmed_is_sent_once_more_and_no_more() {
+async fn resends_unconfirmed_messages_once() {
     let raw = Raw::new("127.0.106.4", LINK, 10 * LONG).await;
     raw.link.send(message(1));
     let mut first = raw.accept_with(&["/peer", "1", "?"]).await;
@@ -172,7 +172,7 @@ async fn a_peer_that_does_not_confirm_gets_a_new_connection_without_the_old_mess
     let raw = Raw::new("127.0.106.5", LINK, deadline).await;
     raw.link.send(message(1));
     let mut silent = raw.accept_with(&["/peer", "1", "?"]).await;
-    // The time that is under test.
+    // Let the message expire.
     sleep(deadline).await;
     raw.link.send(message(2));
     let mut second = raw.accept_with(&["/peer", "2", "?"]).await;
@@ -185,7 +185,7 @@ async fn a_peer_that_does_not_confirm_gets_a_new_connection_without_the_old_mess
 }
 
 #[tokio::test]
-async fn a_renewed_certificate_is_shown_with_the_next_message_and_a_dropped_link_closes() {
+async fn reconnects_after_renewal_and_closes_on_drop() {
     let raw = Raw::new("127.0.106.6", LINK, LONG).await;
     raw.link.send(message(1));
     let _first = raw.accept_with(&["/peer", "1", "?"]).await;
@@ -198,7 +198,7 @@ async fn a_renewed_certificate_is_shown_with_the_next_message_and_a_dropped_link
 }
 
 #[tokio::test]
-async fn an_older_peer_gets_requests_until_it_is_replaced() {
+async fn falls_back_to_http_until_peer_is_upgraded() {
     let mut raw = Raw::new("127.0.106.7", "http/1.1", LONG).await;
     (1..=3).for_each(|number| raw.link.send(message(number)));
     let mut older = raw.accept().await;
@@ -221,7 +221,7 @@ async fn an_older_peer_gets_requests_until_it_is_replaced() {
 async fn a_server_confirms_and_ends_a_link_that_breaks_a_limit() {
     let (ca, addr) = (OwnCa::new(), free_addr("127.0.106.8"));
     let issued = ca.issue("node", &["127.0.106.8"]);
-    let (handler, mut heard) = Heard::new();
+    let (handler, mut inbox) = Inbox::new();
     let limits =
         Limits { max_body_bytes: 4, request_timeout: Duration::from_millis(100), ..Limits::default() };
     let _server = Server::bind(addr, &ca.identity(&issued, addr), limits, Arc::new(handler)).unwrap();
@@ -230,9 +230,9 @@ async fn a_server_confirms_and_ends_a_link_that_breaks_a_limit() {
         let mut stream = ca.raw_client_of(addr, &issued, &[LINK]).await;
         stream.write_all(&frames(&["/", "1234", "?"])).await.unwrap();
         assert_eq!(timeout(LONG, stream.read_u8()).await.unwrap().unwrap(), 0);
-        assert_eq!(heard.0.try_recv().unwrap().body, "1234");
+        assert_eq!(inbox.0.try_recv().unwrap().body, "1234");
         stream.write_all(&bad).await.unwrap();
         assert!(timeout(LONG, stream.read_u8()).await.unwrap().is_err());
-        assert!(heard.0.is_empty());
+        assert!(inbox.0.is_empty());
     }
 }

@@ -35,7 +35,7 @@ async fn a_peer_that_restarts_is_found_at_once() {
 }
 
 #[tokio::test]
-async fn a_kept_connection_that_closes_without_an_answer_is_tried_once_more() {
+async fn retries_once_on_stale_pooled_connection() {
     let ca = OwnCa::new();
     let listener = TcpListener::bind("127.0.105.2:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
@@ -92,7 +92,7 @@ async fn a_new_connection_that_closes_without_an_answer_is_not_tried_again() {
     assert_eq!(accepted.load(Ordering::SeqCst), 1);
 }
 
-/// Tells when a handler's future is dropped.
+/// Signals when a handler's future is dropped.
 struct Dropped(Arc<Notify>);
 
 impl Drop for Dropped {
@@ -102,7 +102,7 @@ impl Drop for Dropped {
 }
 
 #[tokio::test]
-async fn a_deadline_is_kept_and_its_connection_is_not_used_again() {
+async fn timeout_discards_connection() {
     let addr = free_addr("127.0.105.4");
     let dropped = Arc::new(Notify::new());
     let notify = dropped.clone();
@@ -128,7 +128,7 @@ async fn a_deadline_is_kept_and_its_connection_is_not_used_again() {
 
     let after: u16 = client.call(&peer, "/", &(), LONG).await.unwrap();
     assert_ne!(before, after);
-    // The server notices that nobody waits any more.
+    // The server notices the disconnect and drops the handler.
     tokio::time::timeout(LONG, dropped.notified()).await.unwrap();
 }
 

@@ -1,4 +1,4 @@
-//! Calls that work, and what the two sides learn of each other.
+//! Requests, responses and peer identification.
 
 use crate::fixture::{LONG, client, echo, free_addr, sender_port, serve};
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ fn vote(term: u64) -> Vote {
 }
 
 #[tokio::test]
-async fn an_answer_comes_back() {
+async fn json_round_trips() {
     let addr = free_addr("127.0.101.1");
     let _server = serve(addr, echo);
     let answer: Vote = client("a:1").call(&addr.to_string(), "/raft/vote", &vote(7), LONG).await.unwrap();
@@ -82,7 +82,7 @@ async fn the_handler_knows_whom_the_certificate_names() {
 }
 
 #[tokio::test]
-async fn a_refusal_carries_status_and_words() {
+async fn refusal_has_status_and_message() {
     let addr = free_addr("127.0.101.6");
     let _server = serve(addr, |_: Incoming| async { Outgoing::text(409, "not the leader") });
     let error = client("a:1").call::<_, ()>(&addr.to_string(), "/x", &(), LONG).await.unwrap_err();
@@ -92,7 +92,7 @@ async fn a_refusal_carries_status_and_words() {
 }
 
 #[tokio::test]
-async fn an_empty_answer_is_nothing_and_an_odd_status_is_an_error() {
+async fn handles_empty_body_and_invalid_status() {
     let addr = free_addr("127.0.101.7");
     let _server = serve(addr, |incoming: Incoming| async move {
         let status = serde_json::from_slice(&incoming.body).unwrap();
@@ -109,7 +109,7 @@ async fn an_empty_answer_is_nothing_and_an_odd_status_is_an_error() {
 }
 
 #[tokio::test]
-async fn what_is_not_the_expected_json_is_a_protocol_error() {
+async fn unexpected_json_is_a_protocol_error() {
     let addr = free_addr("127.0.101.8");
     let _server = serve(addr, echo);
     let client = client("a:1");

@@ -43,7 +43,7 @@ async fn open(client: &Client, peer: &str, bounds: StreamBounds) -> Result<Inflo
     client.open(peer, "/stream", &(), LONG, bounds).await
 }
 
-/// Reads to the end, whichever it is.
+/// Reads until the stream ends or fails.
 async fn drain(mut inflow: Inflow) -> (u64, Result<(), ChannelError>) {
     loop {
         match inflow.next().await {
@@ -55,13 +55,13 @@ async fn drain(mut inflow: Inflow) -> (u64, Result<(), ChannelError>) {
 }
 
 #[tokio::test]
-async fn it_arrives_as_it_was_sent() {
+async fn stream_round_trips() {
     for (at, size) in [0, 1, 65_536, 65_537, (3 << 20) + 7].into_iter().enumerate() {
         let addr = free_addr(&format!("127.0.108.{}", at + 1));
         let _server = serve(
             addr,
             streams(move |mut writer: Outflow| async move {
-                // In pieces that fit no frame.
+                // The chunks do not align with frames.
                 for piece in numbered(size).chunks(100_001) {
                     writer.send(Bytes::copy_from_slice(piece)).await.unwrap();
                 }
@@ -81,7 +81,7 @@ async fn it_arrives_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn a_source_that_gives_up_is_told_and_one_that_falls_silent_for_ever_too() {
+async fn reports_aborted_and_abandoned_streams() {
     let addr = free_addr("127.0.108.10");
     let _server = serve(
         addr,
@@ -108,7 +108,7 @@ async fn a_source_that_gives_up_is_told_and_one_that_falls_silent_for_ever_too()
 }
 
 #[tokio::test]
-async fn a_refusal_is_a_refusal_and_another_answer_no_stream() {
+async fn open_fails_on_refusal_and_plain_response() {
     let addr = free_addr("127.0.108.12");
     let _server = serve(addr, |incoming: Incoming| async move {
         if incoming.path == "/stream" {
@@ -143,9 +143,8 @@ async fn a_server_that_goes_away_leaves_a_stream_that_is_cut_off() {
     assert!(matches!(end, Err(ChannelError::CutOff { .. })), "{end:?}");
 }
 
-/// Whatever a server may write that is not quite a stream.
 #[tokio::test]
-async fn what_is_not_whole_is_never_taken_for_whole() {
+async fn rejects_truncated_and_corrupt_streams() {
     let ca = OwnCa::new();
     let issued = ca.issue("node", &["127.0.108.14"]);
     let listener = TcpListener::bind("127.0.108.14:0").await.unwrap();
@@ -229,7 +228,7 @@ async fn a_slow_reader_slows_the_source_and_is_not_cut() {
 }
 
 #[tokio::test]
-async fn a_reader_that_takes_nothing_is_dropped() {
+async fn disconnects_stalled_reader() {
     let addr = free_addr("127.0.108.16");
     let gone = Arc::new(Notify::new());
     let going = gone.clone();
@@ -252,7 +251,7 @@ async fn a_reader_that_takes_nothing_is_dropped() {
 }
 
 #[tokio::test]
-async fn a_source_may_be_silent_for_longer_than_a_network() {
+async fn stall_timeout_ignores_idle_source() {
     let addr = free_addr("127.0.108.17");
     let limits = Limits {
         stream_stall_timeout: SHORT,
@@ -277,7 +276,7 @@ async fn a_source_may_be_silent_for_longer_than_a_network() {
 }
 
 #[tokio::test]
-async fn limits_of_the_receiver_end_it_and_the_source_learns_of_it() {
+async fn receiver_limits_end_stream_and_notify_source() {
     let addr = free_addr("127.0.108.18");
     let gone = Arc::new(Notify::new());
     let going = gone.clone();
@@ -293,18 +292,18 @@ async fn limits_of_the_receiver_end_it_and_the_source_learns_of_it() {
         }),
     );
     let (client, peer) = (client("a:1"), addr.to_string());
-    // In bytes.
+    // The size limit ends the stream.
     let (_, end) =
         drain(open(&client, &peer, StreamBounds { max_bytes: 1000, ..BOUNDS }).await.unwrap()).await;
     assert!(matches!(end, Err(ChannelError::TooLarge { .. })), "{end:?}");
     timeout(LONG, gone.notified()).await.unwrap();
-    // In silence.
+    // The idle timeout ends the stream.
     let (bytes, end) =
         drain(open(&client, &peer, StreamBounds { idle: SHORT, ..BOUNDS }).await.unwrap()).await;
     assert_eq!(bytes, 1001);
     assert!(matches!(end, Err(ChannelError::Timeout { .. })), "{end:?}");
     timeout(LONG, gone.notified()).await.unwrap();
-    // By dropping it.
+    // Dropping the receiver ends the stream.
     drop(open(&client, &peer, BOUNDS).await.unwrap());
     timeout(LONG, gone.notified()).await.unwrap();
 }
@@ -336,7 +335,7 @@ async fn streams_are_bounded_and_leave_room_for_calls() {
     server.shutdown().await;
 }
 
-/// One thread for all, as in the agent: a stream at full speed leaves every heartbeat its turn.
+/// Runs on one thread, like the agent.
 #[tokio::test(flavor = "current_thread")]
 async fn heartbeats_pass_a_stream_at_full_speed() {
     let addr = free_addr("127.0.108.20");

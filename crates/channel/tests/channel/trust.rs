@@ -1,4 +1,4 @@
-//! Who may talk to whom.
+//! Mutual authentication.
 
 use crate::fixture::{LONG, OwnCa, client, echo, free_addr, identity, provider, serve};
 use rustls::pki_types::ServerName;
@@ -12,7 +12,7 @@ use xenon_channel::{
 };
 
 #[tokio::test]
-async fn another_secret_is_told_so_in_both_directions() {
+async fn both_sides_report_secret_mismatch() {
     let ours = free_addr("127.0.102.1");
     let theirs = free_addr("127.0.102.2");
     let non_member = |name: &str| Identity::from_secret(b"another secret", name).unwrap();
@@ -30,7 +30,7 @@ async fn another_secret_is_told_so_in_both_directions() {
     let error = client("a:1").call::<_, ()>(&theirs.to_string(), "/", &(), LONG).await.unwrap_err();
     assert_eq!(error, ChannelError::WrongSecret { peer: theirs.to_string() });
 
-    // The server has heard why, and tells its own operator.
+    // The server records the failed handshake too.
     tokio::time::timeout(LONG, async {
         while server.state().untrusted == 0 {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
@@ -42,7 +42,7 @@ async fn another_secret_is_told_so_in_both_directions() {
 }
 
 #[tokio::test]
-async fn a_node_that_answers_for_another_is_named() {
+async fn reports_name_of_wrong_peer() {
     let addr = free_addr("127.0.102.3");
     let elsewhere = identity("127.0.102.3:1");
     let _server = Server::bind(addr, &elsewhere, Limits::default(), Arc::new(echo)).unwrap();
@@ -74,7 +74,7 @@ async fn a_client_that_the_server_alone_refuses_learns_why() {
 }
 
 #[tokio::test]
-async fn no_certificate_no_answer() {
+async fn rejects_client_without_certificate() {
     let ca = OwnCa::new();
     let addr = free_addr("127.0.102.5");
     let server = ca.identity(&ca.issue("server", &["127.0.102.5"]), addr);

@@ -177,7 +177,7 @@ impl Control {
         if self.dialect()?.is_mariadb() {
             return Err(SqlError::unsupported(what, "tables of MariaDB servers are not compared"));
         }
-        if self.dialect()?.is_57() {
+        if self.dialect()?.is_mysql57() {
             return Err(SqlError::unsupported(
                 what,
                 "MySQL 5.7 does not show what its applier is in the middle of",
@@ -387,7 +387,7 @@ impl Control {
         if self.dialect()?.is_mariadb() {
             return self.mariadb_point_at(source, user, password, tls, deadline).await;
         }
-        let is_57 = self.dialect()?.is_57();
+        let is_57 = self.dialect()?.is_mysql57();
         let tls = if is_57 { tls.for_57_source(&source.host, source.port).await } else { tls };
         let until = until(deadline);
         let link = self.link()?;
@@ -416,7 +416,7 @@ impl Control {
                 quoted_line(&what, user)?,
                 quoted_line(&what, password.reveal())?,
                 // Without TLS the password is encrypted with the source's key, which must be asked for.
-                words
+                keywords
                     .public_key_option
                     .map_or(String::new(), |option| format!(", {option} = {asks_for_key}")),
             ));

@@ -36,7 +36,7 @@ pub(crate) async fn connect(target: &Target, proxied: Option<Origin>) -> Result<
 
 pub(super) async fn open(target: &Target, proxied: Option<Origin>) -> Result<Server, Failure> {
     let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
-    listener::tune(&stream);
+    listener::set_tcp_options(&stream);
     let node_address = stream.local_addr()?.ip();
     let mut link = Link::new(Box::new(stream));
     if let Some(origin) = proxied {
@@ -51,7 +51,7 @@ pub(super) async fn read_greeting(
     target: &Target,
     node_address: IpAddr,
 ) -> Result<Server, Failure> {
-    let content = link.take_content(PACKET_MAX).await?;
+    let content = link.take_payload(PACKET_MAX).await?;
     if content.first() == Some(&ERR) {
         return Err(Failure::Refused(content.to_vec()));
     }
@@ -77,7 +77,7 @@ pub(super) async fn respond(mut server: Server, mut handshake: Handshake) -> Res
         let connecting = TlsConnector::from(tls::client()).connect(name, server.link.into_stream());
         server.link = Link::new(Box::new(Box::pin(connecting).await?));
     }
-    server.link.put_content(if server.is_encrypted() { 2 } else { 1 }, &response);
+    server.link.put_payload(if server.is_encrypted() { 2 } else { 1 }, &response);
     server.link.flush().await?;
     Ok(server)
 }
@@ -123,7 +123,7 @@ pub(super) async fn prove(
     };
     let mut server = respond(server, handshake).await?;
     loop {
-        match &*server.link.take_content(PACKET_MAX).await? {
+        match &*server.link.take_payload(PACKET_MAX).await? {
             [OK, ..] => return Ok(server),
             error @ [ERR, ..] => return Err(Failure::Refused(error.to_vec())),
             PROOF_ACCEPTED => {}
@@ -152,7 +152,7 @@ pub(super) async fn send_password(server: &mut Server, secret: &Secret, nonce: &
         return Err(Failure::Unsupported("the password is too long for a connection without TLS"));
     }
     server.link.send(KEY_WANTED).await?;
-    match &*server.link.take_content(PACKET_MAX).await? {
+    match &*server.link.take_payload(PACKET_MAX).await? {
         [1, key @ ..] if key.starts_with(b"-----BEGIN") => {
             password.iter_mut().zip(nonce.iter().cycle()).for_each(|(byte, mix)| *byte ^= mix);
             Ok(server.link.send(&crypto::encrypt(&password, key)).await?)

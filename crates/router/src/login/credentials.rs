@@ -15,9 +15,9 @@ use zeroize::Zeroizing;
 /// The cache is emptied when it has this many users.
 const USERS_MAX: usize = 1000;
 /// After a server has accepted a credential, sessions use it concurrently for this long.
-const TRUSTED_FOR: Duration = Duration::from_millis(250);
+const TRUST_DURATION: Duration = Duration::from_millis(250);
 /// The longest wait for another session's login, which may be stuck on a hung server.
-const TURN_TIMEOUT: Duration = Duration::from_secs(1);
+const LOGIN_QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Secret {
@@ -42,7 +42,7 @@ impl Secret {
         }
     }
 
-    pub(super) fn explains(&self, challenge: &Challenge) -> bool {
+    pub(super) fn matches_challenge(&self, challenge: &Challenge) -> bool {
         let expected = self.proof(&challenge.method, &challenge.nonce);
         expected.zip(challenge.proof.as_ref()).is_some_and(|(expected, proof)| expected.ct_eq(proof).into())
     }
@@ -69,8 +69,8 @@ impl Credential {
         &self,
         login: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let turn = timeout(TURN_TIMEOUT, self.accepted_at.lock()).await.ok();
-        let turn = turn.filter(|accepted_at| accepted_at.is_none_or(|at| at.elapsed() > TRUSTED_FOR));
+        let turn = timeout(LOGIN_QUEUE_TIMEOUT, self.accepted_at.lock()).await.ok();
+        let turn = turn.filter(|accepted_at| accepted_at.is_none_or(|at| at.elapsed() > TRUST_DURATION));
         if self.refused.load(Ordering::Relaxed) {
             return Err(Failure::Unsupported("the session's password is no longer valid"));
         }
@@ -100,7 +100,7 @@ impl Credentials {
     /// Returns the user's secret if the client has proved that it knows the same one.
     pub(super) fn find(&self, user: &[u8], challenge: &Challenge) -> Option<Secret> {
         let secret = self.known().get(user)?.secret.clone();
-        secret.explains(challenge).then_some(secret)
+        secret.matches_challenge(challenge).then_some(secret)
     }
 
     /// Stores a secret that a server has just accepted.

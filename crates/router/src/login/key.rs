@@ -1,4 +1,4 @@
-//! The key with which clients without TLS encrypt their password, as caching_sha2_password has it.
+//! The RSA key with which `caching_sha2_password` clients encrypt their password without TLS.
 
 use rsa::PrivateKey;
 use rsa::pkcs8::{EncodePublicKey, LineEnding};
@@ -8,10 +8,10 @@ use std::convert::Infallible;
 use std::sync::OnceLock;
 use zeroize::Zeroizing;
 
-/// As mysqld's own.
+/// The key size that mysqld uses too.
 const BITS: usize = 2048;
 
-/// Made when the first client asks for it: this takes a moment.
+/// An RSA key pair. Generating it is slow, so that waits until a client needs it.
 #[derive(Debug, Default)]
 pub(crate) struct Key {
     made: OnceLock<Option<Pair>>,
@@ -24,7 +24,7 @@ struct Pair {
 }
 
 impl Key {
-    /// Makes the key unless it is there; blocks.
+    /// Returns the key pair. The first call blocks to generate it.
     fn pair(&self) -> Option<&Pair> {
         let make = || {
             let private = PrivateKey::new(&mut Random, BITS).ok()?;
@@ -34,12 +34,12 @@ impl Key {
         self.made.get_or_init(make).as_ref()
     }
 
-    /// In PEM; blocks when it is asked for the first time.
+    /// Returns the public key as PEM. The first call blocks.
     pub(crate) fn public(&self) -> Option<&str> {
         self.pair().map(|pair| pair.public.as_str())
     }
 
-    /// What was encrypted with it, mixed with the number that the client was greeted with.
+    /// Decrypts a password and removes its XOR mask, the nonce of the greeting.
     pub(crate) fn decrypt(&self, encrypted: &[u8], nonce: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let mixed = self.pair()?.private.oaep_decrypt_with_rng::<Sha1, _>(&mut Random, encrypted).ok()?;
         let mut password = Zeroizing::new(mixed);
@@ -48,7 +48,7 @@ impl Key {
     }
 }
 
-/// The random numbers that TLS uses.
+/// Adapts the TLS provider's random number generator for RSA.
 struct Random;
 
 impl rsa::rand_core::TryRng for Random {
@@ -74,9 +74,9 @@ impl rsa::rand_core::TryRng for Random {
 
 impl rsa::rand_core::TryCryptoRng for Random {}
 
-/// Fills `bytes` with random ones.
+/// Fills `bytes` with secure random data.
 pub(crate) fn random(bytes: &mut [u8]) {
-    // It fails only where the kernel gives no random numbers at all, and then nothing here may go on.
+    // This fails only if the kernel provides no randomness, and continuing without it would be unsafe.
     while ring::default_provider().secure_random.fill(bytes).is_err() {
         std::thread::yield_now();
     }

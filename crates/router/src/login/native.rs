@@ -106,14 +106,14 @@ pub(super) async fn derive(
         let byte = |digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
         let stored: Vec<u8> = text.get(..40)?.chunks(2).map(byte).collect::<Option<_>>()?;
         let sha1 = mask(challenge.proof.as_ref()?.first_chunk()?, &challenge.nonce, &stored);
-        Some(Secret::Sha1(Zeroizing::new(sha1))).filter(|secret| secret.explains(challenge))
+        Some(Secret::Sha1(Zeroizing::new(sha1))).filter(|secret| secret.matches_challenge(challenge))
     };
     let rows = answer.unwrap_or_default().rows;
     Ok(rows.iter().flat_map(|row| row[..].split(|byte| *byte == b'*')).find_map(candidate))
 }
 
 /// Returns the message with which MariaDB 11.4 vouches for a self-signed certificate at the end of a login.
-pub(super) fn vouch(secret: &Secret, nonce: &[u8], fingerprint: &[u8]) -> Vec<u8> {
+pub(super) fn certificate_proof(secret: &Secret, nonce: &[u8], fingerprint: &[u8]) -> Vec<u8> {
     let stored = match secret {
         Secret::Password(password) => Sha1::digest(Sha1::digest(password)),
         Secret::Sha1(sha1) => Sha1::digest(sha1),

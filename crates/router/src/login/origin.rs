@@ -11,7 +11,7 @@ pub(crate) struct Origin {
 
 impl Origin {
     /// Returns whether the server chose `account` (`user@host`) only because it saw this node's address.
-    pub(crate) fn borrows(&self, account: &[u8], node: IpAddr) -> bool {
+    pub(crate) fn borrows_node_account(&self, account: &[u8], node: IpAddr) -> bool {
         let client = self.client.ip().to_canonical();
         if client == node.to_canonical() || client == self.port.ip().to_canonical() {
             return false;
@@ -24,7 +24,7 @@ impl Origin {
     }
 }
 
-/// The header of the PROXY protocol, version 1: for whom the connection is.
+/// Builds the PROXY protocol v1 header with the client's address.
 pub(super) fn proxy_header(client: SocketAddr, here: SocketAddr) -> String {
     let (client, here) = (canonical(client), canonical(here));
     match (client, here) {
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_server_learns_where_the_client_is() {
+    fn builds_proxy_header() {
         let header = |client: &str, here: &str| {
             proxy_header(client.parse().expect("an address"), here.parse().expect("an address"))
         };
@@ -69,9 +69,10 @@ mod tests {
             ("a@10.0.0.%", false),
             ("a@b@%", false),
         ] {
-            let borrows = |client| Origin { client, port }.borrows(account.as_bytes(), port.ip());
-            assert_eq!(borrows(([10, 0, 0, 9], 5).into()), is_of_node, "{account}");
-            assert!(!borrows(([10, 0, 0, 1], 5).into()), "{account}");
+            let borrows_node_account =
+                |client| Origin { client, port }.borrows_node_account(account.as_bytes(), port.ip());
+            assert_eq!(borrows_node_account(([10, 0, 0, 9], 5).into()), is_of_node, "{account}");
+            assert!(!borrows_node_account(([10, 0, 0, 1], 5).into()), "{account}");
         }
     }
 }

@@ -51,14 +51,14 @@ pub(crate) async fn greet(
     greeting.capabilities.set(Flags::CLIENT_SSL, tls.is_some());
     greeting.id = id;
     client.send(&greeting.serialize()).await?;
-    let mut response = client.take_content(PACKET_MAX).await?;
+    let mut response = client.take_payload(PACKET_MAX).await?;
     let flags = response.first_chunk().map_or(0, |four| u32::from_le_bytes(*four));
     let is_encrypted = Flags::from_bits_retain(flags).contains(Flags::CLIENT_SSL);
     if is_encrypted {
         let tls = tls.ok_or_else(|| io::Error::other("TLS was not offered"))?;
         let accepting = TlsAcceptor::from(Arc::clone(&tls.config)).accept(client.into_stream());
         client = Link::new(Box::new(Box::pin(accepting).await?));
-        response = client.take_content(PACKET_MAX).await?;
+        response = client.take_payload(PACKET_MAX).await?;
     }
     let mut handshake =
         Handshake::parse(&response).ok_or_else(|| io::Error::other("a malformed handshake"))?;
@@ -103,11 +103,11 @@ pub(crate) async fn authenticate(
     let ok = loop {
         let content = tokio::select! {
             biased;
-            content = server.link.take_content(PACKET_MAX) => content?,
+            content = server.link.take_payload(PACKET_MAX) => content?,
             head = client.next(), if !sent_command => {
                 sent_command = head?.number == 0;
                 if !sent_command {
-                    let content = client.take_content(PACKET_MAX).await?;
+                    let content = client.take_payload(PACKET_MAX).await?;
                     challenge.proof.get_or_insert_with(|| content.to_vec().into());
                     server.link.send(&content).await?;
                 }
@@ -136,7 +136,7 @@ pub(crate) async fn authenticate(
     let mut ok = OkPacket::parse(&ok).ok_or(MALFORMED)?;
     let voucher;
     if let ([1, ..], Some(secret), Some(tls)) = (ok.message, &secret, &shared.options.tls) {
-        voucher = native::vouch(secret, &challenge.nonce, &tls.fingerprint);
+        voucher = native::certificate_proof(secret, &challenge.nonce, &tls.fingerprint);
         ok.message = &voucher;
     }
     let tracks = handshake.capabilities.contains(Flags::CLIENT_SESSION_TRACK);
@@ -190,7 +190,7 @@ async fn caching_sha2(
         (Some(server), Some(secret)) => send_password(server, secret, &challenge.nonce).await?,
         // The client has its own copy of the server's public key.
         (Some(server), None) => server.link.send(&answer).await?,
-        (None, _) => return Ok(secret.filter(|secret| secret.explains(challenge))),
+        (None, _) => return Ok(secret.filter(|secret| secret.matches_challenge(challenge))),
     }
     Ok(secret)
 }
@@ -209,5 +209,5 @@ async fn ask_with_key(shared: &Shared, client: &mut Link, nonce: &[u8]) -> io::R
 
 async fn ask(client: &mut Link, content: &[u8]) -> io::Result<Zeroizing<Vec<u8>>> {
     client.send(content).await?;
-    Ok(client.take_content(PACKET_MAX).await?.to_vec().into())
+    Ok(client.take_payload(PACKET_MAX).await?.to_vec().into())
 }

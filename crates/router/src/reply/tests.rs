@@ -9,23 +9,23 @@ fn head(content: &[u8]) -> Head {
     Head { len: content.len(), number: 1, first: content.first().copied().unwrap_or(0) }
 }
 
-/// Follows an answer, and says after which packet it ended and what the last one said.
+/// Feeds a reply, and returns where it ended and its last status.
 fn follow(shape: Shape, capabilities: CapabilityFlags, packets: &[&[u8]]) -> (usize, Summary) {
     let mut reply = Reply::new(shape, capabilities);
     for (place, content) in packets.iter().enumerate() {
         if reply.is_done() {
             return (place, reply.summary);
         }
-        match reply.is_end(head(content)) {
-            true => _ = reply.on_end(content).expect("in order"),
-            false => reply.on_passed(head(content), content),
+        match reply.is_status_packet(head(content)) {
+            true => _ = reply.on_status_packet(content).expect("in order"),
+            false => reply.on_forwarded(head(content), content),
         }
     }
     assert!(reply.is_done(), "{reply:?}");
     (packets.len(), reply.summary)
 }
 
-/// Status: autocommit, and what is given beside it.
+/// Builds an OK packet with autocommit and the given status flags.
 fn ok(status: u16) -> Vec<u8> {
     let [low, high] = (2 | status).to_le_bytes();
     vec![0, 1, 5, low, high, 0, 0]
@@ -42,9 +42,9 @@ fn short_end(status: u16) -> Vec<u8> {
 }
 
 #[test]
-fn an_answer_ends_where_the_server_ends_it() {
+fn finds_end_of_reply() {
     let column = b"\x03def".as_slice();
-    // A text row whose first value is empty begins as an OK does; a long value begins as an end does.
+    // An empty first value starts like an OK packet, and a long one like an EOF packet.
     let (row, long_row) = (b"\0\x01x".as_slice(), [&[EOF][..], &[0; 20]].concat());
     let next = ok(0);
 
@@ -66,7 +66,7 @@ fn an_answer_ends_where_the_server_ends_it() {
     );
     // An error among rows.
     assert_eq!(follow(Shape::Results, MODERN, &[b"\x01", column, row, b"\xff\x28\x04#HY000x", &next]).0, 4);
-    // A cursor: the rows are asked for.
+    // With a cursor, the reply has no rows.
     assert_eq!(follow(Shape::Results, OLD, &[b"\x01", column, &short_end(0x40), &next]).0, 3);
     assert_eq!(follow(Shape::Results, MODERN, &[b"\x01", column, &end(0x40), &next]).0, 3);
     assert_eq!(follow(Shape::Rows, MODERN, &[row, &end(0x80), &next]).0, 2);
@@ -86,16 +86,16 @@ fn a_prepared_statement_is_described_first() {
 }
 
 #[test]
-fn a_long_row_is_one_row() {
+fn continued_row_does_not_end_reply() {
     let mut reply = Reply::new(Shape::Rows, MODERN);
-    let part = Head { len: PART_MAX, number: 1, first: b'x' };
-    assert!(!reply.is_end(part));
-    reply.on_passed(part, b"x");
-    // The rest of it begins as an end does.
+    let part = Head { len: PAYLOAD_MAX, number: 1, first: b'x' };
+    assert!(!reply.is_status_packet(part));
+    reply.on_forwarded(part, b"x");
+    // The continuation starts like an EOF packet.
     let rest = Head { len: 7, number: 2, first: EOF };
-    assert!(!reply.is_end(rest));
-    reply.on_passed(rest, &end(0));
-    assert!(reply.is_end(rest) && !reply.is_done());
+    assert!(!reply.is_status_packet(rest));
+    reply.on_forwarded(rest, &end(0));
+    assert!(reply.is_status_packet(rest) && !reply.is_done());
 }
 
 #[test]

@@ -109,7 +109,7 @@ impl Context {
     }
 
     /// Resolves when a running command should no longer wait for its server.
-    pub(super) async fn server_given_up(&self, target: &Target) {
+    pub(super) async fn until_server_abandoned(&self, target: &Target) {
         let is_dropped = |routes: &Routes| match self.port {
             Port::Primary => self.port.has_replaced(routes, target),
             Port::Replica => !routes.lists(target),
@@ -157,7 +157,7 @@ impl Context {
         let options = &self.shared.options;
         if options.proxy_protocol
             || options.allow_node_accounts
-            || !self.origin.borrows(account, server.node_address)
+            || !self.origin.borrows_node_account(account, server.node_address)
         {
             return Ok(());
         }

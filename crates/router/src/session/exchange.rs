@@ -3,7 +3,7 @@
 use super::{End, Session};
 use crate::command::{Command, RESET_CONNECTION};
 use crate::errors::is_refusal;
-use crate::link::{Broken, HEADER, Head, Link, PART_MAX, relay};
+use crate::link::{Broken, HEADER, Head, Link, PAYLOAD_MAX, relay};
 use crate::reply::{self, ERR, Reply, Shape, Summary, Tracking};
 use crate::state::{State, Transaction};
 use mysql_common::constants::{CapabilityFlags, StatusFlags};
@@ -50,7 +50,7 @@ impl Session {
         let result = tokio::select! {
             biased;
             result = exchange.run() => result,
-            () = self.context.server_given_up(&server.target) => Err(End::ServerLeft),
+            () = self.context.until_server_abandoned(&server.target) => Err(End::ServerLeft),
         };
         match result {
             Err(End::ServerLeft) if !exchange.has_reply => Ok(Outcome::Broken),
@@ -73,7 +73,7 @@ impl Exchange<'_> {
             .ok_or(End::Unsafe("a prepared statement did not survive the move"))?;
         let mut sent = Ok(());
         if self.command.is_partial() {
-            sent = Box::pin(self.upload(|head| head.len < PART_MAX)).await;
+            sent = Box::pin(self.upload(|head| head.len < PAYLOAD_MAX)).await;
         }
         if sent.is_ok() {
             sent = self.server.flush().await.map_err(|_| End::ServerLeft);
@@ -88,11 +88,11 @@ impl Exchange<'_> {
                 None => self.wait_for_server().await?,
             };
             let is_first = !std::mem::replace(&mut self.has_reply, true);
-            if !self.reply.is_end(head) {
+            if !self.reply.is_status_packet(head) {
                 self.relay_data(head).await?;
                 continue;
             }
-            let mut packet = self.server.take(PART_MAX).await.map_err(|_| End::ServerLeft)?;
+            let mut packet = self.server.take(PAYLOAD_MAX).await.map_err(|_| End::ServerLeft)?;
             if is_first && head.first == ERR && self.intercepts_refusal && is_refusal(&packet[HEADER..]) {
                 return Ok(Outcome::Refused(packet[HEADER..].to_vec()));
             }
@@ -116,16 +116,16 @@ impl Exchange<'_> {
         if self.reply.is_first() {
             column_count = self.server.front(9).await.map_err(|_| End::ServerLeft)?;
         }
-        self.reply.on_passed(head, column_count);
+        self.reply.on_forwarded(head, column_count);
         relay(self.server, self.client, head).await.map_err(|broken| match broken {
             Broken::From => End::ServerLeft,
             Broken::To => End::ClientLeft,
         })?;
-        if self.reply.takes_file() {
+        if self.reply.expects_file() {
             self.client.flush().await.map_err(|_| End::ClientLeft)?;
             let mut previous = 0;
             Box::pin(
-                self.upload(|head| std::mem::replace(&mut previous, head.len) < PART_MAX && head.len == 0),
+                self.upload(|head| std::mem::replace(&mut previous, head.len) < PAYLOAD_MAX && head.len == 0),
             )
             .await?;
             self.server.flush().await.map_err(|_| End::ServerLeft)?;
@@ -145,12 +145,12 @@ impl Exchange<'_> {
         let hides_loss = matches!(self.state.transaction, Transaction::Lost { .. })
             && self.command.runs().is_none()
             && self.command.code != RESET_CONNECTION;
-        match self.reply.on_end(content).map_err(|_| End::ServerLeft)? {
+        match self.reply.on_status_packet(content).map_err(|_| End::ServerLeft)? {
             Some(mut ok) if hides_loss || ok.status.contains(StatusFlags::SERVER_SESSION_STATE_CHANGED) => {
                 if hides_loss {
                     ok.status.insert(StatusFlags::SERVER_STATUS_IN_TRANS);
                 }
-                self.client.put_content(head.number, &ok.for_client(self.tracking));
+                self.client.put_payload(head.number, &ok.for_client(self.tracking));
             }
             _ => self.client.put(packet),
         }

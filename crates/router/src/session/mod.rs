@@ -11,7 +11,7 @@ use crate::command::{
     RESET_CONNECTION, SET_OPTION, TABLE_DUMP,
 };
 use crate::errors;
-use crate::link::{Head, Link, PART_MAX};
+use crate::link::{Head, Link, PAYLOAD_MAX};
 use crate::listener::Shared;
 use crate::login::{Credential, Handshake};
 use crate::reply::{Shape, Summary};
@@ -99,7 +99,7 @@ pub(crate) async fn serve(
 impl Session {
     async fn turn(&mut self) -> Result<(), End> {
         let head = self.idle().await?;
-        let packet = self.client.take(PART_MAX).await.map_err(|_| End::ClientLeft)?;
+        let packet = self.client.take(PAYLOAD_MAX).await.map_err(|_| End::ClientLeft)?;
         let mut command = Command::new(head, packet);
         self.state.analyze(&mut command);
         match command.code {
@@ -147,7 +147,7 @@ impl Session {
         self.idle_since = Instant::now();
         loop {
             let mut wake_at = None;
-            if !self.is_in_place() || *self.context.stopping.borrow() {
+            if !self.is_on_routed_server() || *self.context.stopping.borrow() {
                 wake_at = Box::pin(self.follow_routes_while_idle()).await?;
             }
             self.client.shrink();
@@ -181,8 +181,8 @@ impl Session {
                 return Box::pin(self.report_lost_transaction(command)).await;
             }
             self.context.set_busy(true);
-            if !self.is_in_place() {
-                if !Box::pin(self.find_place(command, &mut retry)).await? {
+            if !self.is_on_routed_server() {
+                if !Box::pin(self.acquire_server(command, &mut retry)).await? {
                     return self.reject(command, &errors::no_server(self.context.port)).await;
                 }
                 if self.is_part_of_lost_transaction(command) {
@@ -317,13 +317,13 @@ impl Session {
         let mut continues = command.is_partial();
         while continues {
             let head = self.client.next().await.map_err(|_| End::ClientLeft)?;
-            self.client.take(PART_MAX).await.map_err(|_| End::ClientLeft)?;
-            (command.number, continues) = (head.number, head.len == PART_MAX);
+            self.client.take(PAYLOAD_MAX).await.map_err(|_| End::ClientLeft)?;
+            (command.number, continues) = (head.number, head.len == PAYLOAD_MAX);
         }
         if let (Some(id), Some(server)) = (command.prepared, &mut self.server) {
             Box::pin(self.state.prepared.reset(id, server)).await?;
         }
-        self.client.put_content(command.number.wrapping_add(1), answer);
+        self.client.put_payload(command.number.wrapping_add(1), answer);
         self.client.flush().await.map_err(|_| End::ClientLeft)
     }
 }

@@ -4,7 +4,7 @@ use super::context::{DROPPED_SERVER_TIMEOUT, Retry, unless_temporary};
 use super::{End, Session};
 use crate::command::Command;
 use crate::errors;
-use crate::link::{Head, PART_MAX};
+use crate::link::{Head, PAYLOAD_MAX};
 use crate::login;
 use crate::routes::Port;
 use crate::server::{Failure, Server};
@@ -21,17 +21,17 @@ const OPTIONAL_CAPTURE_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl Session {
     /// Returns whether commands can go to the current server without further checks.
-    pub(super) fn is_in_place(&mut self) -> bool {
+    pub(super) fn is_on_routed_server(&mut self) -> bool {
         let (port, routes) = (self.context.port, self.context.routes.borrow());
         let is_right = |server: &Server| !port.has_replaced(&routes, &server.target);
         // A drain ends when the election begins, which is before the routes name the new primary.
         let has_open_primary = routes.primary.as_ref().is_some_and(|primary| !primary.opens);
         self.awaits_primary = port.is_draining(&routes) || self.awaits_primary && !has_open_primary;
-        let is_in_place = !self.awaits_primary && self.server.as_ref().is_some_and(is_right);
-        if is_in_place {
+        let is_on_routed_server = !self.awaits_primary && self.server.as_ref().is_some_and(is_right);
+        if is_on_routed_server {
             self.unlisted_since = None;
         }
-        is_in_place
+        is_on_routed_server
     }
 
     fn is_replaced(&self) -> bool {
@@ -142,7 +142,7 @@ impl Session {
     }
 
     /// Waits until the session has a server for the command. Returns false when the time is up.
-    pub(super) async fn find_place(&mut self, command: &Command, retry: &mut Retry) -> Result<bool, End> {
+    pub(super) async fn acquire_server(&mut self, command: &Command, retry: &mut Retry) -> Result<bool, End> {
         let reads_diagnostics = command
             .statement
             .as_ref()
@@ -167,7 +167,7 @@ impl Session {
                 self.try_move(&mut next, retry).await?;
             }
             self.context.set_busy(true);
-            if self.is_in_place() {
+            if self.is_on_routed_server() {
                 return Ok(true);
             }
             if self.server.is_none() || self.state.is_captured() || self.pin().is_some() {
@@ -232,8 +232,10 @@ impl Session {
     pub(super) async fn on_idle_server(&mut self, head: Option<Head>) -> Result<(), End> {
         let mut farewell = None;
         if let (Some(_), Some(server)) = (head, &mut self.server) {
-            farewell =
-                timeout(OPTIONAL_CAPTURE_TIMEOUT, server.link.take(PART_MAX)).await.ok().and_then(Result::ok);
+            farewell = timeout(OPTIONAL_CAPTURE_TIMEOUT, server.link.take(PAYLOAD_MAX))
+                .await
+                .ok()
+                .and_then(Result::ok);
         }
         self.on_disconnect().await.inspect_err(|_| self.client.put(&farewell.unwrap_or_default()))
     }
@@ -308,7 +310,7 @@ impl Session {
         if result.is_err() {
             self.server = None;
             self.context.shared.counts.lost();
-            self.client.put_content(command.number.wrapping_add(1), &errors::outcome_unknown());
+            self.client.put_payload(command.number.wrapping_add(1), &errors::outcome_unknown());
         }
         result
     }

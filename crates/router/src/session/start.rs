@@ -57,7 +57,7 @@ impl Session {
         let server = match context.connect().await {
             Ok(server) => server,
             Err(failure) => {
-                client.put_content(0, &errors::before_greeting(&error_packet(&failure)));
+                client.put_payload(0, &errors::before_greeting(&error_packet(&failure)));
                 client.close().await;
                 return Err(failure.into());
             }

@@ -2,7 +2,7 @@
 
 use super::settings::Settings;
 use crate::command::{ARGUMENT, BULK_EXECUTE, CLOSE, Command, EXECUTE, FETCH, LONG_DATA, PREPARE, RESET};
-use crate::link::{HEADER, Link, PART_MAX};
+use crate::link::{HEADER, Link, PAYLOAD_MAX};
 use crate::reply::{self, PreparedOk, Shape, Summary};
 use crate::server::{Failure, Server};
 use crate::sql::Statement;
@@ -109,7 +109,7 @@ impl PreparedStatements {
             && let Some(prepared) = command.prepared.and_then(|id| self.by_id.get_mut(&id))
         {
             command.statement.clone_from(&prepared.statement);
-            if let Some(place) = TypesPlace::find(command, prepared.parameters)
+            if let Some(place) = TypesPosition::find(command, prepared.parameters)
                 && place.is_filled
                 && let Some(types) =
                     command.packet.get(place.at..place.at + 2 * usize::from(prepared.parameters))
@@ -134,7 +134,7 @@ impl PreparedStatements {
             if command.code == LONG_DATA {
                 self.open.insert(id);
             }
-            if let Some(place) = TypesPlace::find(command, prepared.parameters)
+            if let Some(place) = TypesPosition::find(command, prepared.parameters)
                 && !std::mem::replace(&mut prepared.server_has_types, true)
                 && !place.is_filled
                 && !prepared.types.is_empty()
@@ -142,7 +142,7 @@ impl PreparedStatements {
                 let (before, after) = command.packet.split_at_checked(place.at)?;
                 let mut content = [&before[HEADER..], &prepared.types, after].concat();
                 content[place.flag_at - HEADER] |= place.flag;
-                return (content.len() < PART_MAX).then(|| server.put_content(0, &content));
+                return (content.len() < PAYLOAD_MAX).then(|| server.put_payload(0, &content));
             }
         }
         server.put(&command.packet);
@@ -216,15 +216,15 @@ impl PreparedStatements {
 }
 
 /// The place of the parameter types in an execution's packet, and the flag that announces them.
-struct TypesPlace {
+struct TypesPosition {
     at: usize,
     flag_at: usize,
     flag: u8,
     is_filled: bool,
 }
 
-impl TypesPlace {
-    fn find(command: &Command, parameters: u16) -> Option<TypesPlace> {
+impl TypesPosition {
+    fn find(command: &Command, parameters: u16) -> Option<TypesPosition> {
         let (flag_at, flag, flag_len) = match command.code {
             // The id, the cursor type, the iteration count and the NULL bitmap come first.
             EXECUTE if parameters > 0 => (ARGUMENT + 9 + usize::from(parameters).div_ceil(8), 1, 1),
@@ -232,6 +232,6 @@ impl TypesPlace {
             _ => return None,
         };
         let is_filled = command.packet.get(flag_at)? & flag != 0;
-        Some(TypesPlace { at: flag_at + flag_len, flag_at, flag, is_filled })
+        Some(TypesPosition { at: flag_at + flag_len, flag_at, flag, is_filled })
     }
 }

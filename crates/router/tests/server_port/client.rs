@@ -80,7 +80,7 @@ fn proof(method: &[u8], nonce: &[u8], password: &str) -> Vec<u8> {
 impl Client {
     pub(crate) fn log_in(stream: TcpStream, login: Login<'_>) -> Result<Client, u16> {
         stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(crate::fixture::PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(crate::fixture::TIMEOUT)).unwrap();
         let mut stream = BufReader::new(stream);
         let (_, greeting) = read_packet(&mut stream)?;
         if greeting[0] == 0xFF {

@@ -12,7 +12,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use xenon_router::{AgentAccount, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
 use xenon_testkit::{Base, Family, PlainServer};
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const USER: Login<'static> =
     Login { user: "shop", password: "for-tests", schema: "a", capabilities: DEPRECATE_EOF, driver: "test" };
 
@@ -49,7 +49,7 @@ pub(crate) fn run(family: Family, cases: &[Case]) {
 
 #[track_caller]
 pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !condition() {
         assert!(Instant::now() < deadline, "the condition did not come true");
         std::thread::sleep(Duration::from_millis(2));
@@ -130,7 +130,7 @@ impl<'a> Fixture<'a> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (address, user, password) = (server.address, &server.admin.user, &server.admin.password);
         let mut options = Options {
-            wait: PATIENCE * 2,
+            wait: TIMEOUT * 2,
             sessions_max: 100,
             tls: Some(xenon_router::tls_of_its_own("localhost").unwrap()),
             proxy_protocol: false,
@@ -195,7 +195,7 @@ impl<'a> Fixture<'a> {
     }
 
     pub(crate) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
-        self.runtime.block_on(async { tokio::time::timeout(PATIENCE, future).await }).expect("timed out")
+        self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, future).await }).expect("timed out")
     }
 
     pub(crate) fn relay(&self, term: u64) -> Relay {

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use xenon_address::{Mac, Routes, Wire};
+use xenon_address::{Mac, NeighbourSockets, Routes};
 use xenon_testkit::{InjectedFault, Network, Options, Process, Sql};
 use xenon_tests::{HEALS, Story, on_hosts_with};
 
@@ -148,7 +148,7 @@ impl Watched {
             .collect::<Result<Vec<_>>>()?;
         let links = Routes::open()?.links()?;
         let eth0 = links.iter().find(|link| link.name == "eth0").context("the clients' eth0")?;
-        let wire = Wire::open(eth0, true)?.context("an Ethernet")?;
+        let wire = NeighbourSockets::open(eth0, true)?.context("an Ethernet")?;
         let (into, stop) = (Arc::clone(&seen), Arc::clone(&end));
         std::thread::spawn(move || watch(hosts, &wire, &into, &stop));
         let mut at = story.cluster.node(0)?;
@@ -310,7 +310,7 @@ impl Watched {
     }
 }
 
-fn watch(mut hosts: Vec<Routes>, wire: &Wire, into: &Mutex<Seen>, end: &AtomicBool) {
+fn watch(mut hosts: Vec<Routes>, wire: &NeighbourSockets, into: &Mutex<Seen>, end: &AtomicBool) {
     let ips: Vec<IpAddr> = [V4, V6].iter().filter_map(|ip| ip.parse().ok()).collect();
     // Of each host and address that is held now: its place in the list.
     let mut open: Vec<Option<usize>> = vec![None; hosts.len() * ips.len()];

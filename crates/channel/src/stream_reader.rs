@@ -15,10 +15,9 @@ use tokio::time::timeout;
 /// The receiver's limits for a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamBounds {
-    /// Bytes in all; a stream that is longer ends in [`ChannelError::TooLarge`].
+    /// The size limit. A longer stream ends in [`ChannelError::TooLarge`].
     pub max_bytes: u64,
-    /// Longest silence of the sender; then it ends in [`ChannelError::Timeout`]. A stream has no deadline as a whole:
-    /// whoever wants one stops reading.
+    /// The longest silence before [`ChannelError::Timeout`]. A stream has no overall deadline.
     pub idle: Duration,
 }
 
@@ -53,15 +52,15 @@ impl Inflow {
         }
         loop {
             match self.reader.read().map_err(|reason| self.protocol(reason))? {
-                Read::Piece(piece) => {
-                    self.bytes += piece.len() as u64;
+                Read::Chunk(chunk) => {
+                    self.bytes += chunk.len() as u64;
                     if self.bytes > self.bounds.max_bytes {
                         return Err(self.too_large());
                     }
-                    self.hash.update(&piece);
+                    self.hash.update(&chunk);
                     // Yield, so that a fast sender cannot starve the tasks that read heartbeats.
                     tokio::task::consume_budget().await;
-                    return Ok(Some(piece));
+                    return Ok(Some(chunk));
                 }
                 Read::End(mark) => {
                     let mine = EndMark { bytes: self.bytes, sha256: self.hash.clone().finalize().into() };
@@ -83,14 +82,14 @@ impl Inflow {
         }
     }
 
-    /// The whole of a short stream.
+    /// Reads a short stream into memory.
     ///
     /// # Errors
-    /// As [`Inflow::next`].
+    /// See [`Inflow::next`].
     pub async fn all(mut self) -> Result<Vec<u8>, ChannelError> {
         let mut all = Vec::new();
-        while let Some(piece) = self.next().await? {
-            all.extend_from_slice(&piece);
+        while let Some(chunk) = self.next().await? {
+            all.extend_from_slice(&chunk);
         }
         Ok(all)
     }
@@ -100,7 +99,7 @@ impl Inflow {
         self.bytes
     }
 
-    /// Length and SHA-256, once the end has proved them.
+    /// Returns the verified length and SHA-256 once the stream has ended.
     pub fn end(&self) -> Option<&EndMark> {
         self.end.as_ref()
     }

@@ -1,7 +1,7 @@
-//! The file as a tree: values of the JSON5 parser, with the place of every key and value.
+//! The JSON5 syntax tree, with the position of every key and value.
 
 use crate::finding::Place;
-use crate::places::Places;
+use crate::positions::Positions;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use std::fmt;
 
@@ -34,8 +34,8 @@ pub(crate) struct Member {
 }
 
 impl Node {
-    /// Parses a text whose nesting was checked before: the parser has no limit of its own.
-    pub(crate) fn parse(text: &str, places: &Places) -> Result<Node, json5::Error> {
+    /// Parses a text. The caller must limit its nesting depth, because the parser does not.
+    pub(crate) fn parse(text: &str, places: &Positions) -> Result<Node, json5::Error> {
         let mut node: Node = json5::from_str(text)?;
         let mut keys = places.keys.iter().copied();
         let mut values = places.values.iter().copied();

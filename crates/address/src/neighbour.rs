@@ -17,28 +17,28 @@ const FRAMES_PER_READ_MAX: usize = 256;
 
 /// Another host's claim to an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Probe {
+pub struct AddressClaim {
     /// The address.
     pub ip: IpAddr,
     /// The host's MAC address, if the frame included it.
     pub mac: Option<Mac>,
 }
 
-/// One Ethernet interface.
-pub struct Wire {
+/// The ARP and ICMPv6 sockets of one Ethernet interface.
+pub struct NeighbourSockets {
     to: LinkAddr,
     mac: Mac,
     arp: OwnedFd,
     icmp: Option<OwnedFd>,
 }
 
-impl Wire {
+impl NeighbourSockets {
     /// Opens the sockets, with `ipv6` also for neighbour discovery. Returns `None` for a non-Ethernet interface, which
     /// needs no announcements.
     ///
     /// # Errors
     /// A capability is missing, or the interface has disappeared.
-    pub fn open(link: &Link, ipv6: bool) -> Result<Option<Wire>, Error> {
+    pub fn open(link: &Link, ipv6: bool) -> Result<Option<NeighbourSockets>, Error> {
         let Some(mac) = link.mac.filter(|_| !link.loopback) else { return Ok(None) };
         let failed = |error: io::Error| Error::of(format!("opening a packet socket on {}", link.name), error);
         let to = address(link.index).map_err(failed)?;
@@ -49,7 +49,7 @@ impl Wire {
         let arp = socket_with(AddressFamily::PACKET, SocketType::RAW, flags, protocol)
             .map_err(|error| failed(error.into()))?;
         let icmp = if ipv6 { listen_icmp(&link.name).map_err(failed)? } else { None };
-        Ok(Some(Wire { to, mac, arp, icmp }))
+        Ok(Some(NeighbourSockets { to, mac, arp, icmp }))
     }
 
     pub(crate) fn fds(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
@@ -65,10 +65,10 @@ impl Wire {
             .map_err(|error| Error::of(format!("probing the network for {ip}"), error))
     }
 
-    /// Announces that the address is here.
+    /// Announces that this host holds the address.
     ///
     /// # Errors
-    /// A frame does not leave.
+    /// Sending fails.
     pub fn announce(&self, ip: IpAddr) -> Result<(), Error> {
         for frame in frame::announcements(ip, self.mac) {
             self.send(&frame).map_err(|error| Error::of(format!("announcing {ip}"), error))?;
@@ -82,7 +82,7 @@ impl Wire {
     }
 
     /// Returns the claims of other hosts since the last call.
-    pub fn claims(&self) -> Vec<Probe> {
+    pub fn claims(&self) -> Vec<AddressClaim> {
         let mut claims = Vec::new();
         let mut buffer = [0; 1600];
         for _ in 0..FRAMES_PER_READ_MAX {
@@ -92,7 +92,7 @@ impl Wire {
                 continue;
             }
             let claim = frame::arp_claim(buffer.get(..length).unwrap_or_default());
-            claims.extend(claim.map(|(ip, mac)| Probe { ip: ip.into(), mac: Some(mac) }));
+            claims.extend(claim.map(|(ip, mac)| AddressClaim { ip: ip.into(), mac: Some(mac) }));
         }
         for _ in 0..FRAMES_PER_READ_MAX {
             let Some(icmp) = &self.icmp else { break };
@@ -100,7 +100,7 @@ impl Wire {
                 break;
             };
             let claim = frame::icmp_claim(buffer.get(..length).unwrap_or_default());
-            claims.extend(claim.map(|(ip, mac)| Probe { ip: ip.into(), mac }));
+            claims.extend(claim.map(|(ip, mac)| AddressClaim { ip: ip.into(), mac }));
         }
         // Some networks echo this host's own frames.
         claims.retain(|claim| claim.mac != Some(self.mac));
@@ -112,7 +112,7 @@ impl Wire {
         let Some(left) = until.checked_duration_since(Instant::now()) else { return };
         let mut fds: Vec<PollFd<'_>> =
             self.fds().map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
-        // Whatever ends the wait, the caller checks the clock and reads what came.
+        // The caller checks both the deadline and the sockets, so the result is not needed.
         let _ = poll(&mut fds, Some(&timespec(left)));
     }
 }

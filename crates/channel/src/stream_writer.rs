@@ -1,6 +1,6 @@
-//! The sending end of a stream: the handler's owner writes into an [`Outflow`], the connection takes it from there.
+//! The sending end of a stream: a bounded queue between an [`Outflow`] and the connection.
 
-use crate::frames::{self, EndMark, MAX_PIECE_BYTES};
+use crate::frames::{self, CHUNK_BYTES_MAX, EndMark};
 use crate::phase::{Phase, PhaseClock};
 use crate::slots::Slot;
 use hyper::body::{Body, Bytes, Frame};
@@ -12,24 +12,22 @@ use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
 /// The queue capacity. A writer that outpaces the network waits.
-const QUEUED_PIECES_MAX: usize = 8;
+const QUEUED_CHUNKS_MAX: usize = 8;
 
-/// A stream to be sent as the answer to a request, and its writer.
-///
-/// The answer goes to the caller at once; what is written follows as the network takes it.
+/// Creates a streamed response and its writer. The response header is sent at once.
 pub fn stream() -> (Outflow, StreamedAnswer) {
-    let (pieces, waiting) = mpsc::channel(QUEUED_PIECES_MAX);
+    let (pieces, waiting) = mpsc::channel(QUEUED_CHUNKS_MAX);
     (Outflow { pieces, hash: Sha256::new(), bytes: 0 }, StreamedAnswer { waiting })
 }
 
-/// An answer of unknown length: what the [`Outflow`] made with it writes.
+/// A response whose body is written through an [`Outflow`].
 #[derive(Debug)]
 pub struct StreamedAnswer {
-    waiting: mpsc::Receiver<Piece>,
+    waiting: mpsc::Receiver<Chunk>,
 }
 
 #[derive(Debug)]
-enum Piece {
+enum Chunk {
     Bytes(Bytes),
     End(EndMark),
     Failed(String),
@@ -37,7 +35,7 @@ enum Piece {
 
 /// The writer of a stream. Dropping it without [`Outflow::finish`] cuts the stream off, and the caller gets an error.
 pub struct Outflow {
-    pieces: mpsc::Sender<Piece>,
+    pieces: mpsc::Sender<Chunk>,
     hash: Sha256,
     bytes: u64,
 }
@@ -48,18 +46,17 @@ pub struct Outflow {
 pub struct HungUp;
 
 impl Outflow {
-    /// Sends some bytes; waits while the network does not keep up (its own limit ends a connection that takes
-    /// nothing for [`crate::Limits::stream_stall_timeout`]).
+    /// Sends bytes, and waits while the queue is full.
     ///
     /// # Errors
-    /// There is nobody left to send to.
+    /// The caller disconnected, or read nothing for [`crate::Limits::stream_stall_timeout`].
     pub async fn send(&mut self, mut bytes: Bytes) -> Result<(), HungUp> {
         while !bytes.is_empty() {
-            let piece = bytes.split_to(bytes.len().min(MAX_PIECE_BYTES));
+            let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES_MAX));
             let permit = self.pieces.reserve().await.map_err(|_| HungUp)?;
-            self.hash.update(&piece);
-            self.bytes += piece.len() as u64;
-            permit.send(Piece::Bytes(piece));
+            self.hash.update(&chunk);
+            self.bytes += chunk.len() as u64;
+            permit.send(Chunk::Bytes(chunk));
         }
         Ok(())
     }
@@ -70,16 +67,16 @@ impl Outflow {
     /// The caller has disconnected.
     pub async fn finish(self) -> Result<(), HungUp> {
         let mark = EndMark { bytes: self.bytes, sha256: self.hash.finalize().into() };
-        self.pieces.send(Piece::End(mark)).await.map_err(|_| HungUp)
+        self.pieces.send(Chunk::End(mark)).await.map_err(|_| HungUp)
     }
 
     /// Aborts the stream with an error message.
     pub async fn fail(self, reason: impl Into<String>) {
         // A disconnected caller needs no notice.
-        let _ = self.pieces.send(Piece::Failed(reason.into())).await;
+        let _ = self.pieces.send(Chunk::Failed(reason.into())).await;
     }
 
-    /// Returns when the caller has hung up: a source that is silent for long would not notice otherwise.
+    /// Resolves when the caller disconnects, which an idle writer would not notice otherwise.
     pub async fn hung_up(&self) {
         self.pieces.closed().await;
     }
@@ -98,7 +95,7 @@ impl fmt::Debug for Outflow {
 
 /// The body of a streamed answer.
 pub(crate) struct StreamBody {
-    waiting: mpsc::Receiver<Piece>,
+    waiting: mpsc::Receiver<Chunk>,
     clock: PhaseClock,
     ended: bool,
     should_yield: bool,
@@ -129,14 +126,14 @@ impl Body for StreamBody {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        let piece = ready!(self.waiting.poll_recv(cx));
-        let frame = match piece {
-            Some(Piece::Bytes(bytes)) => {
+        let chunk = ready!(self.waiting.poll_recv(cx));
+        let frame = match chunk {
+            Some(Chunk::Bytes(bytes)) => {
                 self.should_yield = true;
-                return Poll::Ready(Some(Ok(Frame::data(frames::piece(&bytes)))));
+                return Poll::Ready(Some(Ok(Frame::data(frames::chunk(&bytes)))));
             }
-            Some(Piece::End(mark)) => frames::end(&mark),
-            Some(Piece::Failed(reason)) => frames::failed(&reason),
+            Some(Chunk::End(mark)) => frames::end(&mark),
+            Some(Chunk::Failed(reason)) => frames::failed(&reason),
             None => frames::failed("its source ended without a reason"),
         };
         self.ended = true;

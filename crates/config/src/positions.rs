@@ -6,26 +6,25 @@
 use crate::finding::Place;
 use json5::char::{is_json5_line_terminator, is_json5_whitespace};
 
-/// Places of one text, each list in the order of the text.
+/// The positions of a text's keys and values, in text order.
 #[derive(Debug, Default)]
-pub(crate) struct Places {
+pub(crate) struct Positions {
     pub(crate) keys: Vec<Place>,
     pub(crate) values: Vec<Place>,
-    /// The deepest nesting of brackets, and where it is first reached.
-    ///
-    /// Never less than what the parser would meet: as far as a text is valid both see the same brackets.
+    /// The maximum nesting depth, and its first position. The parser never nests deeper, because both see the same
+    /// brackets up to the first syntax error.
     pub(crate) depth: usize,
     pub(crate) deepest: Option<Place>,
     /// The innermost bracket that the text never closes.
     pub(crate) open: Option<Place>,
-    /// Just behind the last character.
+    /// The position after the last character.
     pub(crate) end: Place,
 }
 
-/// Walks the text once; never fails, whatever the text.
-pub(crate) fn places(text: &str) -> Places {
+/// Scans any text, valid or not, in one pass.
+pub(crate) fn places(text: &str) -> Positions {
     let mut walk = Scanner { rest: text.chars().peekable(), at: Place::default() };
-    let mut found = Places::default();
+    let mut found = Positions::default();
     let mut open = Vec::new();
     let mut pending: Option<Place> = None;
 
@@ -75,8 +74,8 @@ pub(crate) fn places(text: &str) -> Places {
     found
 }
 
-/// Just behind the last character of a text.
-pub(crate) fn places_end(text: &str) -> Place {
+/// Returns the position after the last character.
+pub(crate) fn end_position(text: &str) -> Place {
     let mut walk = Scanner { rest: text.chars().peekable(), at: Place::default() };
     while walk.next().is_some() {}
     walk.at
