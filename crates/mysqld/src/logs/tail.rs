@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use xenon_binlog::{LogKind, Outside, Transaction, TransactionKind, add_received};
+use xenon_dialect::ServerVersion;
 use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{Gtid, GtidSet};
 use xenon_plan::LogPaths;
@@ -137,7 +138,9 @@ fn tail_of(
         executed.union_with(&summary.all());
         (complete_until, in_use) = (summary.complete_until, summary.in_use);
         ends.push(complete_until);
-        let version = summary.server_version.filter(|version| version.starts_with("5."));
+        let version = summary
+            .server_version
+            .filter(|version| ServerVersion::parse(version).is_some_and(|version| version.major == 5));
         unverified = version.or(unverified);
         if begins_in.is_none() && outside.start().is_some() {
             begins_in = Some(number);

@@ -247,3 +247,16 @@ fn uses_colour_only_when_enabled() {
     let piped = stage.run(0, "top --once");
     assert!(piped.out.contains("leads in term 5") && !piped.out.contains('\x1b'), "{piped:?}");
 }
+
+#[test]
+fn ctrl_c_at_a_password_prompt_restores_echo() {
+    use std::os::unix::process::ExitStatusExt;
+    let arguments = ["context", "add", "interrupted-prompt", "127.0.0.1:1"].map(OsStr::new);
+    let mut terminal = Terminal::run(&arguments, 100, 24);
+    terminal.says("Secret of the cluster");
+    assert_ne!(modes(&terminal.slave), terminal.before);
+    terminal.press(b"half-typed\x03");
+    // A test runner that was started in the background ignores SIGINT, and its children inherit that.
+    assert!(terminal.code() == Some(1) || terminal.ended().unwrap().signal() == Some(Signal::INT.as_raw()));
+    assert_eq!(modes(&terminal.slave), terminal.before);
+}
