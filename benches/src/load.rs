@@ -7,7 +7,7 @@ use mysql_async::{Conn, OptsBuilder};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use xenon_testkit::{Account, Family, LocalCluster};
+use xenon_testkit::{Account, Flavor, LocalCluster};
 
 pub(crate) const TABLE: &str =
     "CREATE TABLE app.notes (id BIGINT AUTO_INCREMENT PRIMARY KEY, text VARCHAR(100))";
@@ -77,9 +77,9 @@ impl Served {
 
 /// Waits until every replica has applied the primary's transactions.
 pub(crate) async fn applied(cluster: &LocalCluster, primary: usize) -> Result<()> {
-    let (position, wait) = match cluster.base().family {
-        Family::MySql => ("SELECT @@global.gtid_executed", "WAIT_FOR_EXECUTED_GTID_SET"),
-        Family::MariaDb => ("SELECT @@global.gtid_binlog_pos", "MASTER_GTID_WAIT"),
+    let (position, wait) = match cluster.base().flavor {
+        Flavor::MySql => ("SELECT @@global.gtid_executed", "WAIT_FOR_EXECUTED_GTID_SET"),
+        Flavor::MariaDb => ("SELECT @@global.gtid_binlog_pos", "MASTER_GTID_WAIT"),
     };
     let executed: String = cluster.admin(primary).await?.row(position, ANSWER_TIMEOUT).await?;
     for node in (0..cluster.nodes().len()).filter(|node| *node != primary) {

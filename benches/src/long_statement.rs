@@ -36,9 +36,9 @@ const CASES: [Case; 2] = [
 
 pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     let mut rows = Vec::new();
-    for (family, options) in [("MySQL", options), ("MariaDB", &system::on_mariadb(options)?)] {
+    for (flavor, options) in [("MySQL", options), ("MariaDB", &system::on_mariadb(options)?)] {
         for case in &CASES {
-            let title = format!("{family} {}, {}", options.base.version, case.title);
+            let title = format!("{flavor} {}, {}", options.base.version, case.title);
             let cells = page.keep(&title, crash_behind(case, &System::of(Kind::Agents, options)).await);
             rows.extend(cells.map(|cells| std::iter::once(title).chain(cells).collect()));
         }

@@ -27,7 +27,7 @@ use clap::Parser;
 use gaps::Fault;
 use page::Page;
 use std::path::{Path, PathBuf};
-use xenon_testkit::{Base, Bins, Family, Options};
+use xenon_testkit::{Base, Bins, Flavor, Options};
 
 /// The sections that follow the fault tables, in page order.
 const SECTIONS: [&str; 12] = [
@@ -117,7 +117,7 @@ fn main() -> Result<()> {
     }
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
     let options =
-        Options::new(3, xenon_testkit::find_or_fetch_server(Family::MySql, workspace)?, Bins::find()?);
+        Options::new(3, xenon_testkit::find_or_fetch_server(Flavor::MySql, workspace)?, Bins::find()?);
     let usual = if arguments.only.is_empty() { "docs/bench.md" } else { "target/bench.md" };
     let out = arguments.out.clone().unwrap_or_else(|| usual.into());
     // The clients under measurement have runtimes of their own.

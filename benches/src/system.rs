@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use xenon_testkit::{Base, Family, LocalCluster, Options, Sql, wait_until};
+use xenon_testkit::{Base, Flavor, LocalCluster, Options, Sql, wait_until};
 
 /// Time for a cluster to start or recover.
 pub(crate) const COMES_UP: Duration = Duration::from_secs(120);
@@ -179,5 +179,5 @@ async fn primary_of_group(cluster: &LocalCluster) -> Result<usize> {
 /// Returns `options` with the server that `MARIADB_BASEDIR` names.
 pub(crate) fn on_mariadb(options: &Options) -> Result<Options> {
     let directory = std::env::var_os("MARIADB_BASEDIR").context("MARIADB_BASEDIR is not set")?;
-    Ok(Options { base: Base::of(Family::MariaDb, directory.as_ref())?, ..options.clone() })
+    Ok(Options { base: Base::of(Flavor::MariaDb, directory.as_ref())?, ..options.clone() })
 }

@@ -7,7 +7,7 @@ use crate::page::{Page, judged};
 use crate::picture::Row;
 use crate::system::{Kind, System};
 use anyhow::{Context, Result};
-use xenon_testkit::{Base, Family, Options};
+use xenon_testkit::{Base, Flavor, Options};
 
 /// The `--only` value that selects Group Replication.
 pub(crate) const PEER: &str = "group-replication";
@@ -83,7 +83,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
 pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let mut systems = Vec::new();
     for folder in ["MARIADB_BASEDIR", "MARIADB_NEWER_BASEDIR"].into_iter().filter_map(std::env::var_os) {
-        let Some(base) = page.keep("MariaDB", Base::of(Family::MariaDb, folder.as_ref())) else { continue };
+        let Some(base) = page.keep("MariaDB", Base::of(Flavor::MariaDb, folder.as_ref())) else { continue };
         let name = base.version.clone();
         systems.push(System { name, kind: Kind::Agents, options: Options { base, ..options.clone() } });
     }

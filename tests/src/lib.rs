@@ -27,7 +27,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request};
 use xenon_testkit::{
-    Base, Bins, Check, Checked, Delay, Family, Fault, InjectedFault, Inserter, InserterOptions, LocalCluster,
+    Base, Bins, Check, Checked, Delay, Fault, Flavor, InjectedFault, Inserter, InserterOptions, LocalCluster,
     Options, Process, Signal, Sql, WriterWatch, check,
 };
 
@@ -375,8 +375,8 @@ pub fn patient(nodes: usize) -> Result<Options> {
 /// There is no server, or our programs are not built.
 pub fn options(nodes: usize) -> Result<Options> {
     match std::env::var("XENON_SERVER").as_deref() {
-        Ok("mariadb") => options_of(Family::MariaDb, nodes),
-        Ok("mysql" | "") | Err(_) => options_of(Family::MySql, nodes),
+        Ok("mariadb") => options_of(Flavor::MariaDb, nodes),
+        Ok("mysql" | "") | Err(_) => options_of(Flavor::MySql, nodes),
         Ok(other) => bail!("XENON_SERVER is {other}, neither mysql nor mariadb"),
     }
 }
@@ -385,11 +385,11 @@ pub fn options(nodes: usize) -> Result<Options> {
 ///
 /// # Errors
 /// As there.
-pub fn options_of(family: Family, nodes: usize) -> Result<Options> {
+pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
     let mut options =
-        Options::new(nodes, xenon_testkit::find_or_fetch_server(family, workspace)?, Bins::find()?);
-    if family == Family::MySql {
+        Options::new(nodes, xenon_testkit::find_or_fetch_server(flavor, workspace)?, Bins::find()?);
+    if flavor == Flavor::MySql {
         options.server_lines = vec![FEW_APPLIERS.to_owned()];
     }
     Ok(options)

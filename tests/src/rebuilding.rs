@@ -7,7 +7,7 @@ use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 use xenon_api::{JobState, JobStatus, RebuildOptions, Reply, Request};
 use xenon_election::Rejoin;
-use xenon_testkit::Family;
+use xenon_testkit::Flavor;
 
 /// Says so where agents do not stand still for a test.
 pub fn never_pauses() -> bool {
@@ -74,11 +74,11 @@ impl Story {
     /// It is not within the bound; with the logs.
     pub async fn make_invalid(&self, node: usize) -> Result<()> {
         // A careless operator's table. The server stays closed to clients: MariaDB's one lock lets an administrator through.
-        let statements = match self.cluster.base().family {
-            Family::MySql => {
+        let statements = match self.cluster.base().flavor {
+            Flavor::MySql => {
                 "SET GLOBAL super_read_only = 0; CREATE TABLE app.by_hand (id INT); SET GLOBAL super_read_only = 1"
             }
-            Family::MariaDb => "CREATE TABLE app.by_hand (id INT)",
+            Flavor::MariaDb => "CREATE TABLE app.by_hand (id INT)",
         };
         self.write_on_replica(node, statements).await?;
         self.cluster

@@ -31,6 +31,16 @@ pub enum UnsupportedServer {
     OldMariaDb(ServerVersion),
 }
 
+impl Flavor {
+    /// Returns the oldest release series that Xenon runs.
+    pub fn oldest_series(self) -> (u16, u16) {
+        match self {
+            Self::MySql => OLDEST_57.series(),
+            Self::MariaDb => MARIADB_OLDEST[0].series(),
+        }
+    }
+}
+
 impl Dialect {
     /// The oldest supported 8.0 release. A new connection assumes this dialect until it has read the version.
     pub const OLDEST: Self = Self { flavor: Flavor::MySql, version: OLDEST_80 };

@@ -19,6 +19,22 @@ impl Flavor {
     pub fn of(version: &str) -> Self {
         if version.to_ascii_lowercase().contains("mariadb") { Self::MariaDb } else { Self::MySql }
     }
+
+    /// Returns the environment variable that selects an installation for local clusters.
+    pub fn basedir_variable(self) -> &'static str {
+        match self {
+            Self::MySql => "MYSQL_BASEDIR",
+            Self::MariaDb => "MARIADB_BASEDIR",
+        }
+    }
+
+    /// Returns the name of the server executable.
+    pub fn program(self) -> &'static str {
+        match self {
+            Self::MySql => "mysqld",
+            Self::MariaDb => "mariadbd",
+        }
+    }
 }
 
 impl fmt::Display for Flavor {

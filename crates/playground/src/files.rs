@@ -1,6 +1,5 @@
 //! The files of a node: the server's option file, the agent's configuration, and logins for client programs.
 
-use crate::family::Family;
 use crate::installation::Base;
 use crate::node::{Account, Node};
 use crate::template::REDO_CAPACITY;
@@ -9,6 +8,7 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use xenon_dialect::Flavor;
 use xenon_options::option_name;
 
 /// The accounts of a cluster's servers and agents.
@@ -98,8 +98,8 @@ fn host_lines(node: &Node, base: &Base, settings: &Settings) -> Vec<String> {
     ];
     lines.extend(node.binlog().map(|folder| format!("log-bin={}", folder.join("binlog").display())));
     lines.extend(own_tmpdir(&node.folder));
-    match base.family {
-        Family::MySql => lines.extend([
+    match base.flavor {
+        Flavor::MySql => lines.extend([
             "loose-mysqlx=0".to_owned(),
             format!("loose-innodb-redo-log-capacity={REDO_CAPACITY}"),
             // With the defaults, startup zeroes 200 MB more memory.
@@ -108,7 +108,7 @@ fn host_lines(node: &Node, base: &Base, settings: &Settings) -> Vec<String> {
             "performance-schema-events-statements-history-long-size=0".to_owned(),
             "loose-performance-schema-error-size=0".to_owned(),
         ]),
-        Family::MariaDb => lines.extend([
+        Flavor::MariaDb => lines.extend([
             // A downloaded server is not at its compiled-in prefix.
             format!("basedir={}", base.dir.display()),
             "relay-log=relay".to_owned(),
@@ -218,13 +218,13 @@ mod tests {
             agent: vec![("raft".to_owned(), "priority".to_owned(), 3.into())],
             ..Settings::default()
         };
-        for (family, version, template) in [
-            (Family::MariaDb, "10.11.14", Template::MariaDb),
-            (Family::MySql, "5.7.44", Template::MySql57),
-            (Family::MySql, "8.4.3", Template::MySql),
+        for (flavor, version, template) in [
+            (Flavor::MariaDb, "10.11.14", Template::MariaDb),
+            (Flavor::MySql, "5.7.44", Template::MySql57),
+            (Flavor::MySql, "8.4.3", Template::MySql),
         ] {
             let (dir, mysqld) = (folder.path().to_owned(), folder.path().join("bin/mysqld"));
-            let base = Base { dir, mysqld, family, version: version.to_owned() };
+            let base = Base { dir, mysqld, flavor, version: version.to_owned() };
             write(&node, &accounts, &base, &settings).expect("files");
             let text = std::fs::read_to_string(node.defaults_file()).expect("my.cnf");
             assert_eq!(deviations(&text, template), ["adds innodb_io_capacity"], "{version}");

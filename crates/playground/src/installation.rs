@@ -1,15 +1,17 @@
 //! Locates the server installation and the Xenon executables.
 
-use crate::family::{Family, SERVERS};
 use anyhow::{Context, Result, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use xenon_dialect::{Dialect, Flavor, ServerVersion};
 use xenon_options::Template;
 
 /// Names the directory of `xenon` and `xenoncli`.
 const XENON_BIN_DIR: &str = "XENON_BIN_DIR";
 /// The subdirectories that may contain the server executable.
 const BIN_DIRS: [&str; 3] = ["bin", "sbin", "libexec"];
+/// Process names of servers. MariaDB may use either.
+pub(crate) const SERVERS: [&str; 2] = ["mysqld", "mariadbd"];
 
 /// A server's installation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,7 +21,7 @@ pub struct Base {
     /// The server executable.
     pub mysqld: PathBuf,
     /// MySQL or MariaDB.
-    pub family: Family,
+    pub flavor: Flavor,
     /// The version, such as `9.7.4`.
     pub version: String,
 }
@@ -36,80 +38,80 @@ impl Base {
         let mysqld = candidates
             .find(|path| path.is_file())
             .ok_or_else(|| anyhow!("{} holds no bin/mysqld, sbin/mysqld or bin/mariadbd", dir.display()))?;
-        let (family, version) = version_of(&mysqld)?;
-        Ok(Self { dir, mysqld, family, version })
+        let (flavor, version) = version_of(&mysqld)?;
+        Ok(Self { dir, mysqld, flavor, version })
     }
 
     /// Like [`Base::at`], but requires the given family.
     ///
     /// # Errors
     /// The installation is unusable or of the other family.
-    pub fn of(family: Family, dir: &Path) -> Result<Self> {
+    pub fn of(flavor: Flavor, dir: &Path) -> Result<Self> {
         let base = Self::at(dir)?;
-        if base.family != family {
-            let (major, minor) = family.oldest();
+        if base.flavor != flavor {
+            let (major, minor) = flavor.oldest_series();
             bail!(
-                "{} is {}; {family} {major}.{minor} or later is needed",
+                "{} is {}; {flavor} {major}.{minor} or later is needed",
                 base.mysqld.display(),
-                base.family
+                base.flavor
             );
         }
         Ok(base)
     }
 
-    /// Finds a server through [`Family::variable`], or else on `PATH`, where unusable servers are skipped.
+    /// Finds a server through [`Flavor::basedir_variable`], or else on `PATH`, where unusable servers are skipped.
     ///
     /// # Errors
     /// The variable names an unusable installation.
-    pub fn from_environment(family: Family) -> Result<Option<Self>> {
-        let variable = family.variable();
+    pub fn from_environment(flavor: Flavor) -> Result<Option<Self>> {
+        let variable = flavor.basedir_variable();
         if let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) {
-            return Self::of(family, Path::new(&dir)).map(Some).with_context(|| {
-                format!("{variable} is {}, which is no {family} server's base folder", dir.display())
+            return Self::of(flavor, Path::new(&dir)).map(Some).with_context(|| {
+                format!("{variable} is {}, which is no {flavor} server's base folder", dir.display())
             });
         }
         let path = std::env::var_os("PATH").unwrap_or_default();
         let found = std::env::split_paths(&path)
-            .map(|folder| folder.join(family.program()))
+            .map(|folder| folder.join(flavor.program()))
             .filter_map(|program| program.canonicalize().ok())
             .filter_map(|program| Some(program.parent()?.parent()?.to_owned()))
-            .find_map(|dir| Self::of(family, &dir).ok());
+            .find_map(|dir| Self::of(flavor, &dir).ok());
         Ok(found)
     }
 
     /// Returns whether the server is MySQL 5.7.
     pub fn is_57(&self) -> bool {
-        self.family == Family::MySql && self.version.starts_with("5.7.")
+        ServerVersion::parse(&self.version).is_some_and(|version| version.series() == (5, 7))
     }
 
     /// Returns which recommended option file this server takes.
     pub fn template(&self) -> Template {
-        match self.family {
-            Family::MariaDb => Template::MariaDb,
-            Family::MySql if self.is_57() => Template::MySql57,
-            Family::MySql => Template::MySql,
+        match self.flavor {
+            Flavor::MariaDb => Template::MariaDb,
+            Flavor::MySql if self.is_57() => Template::MySql57,
+            Flavor::MySql => Template::MySql,
         }
     }
 
     /// Returns the path of a client program, given its MySQL name: `mysql` or `mysqladmin`.
     pub fn client(&self, name: &str) -> PathBuf {
-        let name = match (self.family, name.strip_prefix("mysql")) {
-            (Family::MariaDb, Some("")) => "mariadb".to_owned(),
-            (Family::MariaDb, Some(rest)) => format!("mariadb-{rest}"),
+        let name = match (self.flavor, name.strip_prefix("mysql")) {
+            (Flavor::MariaDb, Some("")) => "mariadb".to_owned(),
+            (Flavor::MariaDb, Some(rest)) => format!("mariadb-{rest}"),
             _ => name.to_owned(),
         };
         self.dir.join("bin").join(name)
     }
 }
 
-fn version_of(mysqld: &Path) -> Result<(Family, String)> {
+fn version_of(mysqld: &Path) -> Result<(Flavor, String)> {
     let output = Command::new(mysqld)
         .args(["--no-defaults", "--version"])
         .stdin(Stdio::null())
         .output()
         .with_context(|| format!("cannot run {}", mysqld.display()))?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let Some((family, version)) = version_in(&text) else {
+    let Some((flavor, version)) = version_in(&text) else {
         let said = if text.is_empty() { String::from_utf8_lossy(&output.stderr).into_owned() } else { text };
         bail!(
             "{} is neither MySQL 5.7 nor MariaDB 10.6, or later: it says {:?}",
@@ -117,17 +119,13 @@ fn version_of(mysqld: &Path) -> Result<(Family, String)> {
             said.lines().next().unwrap_or_default()
         );
     };
-    Ok((family, version))
+    Ok((flavor, version))
 }
 
 /// Parses `--version` output. Returns `None` for unsupported servers.
-fn version_in(text: &str) -> Option<(Family, String)> {
-    let family = if text.contains("MariaDB") { Family::MariaDb } else { Family::MySql };
-    let (_, rest) = text.split_once("Ver ")?;
-    let version: String = rest.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
-    let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0));
-    let series: (u32, u32) = (numbers.next()?, numbers.next()?);
-    (series >= family.oldest()).then_some((family, version))
+fn version_in(text: &str) -> Option<(Flavor, String)> {
+    let Dialect { flavor, version } = Dialect::parse(text.split_once("Ver ")?.1)?;
+    (version.series() >= flavor.oldest_series()).then(|| (flavor, version.to_string()))
 }
 
 /// The paths of the Xenon executables.
@@ -175,19 +173,19 @@ mod tests {
     #[test]
     fn parses_server_versions() {
         for (text, found) in [
-            ("/b/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", Some((Family::MySql, "9.7.4"))),
-            ("mysqld  Ver 5.7.44 for Linux on x86_64 (MySQL)", Some((Family::MySql, "5.7.44"))),
+            ("/b/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", Some((Flavor::MySql, "9.7.4"))),
+            ("mysqld  Ver 5.7.44 for Linux on x86_64 (MySQL)", Some((Flavor::MySql, "5.7.44"))),
             ("mysqld  Ver 5.6.51 for Linux on x86_64 (MySQL)", None),
             (
                 "mariadbd  Ver 10.11.14-MariaDB-0+deb12u2 for debian-linux-gnu on x86_64 (Debian 12)",
-                Some((Family::MariaDb, "10.11.14")),
+                Some((Flavor::MariaDb, "10.11.14")),
             ),
             ("mysqld  Ver 10.5.29-MariaDB for Linux on x86_64 (MariaDB Server)", None),
             ("", None),
         ] {
             assert_eq!(
                 version_in(text),
-                found.map(|(family, version)| (family, version.to_owned())),
+                found.map(|(flavor, version)| (flavor, version.to_owned())),
                 "{text}"
             );
         }
@@ -196,9 +194,9 @@ mod tests {
     #[test]
     fn client_programs_have_each_familys_names() {
         let base =
-            |family| Base { dir: "/b".into(), mysqld: "/b/bin/x".into(), family, version: String::new() };
-        let names = |family| ["mysql", "mysqladmin"].map(|name| base(family).client(name));
-        assert_eq!(names(Family::MySql), ["/b/bin/mysql", "/b/bin/mysqladmin"].map(PathBuf::from));
-        assert_eq!(names(Family::MariaDb), ["/b/bin/mariadb", "/b/bin/mariadb-admin"].map(PathBuf::from));
+            |flavor| Base { dir: "/b".into(), mysqld: "/b/bin/x".into(), flavor, version: String::new() };
+        let names = |flavor| ["mysql", "mysqladmin"].map(|name| base(flavor).client(name));
+        assert_eq!(names(Flavor::MySql), ["/b/bin/mysql", "/b/bin/mysqladmin"].map(PathBuf::from));
+        assert_eq!(names(Flavor::MariaDb), ["/b/bin/mariadb", "/b/bin/mariadb-admin"].map(PathBuf::from));
     }
 }

@@ -1,6 +1,6 @@
 //! One node of a local cluster: its addresses, files and processes.
 
-use crate::family::SERVERS;
+use crate::installation::SERVERS;
 use crate::process::Process;
 use crate::volume::Volume;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 //! start while the PID exists (MY-010259). PID 1 does not reap orphans in every container, so the cluster's owner
 //! becomes a subreaper.
 
-use crate::family::SERVERS;
+use crate::installation::SERVERS;
 use crate::process::Stat;
 use rustix::process::{
     Pid, WaitId, WaitIdOptions, WaitOptions, getpid, set_child_subreaper, waitid, waitpid,

@@ -5,7 +5,6 @@
 //! template, so all clusters of one user share them.
 
 use crate::directory::create_private_dir;
-use crate::family::Family;
 use crate::files::{own_tmpdir, random_text, write_private};
 use crate::installation::Base;
 use crate::node::Account;
@@ -17,6 +16,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsE
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
+use xenon_dialect::Flavor;
 
 /// The redo log size during and after initialization. With a smaller log, initialization waits for checkpoints.
 pub const REDO_CAPACITY: &str = "32M";
@@ -60,9 +60,9 @@ impl Template {
         let cache = cache_dir().filter(|cache| create_private_dir(cache).is_ok());
         let parent = cache.as_deref().unwrap_or(spare);
         let from = clients.split('/').next().unwrap_or_default();
-        let version = match base.family {
-            Family::MySql => base.version.clone(),
-            Family::MariaDb => format!("mariadb-{}", base.version),
+        let version = match base.flavor {
+            Flavor::MySql => base.version.clone(),
+            Flavor::MariaDb => format!("mariadb-{}", base.version),
         };
         let name = format!("data-{version}-{LAYOUT}-{from}-{}", rustix::process::geteuid().as_raw());
         let folder = parent.join(&name);
@@ -129,7 +129,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
     let account = |user: &str| Account { user: user.to_owned(), password: random_text(24) };
     let logins = Logins { admin: account("root"), app: account("app") };
     let (init, data) = (folder.join("init.sql"), folder.join("data"));
-    let accounts = init_statements(base.family, &logins, clients);
+    let accounts = init_statements(base.flavor, &logins, clients);
     let mut command = Command::new(&base.mysqld);
     command
         .arg("--no-defaults")
@@ -139,8 +139,8 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         .arg("--innodb-buffer-pool-size=64M")
         // An interrupted initialization is repeated, so its commits need not be durable.
         .arg("--innodb-flush-log-at-trx-commit=2");
-    let what = match base.family {
-        Family::MySql => {
+    let what = match base.flavor {
+        Flavor::MySql => {
             write_private(&init, &accounts)?;
             command
                 .arg(with_path("--init-file=", &init))
@@ -149,7 +149,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
                 .stdin(Stdio::null());
             "--initialize-insecure"
         }
-        Family::MariaDb => {
+        Flavor::MariaDb => {
             write_private(&init, &(system_tables(&base.dir)? + &accounts))?;
             create_private_dir(&data)?;
             command.arg(format!("--innodb-log-file-size={REDO_CAPACITY}")).stdin(File::open(&init)?);
@@ -167,7 +167,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         .stderr(said)
         .spawn()
         .with_context(|| format!("cannot run {}", base.mysqld.display()))?;
-    let program = base.family.program();
+    let program = base.flavor.program();
     let until = Instant::now() + INITIALIZE_TIMEOUT;
     let status = loop {
         if let Some(status) = child.try_wait()? {
@@ -222,13 +222,13 @@ fn with_path(option: &str, path: &Path) -> std::ffi::OsString {
 }
 
 /// Returns the account statements, one per line as an init file requires.
-fn init_statements(family: Family, logins: &Logins, clients: &str) -> String {
+fn init_statements(flavor: Flavor, logins: &Logins, clients: &str) -> String {
     let Logins { admin, app } = logins;
-    let own = match family {
-        Family::MySql => format!("ALTER USER 'root'@'localhost' IDENTIFIED BY '{}';\n", admin.password),
+    let own = match flavor {
+        Flavor::MySql => format!("ALTER USER 'root'@'localhost' IDENTIFIED BY '{}';\n", admin.password),
         // MariaDB starts with a passwordless root for each host name. Keep only root@localhost, and allow socket
         // authentication as distribution packages do.
-        Family::MariaDb => format!(
+        Flavor::MariaDb => format!(
             "DELETE FROM mysql.global_priv WHERE User = 'root' AND Host <> 'localhost';\n\
              DELETE FROM mysql.proxies_priv WHERE Host <> 'localhost';\n\
              FLUSH PRIVILEGES;\n\

@@ -3,7 +3,7 @@
 use super::STATEMENT_TIMEOUT;
 use crate::HEALS;
 use anyhow::Result;
-use xenon_testkit::{Account, Family, LocalCluster};
+use xenon_testkit::{Account, Flavor, LocalCluster};
 
 pub(super) const ACCOUNTS: u32 = 200;
 pub(super) const OPENING_BALANCE: i64 = 10_000;
@@ -37,7 +37,7 @@ pub(super) async fn create(cluster: &LocalCluster, account: &Account) -> Result<
         format!("CREATE USER {user} IDENTIFIED BY '{password}'"),
         format!("GRANT ALL ON bank.* TO {user}"),
     ];
-    if cluster.base().family == Family::MySql && !cluster.base().is_57() {
+    if cluster.base().flavor == Flavor::MySql && !cluster.base().is_57() {
         statements.push(format!("GRANT XA_RECOVER_ADMIN ON *.* TO {user}"));
     }
     statements.extend(TABLES.map(|table| format!("CREATE TABLE bank.{table}")));

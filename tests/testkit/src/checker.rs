@@ -85,9 +85,9 @@ struct ServerData {
 pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
     let bound = what.bound;
     let primary = cluster.wait_for_leader(bound).await?.value;
-    let family = cluster.base().family;
+    let flavor = cluster.base().flavor;
     let executed: String =
-        cluster.admin(primary).await?.row(dialect::executed(family), Duration::from_secs(5)).await?;
+        cluster.admin(primary).await?.row(dialect::executed(flavor), Duration::from_secs(5)).await?;
     let until = Instant::now() + bound;
     let mut tables = BTreeMap::new();
     let mut others = BTreeMap::new();
@@ -160,12 +160,12 @@ async fn wait_for(
     let mut sql = cluster.admin(index).await?;
     // The primary does not need to catch up.
     let Some(executed) = executed else { return Ok(sql) };
-    let family = cluster.base().family;
+    let flavor = cluster.base().flavor;
     let left = until.saturating_duration_since(Instant::now());
-    let statement = dialect::wait_for(family, &executed.replace('\n', ""), left.as_secs().max(1));
+    let statement = dialect::wait_for(flavor, &executed.replace('\n', ""), left.as_secs().max(1));
     let waited: i8 = sql.row(&statement, left + Duration::from_secs(5)).await?;
     if waited != 0 {
-        let has: String = sql.row(dialect::applied(family), Duration::from_secs(5)).await?;
+        let has: String = sql.row(dialect::applied(flavor), Duration::from_secs(5)).await?;
         bail!("it has not executed {executed}, only {has}");
     }
     Ok(sql)

@@ -1,6 +1,6 @@
 //! Translates the tests' SQL from current MySQL syntax for older versions and MariaDB.
 
-use crate::Family;
+use crate::Flavor;
 
 /// The three numbers of a version. Those of MariaDB begin with 10 or more.
 type Version = (u16, u16, u16);
@@ -33,41 +33,41 @@ pub(crate) fn translate(server: Version, statements: &str) -> String {
 }
 
 /// An expression that tells the servers of a cluster apart.
-pub(crate) fn server_name(family: Family) -> &'static str {
-    match family {
-        Family::MySql => "@@server_uuid",
-        Family::MariaDb => "@@server_id",
+pub(crate) fn server_name(flavor: Flavor) -> &'static str {
+    match flavor {
+        Flavor::MySql => "@@server_uuid",
+        Flavor::MariaDb => "@@server_id",
     }
 }
 
 /// A query that returns `(0, 0)` on a writable server. MariaDB lacks `super_read_only`.
-pub(crate) fn read_only(family: Family) -> &'static str {
-    match family {
-        Family::MySql => "SELECT @@read_only, @@super_read_only",
-        Family::MariaDb => "SELECT @@read_only, @@read_only",
+pub(crate) fn read_only(flavor: Flavor) -> &'static str {
+    match flavor {
+        Flavor::MySql => "SELECT @@read_only, @@super_read_only",
+        Flavor::MariaDb => "SELECT @@read_only, @@read_only",
     }
 }
 
 /// A query for the primary's GTID position, as input for [`wait_for`].
-pub(crate) fn executed(family: Family) -> &'static str {
-    match family {
-        Family::MySql => "SELECT @@GLOBAL.gtid_executed",
-        Family::MariaDb => "SELECT @@GLOBAL.gtid_binlog_pos",
+pub(crate) fn executed(flavor: Flavor) -> &'static str {
+    match flavor {
+        Flavor::MySql => "SELECT @@GLOBAL.gtid_executed",
+        Flavor::MariaDb => "SELECT @@GLOBAL.gtid_binlog_pos",
     }
 }
 
 /// A query for a replica's applied GTID position.
-pub(crate) fn applied(family: Family) -> &'static str {
-    match family {
-        Family::MySql => "SELECT @@GLOBAL.gtid_executed",
-        Family::MariaDb => "SELECT @@GLOBAL.gtid_slave_pos",
+pub(crate) fn applied(flavor: Flavor) -> &'static str {
+    match flavor {
+        Flavor::MySql => "SELECT @@GLOBAL.gtid_executed",
+        Flavor::MariaDb => "SELECT @@GLOBAL.gtid_slave_pos",
     }
 }
 
 /// A query that waits for a replica to apply `executed`, and returns 0 on success.
-pub(crate) fn wait_for(family: Family, executed: &str, seconds: u64) -> String {
-    match family {
-        Family::MySql => format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', {seconds})"),
-        Family::MariaDb => format!("SELECT MASTER_GTID_WAIT('{executed}', {seconds})"),
+pub(crate) fn wait_for(flavor: Flavor, executed: &str, seconds: u64) -> String {
+    match flavor {
+        Flavor::MySql => format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', {seconds})"),
+        Flavor::MariaDb => format!("SELECT MASTER_GTID_WAIT('{executed}', {seconds})"),
     }
 }

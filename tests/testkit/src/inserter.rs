@@ -10,7 +10,7 @@ use crate::cluster::LocalCluster;
 use crate::dialect;
 use crate::history::{Attempt, History, Outcome};
 use crate::sql::Sql;
-use crate::{Account, Family, Node};
+use crate::{Account, Flavor, Node};
 use anyhow::{Context, Result, anyhow};
 use mysql_async::Row;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -109,11 +109,11 @@ impl Inserter {
             history: Mutex::new(History { client, attempts: Vec::new() }),
             acknowledged: AtomicU64::new(0),
         });
-        let (nodes, family, account) = (cluster.nodes(), cluster.base().family, cluster.accounts().app);
+        let (nodes, flavor, account) = (cluster.nodes(), cluster.base().flavor, cluster.accounts().app);
         // A separate thread and runtime keep the test's other work out of the measurements.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let state = shared.clone();
-        let work = move || runtime.block_on(run(state, nodes, family, account, options, client, primary));
+        let work = move || runtime.block_on(run(state, nodes, flavor, account, options, client, primary));
         let thread = std::thread::Builder::new().name("inserter".to_owned()).spawn(work)?;
         let inserter = Self { shared, thread: Some(thread) };
         inserter.wait_acknowledged(1, Duration::from_secs(10)).await.context("the client cannot insert")?;
@@ -196,7 +196,7 @@ impl Lane {
 async fn run(
     shared: Arc<Shared>,
     nodes: Vec<Node>,
-    family: Family,
+    flavor: Flavor,
     account: Account,
     options: InserterOptions,
     client: u32,
@@ -213,7 +213,7 @@ async fn run(
             let worker = Worker {
                 index,
                 node,
-                family,
+                flavor,
                 account: account.clone(),
                 client,
                 patience: options.patience,
@@ -290,7 +290,7 @@ fn send_to_others(lanes: &[Lane], but: usize, seq: &mut u64) -> usize {
 struct Worker {
     index: usize,
     node: Node,
-    family: Family,
+    flavor: Flavor,
     account: Account,
     client: u32,
     patience: Duration,
@@ -314,7 +314,7 @@ impl Worker {
                 let statement = format!(
                     "INSERT INTO app.history (client, seq, written_by) VALUES ({}, {seq}, {})",
                     self.client,
-                    dialect::server_name(self.family)
+                    dialect::server_name(self.flavor)
                 );
                 let start = Instant::now();
                 let answer = sql.ask::<Row>(&statement, self.patience).await;

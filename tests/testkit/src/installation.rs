@@ -1,6 +1,6 @@
 //! Finds or downloads the server installation for tests and benchmarks.
 
-use crate::{Base, Family};
+use crate::{Base, Flavor};
 use anyhow::{Context, Result, bail};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,13 +9,13 @@ use std::process::{Command, Stdio};
 ///
 /// # Errors
 /// The script fails. The error includes its output.
-pub fn find_or_fetch_server(family: Family, workspace: &Path) -> Result<Base> {
-    if let Some(found) = Base::from_environment(family)? {
+pub fn find_or_fetch_server(flavor: Flavor, workspace: &Path) -> Result<Base> {
+    if let Some(found) = Base::from_environment(flavor)? {
         return Ok(found);
     }
-    let script = workspace.join(match family {
-        Family::MySql => "scripts/mysql",
-        Family::MariaDb => "scripts/mariadb",
+    let script = workspace.join(match flavor {
+        Flavor::MySql => "scripts/mysql",
+        Flavor::MariaDb => "scripts/mariadb",
     });
     let output = Command::new(&script)
         .arg("basedir")
@@ -25,5 +25,5 @@ pub fn find_or_fetch_server(family: Family, workspace: &Path) -> Result<Base> {
     if !output.status.success() {
         bail!("{} basedir failed: {}", script.display(), String::from_utf8_lossy(&output.stderr).trim());
     }
-    Base::of(family, Path::new(String::from_utf8_lossy(&output.stdout).trim()))
+    Base::of(flavor, Path::new(String::from_utf8_lossy(&output.stdout).trim()))
 }

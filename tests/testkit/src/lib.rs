@@ -38,6 +38,6 @@ pub use watch::{Sighting, WriterWatch};
 pub use writers::Delay;
 pub use xenon_playground::volume::Volume;
 pub use xenon_playground::{
-    Account, Accounts, Base, Bins, Caller, Family, LOG_FILE, Node, Process, STATE_FILE, Signal, State,
+    Account, Accounts, Base, Bins, Caller, Flavor, LOG_FILE, Node, Process, STATE_FILE, Signal, State,
     Waited, random_text, wait_until,
 };

@@ -1,6 +1,6 @@
 //! A single writable server without an agent.
 
-use crate::{Account, Base, Family};
+use crate::{Account, Base, Flavor};
 use anyhow::{Result, ensure};
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -38,9 +38,9 @@ impl PlainServer {
         template.copy_to(&path.join("data"))?;
         let (address, log) =
             (SocketAddr::from((block.address(0)?, block.mysql_port)), path.join("error.log"));
-        let redo_option = match base.family {
-            Family::MySql => "loose-innodb-redo-log-capacity",
-            Family::MariaDb => "innodb-log-file-size",
+        let redo_option = match base.flavor {
+            Flavor::MySql => "loose-innodb-redo-log-capacity",
+            Flavor::MariaDb => "innodb-log-file-size",
         };
         let child = Command::new(&base.mysqld)
             .args(["--no-defaults", "--skip-name-resolve", "--skip-log-bin", "--loose-mysqlx=0"])

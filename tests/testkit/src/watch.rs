@@ -3,7 +3,7 @@
 use crate::cluster::LocalCluster;
 use crate::dialect;
 use crate::sql::Sql;
-use crate::{Account, Family, Node};
+use crate::{Account, Flavor, Node};
 use anyhow::{Result, anyhow};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -52,11 +52,11 @@ impl WriterWatch {
     pub fn start(cluster: &LocalCluster) -> Result<Self> {
         let stop = Arc::new(AtomicBool::new(false));
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let family = cluster.base().family;
+        let flavor = cluster.base().flavor;
         let probes: Vec<Probe> = cluster
             .nodes()
             .into_iter()
-            .map(|node| Probe { node, family, account: cluster.accounts().app, sql: None })
+            .map(|node| Probe { node, flavor, account: cluster.accounts().app, sql: None })
             .collect();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (ends, sightings) = (stop.clone(), seen.clone());
@@ -86,7 +86,7 @@ impl Drop for WriterWatch {
 
 struct Probe {
     node: Node,
-    family: Family,
+    flavor: Flavor,
     account: Account,
     sql: Option<Sql>,
 }
@@ -102,7 +102,7 @@ impl Probe {
                 Err(_) => return false,
             },
         };
-        let answer = sql.row::<(u8, u8)>(dialect::read_only(self.family), QUERY_TIMEOUT).await;
+        let answer = sql.row::<(u8, u8)>(dialect::read_only(self.flavor), QUERY_TIMEOUT).await;
         self.sql = Some(sql);
         matches!(answer, Ok((0, 0)))
     }

@@ -2,7 +2,7 @@
 
 use crate::Step::{Gives, Kill, NoStatus, Noted, Only, Served, Sql, Status, Switchover};
 use crate::{Case, On, cases};
-use xenon_testkit::Family::MySql;
+use xenon_testkit::Flavor::MySql;
 
 const EVENTS: &str = "CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY); \
      CREATE DEFINER = 'nobody'@'localhost' EVENT app.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO app.ticks VALUES (); \

@@ -44,7 +44,7 @@ pub(crate) enum On {
 #[allow(dead_code, reason = "a table says what it needs")]
 pub(crate) enum Step {
     /// Only servers of this family have it. The first step of its case; other cases run on what `XENON_SERVER` names.
-    Only(xenon_testkit::Family),
+    Only(xenon_testkit::Flavor),
     /// The administrator runs statements; they succeed.
     Sql(On, &'static str),
     /// The administrator begins something in a session that stays open to the end: a lock, a long report.

@@ -18,10 +18,10 @@ pub(crate) fn run(case: &Case) -> Result<()> {
 
 async fn play(case: &Case) -> Result<()> {
     let (mut made, mut steps) = (options(3)?, case.steps);
-    if let [Step::Only(family), rest @ ..] = steps {
-        if *family != made.base.family {
-            let Some(base) = Base::from_environment(*family)? else {
-                xenon_skip::missing(family);
+    if let [Step::Only(flavor), rest @ ..] = steps {
+        if *flavor != made.base.flavor {
+            let Some(base) = Base::from_environment(*flavor)? else {
+                xenon_skip::missing(flavor);
                 return Ok(());
             };
             made = Options::new(3, base, made.bins);

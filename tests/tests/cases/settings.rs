@@ -2,7 +2,7 @@
 
 use crate::Step::{DoctorError, Gives, Kill, Only, Rebuilt, Refused, Served, Sql};
 use crate::{Case, On, cases};
-use xenon_testkit::Family::MySql;
+use xenon_testkit::Flavor::MySql;
 
 cases! {
     databases_left_out_of_the_binary_log: Case {

@@ -2,7 +2,7 @@
 
 use crate::Step::{Gives, Kill, NoRebuild, Only, Served, Sql};
 use crate::{Case, On, cases};
-use xenon_testkit::Family::MySql;
+use xenon_testkit::Flavor::MySql;
 
 cases! {
     flush_logs: Case {

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{Request, Response};
 use xenon_election::Standing;
-use xenon_testkit::{Family, Fault, LocalCluster, Whom};
+use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
 use xenon_tests::{COMES_UP, HEALS, Story, options_of};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -16,9 +16,9 @@ async fn run(cluster: &LocalCluster, node: usize, statements: &str) -> Result<()
 }
 
 /// Changes one replica with the manual's recipe. The agent may close the server in between, so it is repeated.
-async fn run_unlogged(cluster: &LocalCluster, family: Family, node: usize, statement: &str) -> Result<()> {
-    let statements = match family {
-        Family::MariaDb => format!("SET sql_log_bin = 0; {statement}"),
+async fn run_unlogged(cluster: &LocalCluster, flavor: Flavor, node: usize, statement: &str) -> Result<()> {
+    let statements = match flavor {
+        Flavor::MariaDb => format!("SET sql_log_bin = 0; {statement}"),
         _ => format!(
             "SET sql_log_bin = 0; SET GLOBAL super_read_only = 0; {statement}; SET GLOBAL super_read_only = 1"
         ),
@@ -36,8 +36,8 @@ async fn wait_for_orders(cluster: &LocalCluster, node: usize, count: u64) -> Res
 }
 
 /// Starts three nodes with one order on each. Returns the primary and the two replicas.
-async fn start(family: Family) -> Result<(Story, [usize; 3])> {
-    let mut options = options_of(family, 3)?;
+async fn start(flavor: Flavor) -> Result<(Story, [usize; 3])> {
+    let mut options = options_of(flavor, 3)?;
     // MariaDB then splits a large transaction over several relay log files.
     options.server_lines.push("max-relay-log-size=65536".to_owned());
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
@@ -78,9 +78,9 @@ async fn expect_failover(story: &Story, healthy: usize, broken: usize, lost: Ins
     Ok(())
 }
 
-async fn fails_over_past_a_stopped_applier(family: Family) -> Result<()> {
-    let (story, [primary, broken, healthy]) = start(family).await?;
-    run_unlogged(&story.cluster, family, broken, STRAY_ROW).await?;
+async fn fails_over_past_a_stopped_applier(flavor: Flavor) -> Result<()> {
+    let (story, [primary, broken, healthy]) = start(flavor).await?;
+    run_unlogged(&story.cluster, flavor, broken, STRAY_ROW).await?;
     let lost = commit_and_lose_primary(&story, primary, healthy).await?;
     expect_failover(&story, healthy, broken, lost).await?;
     story.event(broken, "the relay logs are thrown away", lost, HEALS).await?;
@@ -88,17 +88,17 @@ async fn fails_over_past_a_stopped_applier(family: Family) -> Result<()> {
     story.unfit(broken, "1062", lost, HEALS).await?;
     story.some_more().await?;
 
-    run_unlogged(&story.cluster, family, broken, "DELETE FROM app.orders WHERE note = 'stray'").await?;
+    run_unlogged(&story.cluster, flavor, broken, "DELETE FROM app.orders WHERE note = 'stray'").await?;
     wait_for_orders(&story.cluster, broken, 6).await?;
     story.end(1, vec![primary]).await.map(drop)
 }
 
-async fn fails_over_past_a_delayed_replica(family: Family) -> Result<()> {
-    let (story, [primary, delayed, healthy]) = start(family).await?;
+async fn fails_over_past_a_delayed_replica(flavor: Flavor) -> Result<()> {
+    let (story, [primary, delayed, healthy]) = start(flavor).await?;
     let cluster = &story.cluster;
     let set_delay = async |seconds: u32| {
         cluster.kill_agent(delayed)?;
-        let threads = if family == Family::MariaDb { "" } else { "SQL_THREAD" };
+        let threads = if flavor == Flavor::MariaDb { "" } else { "SQL_THREAD" };
         let change = format!("CHANGE REPLICATION SOURCE TO SOURCE_DELAY = {seconds}");
         run(cluster, delayed, &format!("STOP REPLICA {threads}; {change}; START REPLICA")).await?;
         cluster.start_agent(delayed)
@@ -116,11 +116,11 @@ async fn fails_over_past_a_delayed_replica(family: Family) -> Result<()> {
     story.end(1, vec![primary]).await.map(drop)
 }
 
-async fn recovers_when_one_of_two_appliers_is_repaired(family: Family) -> Result<()> {
-    let (story, [primary, broken, repaired]) = start(family).await?;
+async fn recovers_when_one_of_two_appliers_is_repaired(flavor: Flavor) -> Result<()> {
+    let (story, [primary, broken, repaired]) = start(flavor).await?;
     let cluster = &story.cluster;
     for node in [broken, repaired] {
-        run_unlogged(cluster, family, node, "DELETE FROM app.orders").await?;
+        run_unlogged(cluster, flavor, node, "DELETE FROM app.orders").await?;
     }
     run(cluster, primary, "UPDATE app.orders SET note = 'paid'").await?;
     for node in [broken, repaired] {
@@ -140,7 +140,7 @@ async fn recovers_when_one_of_two_appliers_is_repaired(family: Family) -> Result
     let obstacle = format!("{base}-xenon_rescue.000001");
     std::fs::create_dir(&obstacle)?;
     let repair = "INSERT INTO app.orders VALUES (0, '')";
-    run_unlogged(cluster, family, repaired, repair).await?;
+    run_unlogged(cluster, flavor, repaired, repair).await?;
     let node = cluster.node(repaired)?;
     let refused = async || {
         let answer = cluster.caller().demand(&node.endpoint, Request::Explain, STATEMENT_TIMEOUT).await;
@@ -152,14 +152,14 @@ async fn recovers_when_one_of_two_appliers_is_repaired(family: Family) -> Result
     std::fs::remove_dir(&obstacle)?;
     expect_failover(&story, repaired, broken, lost).await?;
 
-    run_unlogged(cluster, family, broken, repair).await?;
+    run_unlogged(cluster, flavor, broken, repair).await?;
     wait_for_orders(cluster, broken, 6).await?;
     story.end(1, vec![primary]).await.map(drop)
 }
 
 /// The history creates an account that the new node has already, and after that the replication account.
-async fn joins_after_applying_the_history(family: Family) -> Result<()> {
-    let (story, primary) = Story::begin_with(options_of(family, 1)?, COMES_UP).await?;
+async fn joins_after_applying_the_history(flavor: Flavor) -> Result<()> {
+    let (story, primary) = Story::begin_with(options_of(flavor, 1)?, COMES_UP).await?;
     let cluster = &story.cluster;
     let account = cluster.accounts().replication;
     let (user, password) = (&account.user, &account.password);
@@ -170,7 +170,7 @@ async fn joins_after_applying_the_history(family: Family) -> Result<()> {
     run(cluster, primary, &history).await?;
     let joiner = cluster.add_node()?;
     cluster.start_agent(joiner)?;
-    run_unlogged(cluster, family, joiner, "CREATE USER report").await?;
+    run_unlogged(cluster, flavor, joiner, "CREATE USER report").await?;
     let (node, added) = (cluster.node(joiner)?, Instant::now());
     let request = Request::ClusterAdd { nodes: vec![node.id()], idle: false };
     cluster.caller().demand(&cluster.node(primary)?.endpoint, request, HEALS).await?;
@@ -191,7 +191,7 @@ async fn joins_after_applying_the_history(family: Family) -> Result<()> {
         ensure!(!["$A$", "AS '*", "report-secret"].iter().any(|secret| shown.contains(secret)), "{shown}");
     }
 
-    run_unlogged(cluster, family, joiner, "DROP USER report").await?;
+    run_unlogged(cluster, flavor, joiner, "DROP USER report").await?;
     cluster
         .wait_until(HEALS, "the node votes", async || standing().await.filter(|it| *it == Standing::Voter))
         .await?;
@@ -200,40 +200,40 @@ async fn joins_after_applying_the_history(family: Family) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_fails_over_past_a_stopped_applier() -> Result<()> {
-    fails_over_past_a_stopped_applier(Family::MySql).await
+    fails_over_past_a_stopped_applier(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_fails_over_past_a_stopped_applier() -> Result<()> {
-    fails_over_past_a_stopped_applier(Family::MariaDb).await
+    fails_over_past_a_stopped_applier(Flavor::MariaDb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_fails_over_past_a_delayed_replica() -> Result<()> {
-    fails_over_past_a_delayed_replica(Family::MySql).await
+    fails_over_past_a_delayed_replica(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_fails_over_past_a_delayed_replica() -> Result<()> {
-    fails_over_past_a_delayed_replica(Family::MariaDb).await
+    fails_over_past_a_delayed_replica(Flavor::MariaDb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_recovers_when_one_of_two_appliers_is_repaired() -> Result<()> {
-    recovers_when_one_of_two_appliers_is_repaired(Family::MySql).await
+    recovers_when_one_of_two_appliers_is_repaired(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_recovers_when_one_of_two_appliers_is_repaired() -> Result<()> {
-    recovers_when_one_of_two_appliers_is_repaired(Family::MariaDb).await
+    recovers_when_one_of_two_appliers_is_repaired(Flavor::MariaDb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_joins_after_applying_the_history() -> Result<()> {
-    joins_after_applying_the_history(Family::MySql).await
+    joins_after_applying_the_history(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_joins_after_applying_the_history() -> Result<()> {
-    joins_after_applying_the_history(Family::MariaDb).await
+    joins_after_applying_the_history(Flavor::MariaDb).await
 }

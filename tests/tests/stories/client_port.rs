@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use xenon_testkit::{Base, Family, Fault, LocalCluster, Options, Whom};
+use xenon_testkit::{Base, Fault, Flavor, LocalCluster, Options, Whom};
 use xenon_tests::{COMES_UP, HEALS, Story, on_hosts_with, options};
 
 /// An answer through the port, a change of the primary included.
@@ -26,7 +26,7 @@ async fn connect(cluster: &LocalCluster, address: &str, encrypted: bool) -> Resu
     let (host, port) = address.rsplit_once(':').context("host and port")?;
     let app = cluster.accounts().app;
     // The port offers TLS only if the server does, and MariaDB before 11.4 generates no certificate.
-    let encrypted = encrypted && cluster.base().family == Family::MySql;
+    let encrypted = encrypted && cluster.base().flavor == Flavor::MySql;
     let tls =
         SslOpts::default().with_danger_accept_invalid_certs(true).with_danger_skip_domain_validation(true);
     let options = OptsBuilder::default()
@@ -168,8 +168,8 @@ async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
     let cluster = &story.cluster;
     let mut conn = connect(cluster, &cluster.node(0)?.clients(), false).await?;
     run(&mut conn, "CREATE TABLE once (id INT AUTO_INCREMENT PRIMARY KEY)").await?;
-    let insert = match cluster.base().family {
-        Family::MariaDb => "SET STATEMENT max_statement_time = 20 FOR INSERT INTO once VALUES ()",
+    let insert = match cluster.base().flavor {
+        Flavor::MariaDb => "SET STATEMENT max_statement_time = 20 FOR INSERT INTO once VALUES ()",
         _ => "SET time_zone = '+03:00'; INSERT INTO once VALUES ()",
     };
     run(&mut conn, insert).await?;
@@ -189,7 +189,7 @@ async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
 
 /// The server to test MariaDB with; `None`, and a word about it, where there is none.
 fn mariadb() -> Result<Option<Base>> {
-    let base = Base::from_environment(Family::MariaDb)?;
+    let base = Base::from_environment(Flavor::MariaDb)?;
     if base.is_none() {
         xenon_skip::missing_mariadb();
     }

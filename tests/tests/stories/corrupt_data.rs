@@ -2,12 +2,12 @@
 
 use anyhow::{Result, ensure};
 use std::os::unix::fs::FileExt;
-use xenon_testkit::{Family, Fault, Signal, Whom};
+use xenon_testkit::{Fault, Flavor, Signal, Whom};
 use xenon_tests::{COMES_UP, REBUILT, Story, options_of};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_innodb_cannot_recover_is_rebuilt() -> Result<()> {
-    let (story, primary) = Story::begin_with(options_of(Family::MariaDb, 3)?, COMES_UP).await?;
+    let (story, primary) = Story::begin_with(options_of(Flavor::MariaDb, 3)?, COMES_UP).await?;
     let replica = (primary + 1) % 3;
     let mysqld = story.cluster.mysqld(replica)?;
     story.strike(Fault::Stop(replica, Whom::Mysqld)).await?;

@@ -3,11 +3,11 @@
 use anyhow::{Context, Result, ensure};
 use xenon_api::{Finding, Level};
 use xenon_options::{Condition, SETTINGS, deviations, option_file};
-use xenon_testkit::{Base, Family, FirewallRule, LocalCluster};
+use xenon_testkit::{Base, FirewallRule, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, on_hosts, options_of};
 
-async fn accepts_the_recommended_file(family: Family) -> Result<()> {
-    let cluster = LocalCluster::create(options_of(family, 2)?)?;
+async fn accepts_the_recommended_file(flavor: Flavor) -> Result<()> {
+    let cluster = LocalCluster::create(options_of(flavor, 2)?)?;
     let leader = cluster.serve(COMES_UP).await?;
     let template = cluster.base().template();
     let story = Story::of(cluster).await?;
@@ -29,16 +29,16 @@ async fn accepts_the_recommended_file(family: Family) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_the_recommended_file_of_mysql() -> Result<()> {
-    accepts_the_recommended_file(Family::MySql).await
+    accepts_the_recommended_file(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_the_recommended_file_of_mariadb() -> Result<()> {
-    if Base::from_environment(Family::MariaDb)?.is_none() {
+    if Base::from_environment(Flavor::MariaDb)?.is_none() {
         xenon_skip::missing_mariadb();
         return Ok(());
     }
-    accepts_the_recommended_file(Family::MariaDb).await
+    accepts_the_recommended_file(Flavor::MariaDb).await
 }
 
 /// The exit code, and what is not well on the ways between nodes.

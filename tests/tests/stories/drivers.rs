@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 use xenon_api::{Reply, Request};
-use xenon_testkit::{Base, Family, LocalCluster};
+use xenon_testkit::{Base, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, make_private, options_of};
 
 const TABLES: &str = r#"CREATE TABLE app.debits (id SERIAL PRIMARY KEY, client TEXT);
@@ -21,26 +21,26 @@ const THINK_TIME: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn behave_as_with_a_direct_connection_on_mysql() -> Result<()> {
-    run_drivers(Family::MySql).await
+    run_drivers(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn behave_as_with_a_direct_connection_on_mariadb() -> Result<()> {
-    if Base::from_environment(Family::MariaDb)?.is_none() {
+    if Base::from_environment(Flavor::MariaDb)?.is_none() {
         xenon_skip::missing_mariadb();
         return Ok(());
     }
-    run_drivers(Family::MariaDb).await
+    run_drivers(Flavor::MariaDb).await
 }
 
-async fn run_drivers(family: Family) -> Result<()> {
+async fn run_drivers(flavor: Flavor) -> Result<()> {
     let Some(installed) = std::env::var_os("XENON_DRIVERS").filter(|dir| !dir.is_empty()) else {
         xenon_skip::missing("database drivers (scripts/drivers, XENON_DRIVERS)");
         return Ok(());
     };
     let dir = tempfile::tempdir()?;
     let certificate = dir.path().join("cert.pem");
-    let cluster = create_cluster(family, &certificate)?;
+    let cluster = create_cluster(flavor, &certificate)?;
     let (primary, programs) =
         tokio::try_join!(cluster.serve(COMES_UP), Programs::compile(installed.into(), dir.path()))?;
 
@@ -73,9 +73,9 @@ async fn run_drivers(family: Family) -> Result<()> {
 }
 
 /// Creates a cluster whose servers and client ports share a new certificate.
-fn create_cluster(family: Family, certificate: &Path) -> Result<LocalCluster> {
+fn create_cluster(flavor: Flavor, certificate: &Path) -> Result<LocalCluster> {
     let key = certificate.with_file_name("key.pem");
-    let mut options = options_of(family, 3)?;
+    let mut options = options_of(flavor, 3)?;
     options.has_client_ports = true;
     options.agent_keys.push(("client".to_owned(), "drain".to_owned(), 4000.into()));
     // Sixteen runtimes that start at once must not cause an election.

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use assert_cmd::Command;
 use std::time::Duration;
-use xenon_testkit::{Base, Family, LocalCluster};
+use xenon_testkit::{Base, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of};
 
 const STATEMENT: Duration = Duration::from_secs(30);
@@ -30,9 +30,9 @@ struct Import {
 }
 
 impl Import {
-    async fn begin(family: Family) -> Result<Self> {
-        let source = LocalCluster::create(options_of(family, 1)?)?;
-        let cluster = Story::begin_with(options_of(family, 3)?, COMES_UP);
+    async fn begin(flavor: Flavor) -> Result<Self> {
+        let source = LocalCluster::create(options_of(flavor, 1)?)?;
+        let cluster = Story::begin_with(options_of(flavor, 3)?, COMES_UP);
         let (_, (story, primary)) = tokio::try_join!(source.serve(COMES_UP), cluster)?;
         source.admin(0).await?.run(SHOP, STATEMENT).await?;
         Ok(Self { story, primary, source })
@@ -82,7 +82,7 @@ impl Import {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysqldump_files_reach_every_node() -> Result<()> {
-    let import = Import::begin(Family::MySql).await?;
+    let import = Import::begin(Flavor::MySql).await?;
     let dump = manual_step("1. Dump:")?;
     import.run(&dump)?;
     ensure!(import.wait_on_all_nodes(3).await? == 0, "a dump without GTIDs caused a rebuild");
@@ -98,11 +98,11 @@ async fn mysqldump_files_reach_every_node() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_dump_file_reaches_every_node() -> Result<()> {
-    if Base::from_environment(Family::MariaDb)?.is_none() {
+    if Base::from_environment(Flavor::MariaDb)?.is_none() {
         xenon_skip::missing_mariadb();
         return Ok(());
     }
-    let import = Import::begin(Family::MariaDb).await?;
+    let import = Import::begin(Flavor::MariaDb).await?;
     import.run(&manual_step("1. Dump:")?.replace(WITHOUT_GTIDS, ""))?;
     ensure!(import.wait_on_all_nodes(3).await? == 0, "the dump caused a rebuild");
     import.end().await

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 use tempfile::TempDir;
 use xenon_election::Rejoin;
-use xenon_testkit::{Base, Family, LocalCluster, Options};
+use xenon_testkit::{Base, Flavor, LocalCluster, Options};
 use xenon_tests::{HEALS, REBUILT, Story, options_of};
 
 /// Enough transactions for more than one page of a listing.
@@ -71,7 +71,7 @@ pub(crate) fn encrypted_mariadb() -> Result<(LocalCluster, TempDir)> {
     let folder = tempfile::tempdir()?;
     let keys = folder.path().join("keys");
     std::fs::write(&keys, format!("1;{}\n", "5a".repeat(32)))?;
-    let mut options = options_of(Family::MariaDb, 3)?;
+    let mut options = options_of(Flavor::MariaDb, 3)?;
     options.server_lines.extend([
         "plugin_load_add=file_key_management".to_owned(),
         format!("file_key_management_filename={}", keys.display()),
@@ -112,7 +112,7 @@ async fn crash_with_unapplied_rows(story: &Story, leader: usize, replica: usize)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_replicas_take_over_after_a_flush_and_a_real_write_is_errant() -> Result<()> {
-    let Some((cluster, _programs)) = encrypted_mysql(options_of(Family::MySql, 3)?)? else { return Ok(()) };
+    let Some((cluster, _programs)) = encrypted_mysql(options_of(Flavor::MySql, 3)?)? else { return Ok(()) };
     let (story, leader) = start(cluster).await?;
     let warning = story.doctor_warning(leader, "binlog-encryption", HEALS).await?;
     ensure!(warning.contains("binlog_encryption is ON") && warning.contains("rewind"), "{warning}");
@@ -175,7 +175,7 @@ async fn mariadb_replays_an_encrypted_relay_log_after_all_servers_crash() -> Res
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_with_a_damaged_relay_log_waits_for_the_node_that_has_its_rows() -> Result<()> {
-    let (story, leader) = start(LocalCluster::create(options_of(Family::MariaDb, 3)?)?).await?;
+    let (story, leader) = start(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
     let (replica, away) = ((leader + 1) % 3, (leader + 2) % 3);
     let relay_log = std::fs::File::options()
         .write(true)

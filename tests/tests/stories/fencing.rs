@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use xenon_testkit::{Family, Fault, Sql, Whom};
+use xenon_testkit::{Fault, Flavor, Sql, Whom};
 use xenon_tests::{COMES_UP, HEALS, Story, options_of};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -48,8 +48,8 @@ fn prepare_xa(id: u64) -> [String; 4] {
     ]
 }
 
-async fn begin(family: Family) -> Result<(Story, usize)> {
-    let mut options = options_of(family, 3)?;
+async fn begin(flavor: Flavor) -> Result<(Story, usize)> {
+    let mut options = options_of(flavor, 3)?;
     options.has_client_ports = true;
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     let mut admin = story.cluster.admin(primary).await?;
@@ -81,8 +81,8 @@ async fn switch_over(story: &Story, primary: usize, target: usize) -> Result<()>
 }
 
 /// Half of the clients connect to the server and half to a client port. Each writes until its first error.
-async fn survives_switchovers(family: Family, workload: Workload) -> Result<()> {
-    let (story, mut primary) = begin(family).await?;
+async fn survives_switchovers(flavor: Flavor, workload: Workload) -> Result<()> {
+    let (story, mut primary) = begin(flavor).await?;
     let acknowledged = watch::Sender::new(BTreeSet::new());
     for round in 0..2 {
         let (old, target) = (story.cluster.node(primary)?, (primary + 1) % 3);
@@ -126,17 +126,17 @@ async fn survives_switchovers(family: Family, workload: Workload) -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn xa_commits_survive_switchovers_on_mysql() -> Result<()> {
-    survives_switchovers(Family::MySql, Workload::Xa).await
+    survives_switchovers(Flavor::MySql, Workload::Xa).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_of_a_privileged_procedure_survive_switchovers_on_mariadb() -> Result<()> {
-    survives_switchovers(Family::MariaDb, Workload::Procedure).await
+    survives_switchovers(Flavor::MariaDb, Workload::Procedure).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_xa_transaction_aborts_the_switchover() -> Result<()> {
-    let (story, primary) = begin(Family::MySql).await?;
+    let (story, primary) = begin(Flavor::MySql).await?;
     let (node, target) = (story.cluster.node(primary)?, (primary + 1) % 3);
     let mut client = Sql::connect(&node, &story.cluster.accounts().app).await?;
     for statement in prepare_xa(1) {
@@ -168,7 +168,7 @@ async fn an_unfinished_xa_transaction_aborts_the_switchover() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_prepared_transaction_is_named_after_a_failover_and_can_be_committed() -> Result<()> {
-    let (story, old) = begin(Family::MySql).await?;
+    let (story, old) = begin(Flavor::MySql).await?;
     let cluster = &story.cluster;
     let mut client = Sql::connect(&cluster.node(old)?, &cluster.accounts().app).await?;
     let xid = "X'00ff27','branch',7";

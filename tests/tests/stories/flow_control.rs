@@ -4,7 +4,7 @@ use anyhow::Result;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 use xenon_api::{FlowStatus, Request};
-use xenon_testkit::{Family, LocalCluster, Sql};
+use xenon_testkit::{Flavor, LocalCluster, Sql};
 use xenon_tests::{COMES_UP, http, options_of};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -62,11 +62,11 @@ async fn wait_for_delay(cluster: &LocalCluster, node: usize, condition: &str) ->
 }
 
 /// Overloads a new cluster, and switches over without a wait. Returns the cluster with its old and new primary.
-async fn throttle_and_switch_over(family: Family) -> Result<(LocalCluster, usize, usize)> {
-    let mut options = options_of(family, 3)?;
+async fn throttle_and_switch_over(flavor: Flavor) -> Result<(LocalCluster, usize, usize)> {
+    let mut options = options_of(flavor, 3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3000.into()));
-    if family == Family::MariaDb {
+    if flavor == Flavor::MariaDb {
         // Parallel workers would conflict on the row and repeat the statement.
         options.server_lines.push("slave_parallel_threads=0".to_owned());
     }
@@ -135,7 +135,7 @@ async fn nightly_switchover_does_not_deadlock_with_row_locks() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_bounds_the_backlog_and_restores_the_operators_delay() -> Result<()> {
-    let (cluster, old, primary) = throttle_and_switch_over(Family::MySql).await?;
+    let (cluster, old, primary) = throttle_and_switch_over(Flavor::MySql).await?;
     wait_for_delay(&cluster, old, "= 0").await?;
 
     let load = start_load(&cluster, primary).await?;
@@ -151,5 +151,5 @@ async fn mysql_bounds_the_backlog_and_restores_the_operators_delay() -> Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_bounds_the_backlog_and_switches_over() -> Result<()> {
-    throttle_and_switch_over(Family::MariaDb).await?.0.end()
+    throttle_and_switch_over(Flavor::MariaDb).await?.0.end()
 }

@@ -3,7 +3,7 @@
 use crate::encrypted_logs::{encrypted_mariadb, encrypted_mysql};
 use anyhow::{Result, ensure};
 use std::time::Instant;
-use xenon_testkit::{Family, Fault, LocalCluster, Whom};
+use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of, xenoncli};
 
 /// The repair must find the end of a row with any of these column types.
@@ -50,8 +50,8 @@ pub(crate) async fn run_printed_command(story: &Story, node: usize, effect: &str
 }
 
 /// `before` and `after` surround the local changes on both replicas.
-async fn acknowledged_rows_win(family: Family, before: &str, after: &str) -> Result<()> {
-    let mut options = options_of(family, 3)?;
+async fn acknowledged_rows_win(flavor: Flavor, before: &str, after: &str) -> Result<()> {
+    let mut options = options_of(flavor, 3)?;
     // MariaDB then splits the large transaction over several relay log files.
     options.server_lines.push("max-relay-log-size=65536".to_owned());
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
@@ -88,7 +88,7 @@ async fn acknowledged_rows_win(family: Family, before: &str, after: &str) -> Res
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_with_all_appliers_stopped() -> Result<()> {
     acknowledged_rows_win(
-        Family::MySql,
+        Flavor::MySql,
         "SET sql_log_bin = 0; SET GLOBAL super_read_only = 0; ",
         "; SET GLOBAL super_read_only = 1",
     )
@@ -97,21 +97,21 @@ async fn mysql_with_all_appliers_stopped() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_with_errant_rows_on_all_replicas() -> Result<()> {
-    acknowledged_rows_win(Family::MariaDb, "", "").await
+    acknowledged_rows_win(Flavor::MariaDb, "", "").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_with_all_appliers_stopped() -> Result<()> {
-    acknowledged_rows_win(Family::MariaDb, "SET sql_log_bin = 0; ", "").await
+    acknowledged_rows_win(Flavor::MariaDb, "SET sql_log_bin = 0; ", "").await
 }
 
 /// Repairs transactions whose rows the agent cannot restore. `expected` lists the rows that have their acknowledged value.
-async fn skips_only_announced_changes(cluster: LocalCluster, family: Family, expected: &[u32]) -> Result<()> {
+async fn skips_only_announced_changes(cluster: LocalCluster, flavor: Flavor, expected: &[u32]) -> Result<()> {
     let (story, primary) = Story::quiet_on(cluster).await?;
     let (cluster, replicas) = (&story.cluster, [(primary + 1) % 3, (primary + 2) % 3]);
-    let (unlogged, compress) = match family {
-        Family::MariaDb => ("SET sql_log_bin = 0", "SET GLOBAL log_bin_compress = 1"),
-        Family::MySql => {
+    let (unlogged, compress) = match flavor {
+        Flavor::MariaDb => ("SET sql_log_bin = 0", "SET GLOBAL log_bin_compress = 1"),
+        Flavor::MySql => {
             ("SET sql_log_bin = 0; SET GLOBAL super_read_only = 0", "SET binlog_transaction_compression = 1")
         }
     };
@@ -165,32 +165,32 @@ async fn skips_only_announced_changes(cluster: LocalCluster, family: Family, exp
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_with_rows_that_cannot_be_restored() -> Result<()> {
-    let cluster = LocalCluster::create(options_of(Family::MySql, 3)?)?;
-    skips_only_announced_changes(cluster, Family::MySql, &[1, 2, 3, 4]).await
+    let cluster = LocalCluster::create(options_of(Flavor::MySql, 3)?)?;
+    skips_only_announced_changes(cluster, Flavor::MySql, &[1, 2, 3, 4]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_with_rows_that_cannot_be_restored() -> Result<()> {
-    let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
-    skips_only_announced_changes(cluster, Family::MariaDb, &[1, 2, 3, 4]).await
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
+    skips_only_announced_changes(cluster, Flavor::MariaDb, &[1, 2, 3, 4]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_mysql_with_encrypted_relay_logs() -> Result<()> {
-    let Some((cluster, _programs)) = encrypted_mysql(options_of(Family::MySql, 3)?)? else { return Ok(()) };
-    skips_only_announced_changes(cluster, Family::MySql, &[1, 3, 4]).await
+    let Some((cluster, _programs)) = encrypted_mysql(options_of(Flavor::MySql, 3)?)? else { return Ok(()) };
+    skips_only_announced_changes(cluster, Flavor::MySql, &[1, 3, 4]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_mariadb_with_encrypted_relay_logs() -> Result<()> {
     let (cluster, _keys) = encrypted_mariadb()?;
-    skips_only_announced_changes(cluster, Family::MariaDb, &[1, 3, 4]).await
+    skips_only_announced_changes(cluster, Flavor::MariaDb, &[1, 3, 4]).await
 }
 
 /// Without an error log, the agent has no evidence to decide the branch.
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_with_an_undecided_xa_branch() -> Result<()> {
-    let mut options = options_of(Family::MariaDb, 1)?;
+    let mut options = options_of(Flavor::MariaDb, 1)?;
     options.server_lines.push("skip-log-error".to_owned());
     let (story, node) = Story::begin_with(options, COMES_UP).await?;
     let branch = "CREATE TABLE app.xa (id INT PRIMARY KEY); SET sql_log_bin = 0; \

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use xenon_api::{Finding, Level};
 use xenon_backup::Manifest;
 use xenon_election::Rejoin;
-use xenon_testkit::{Base, Family, LocalCluster, Node};
+use xenon_testkit::{Base, Flavor, LocalCluster, Node};
 use xenon_tests::{HEALS, REBUILT, Story, options_of, options_of_release};
 
 /// Each node's key file, relative to its data directory.
@@ -58,7 +58,7 @@ impl Scenario {
             relocate(&node, "innodb_log_group_home_dir", &redo, &["#innodb_redo", "ib_logfile"])?;
             relocate(&node, "innodb_undo_directory", &innodb, &["undo"])?;
             relocate(&node, "innodb_data_home_dir", &innodb, &["ibdata", "#ib_"])?;
-            if cluster.base().family == Family::MariaDb {
+            if cluster.base().flavor == Flavor::MariaDb {
                 relocate(&node, "aria_log_dir_path", &node.data().join("#aria"), &["aria_log"])?;
             }
             std::fs::create_dir_all(node.folder.join("binlog"))?;
@@ -146,7 +146,7 @@ impl Scenario {
 
 /// Starts MySQL with the keyring component's manifest, configuration and keys in each data directory.
 async fn with_component() -> Result<Option<(TempDir, Scenario)>> {
-    let Some((cluster, programs)) = encrypted_mysql(options_of(Family::MySql, 3)?)? else { return Ok(None) };
+    let Some((cluster, programs)) = encrypted_mysql(options_of(Flavor::MySql, 3)?)? else { return Ok(None) };
     let manifest = programs.path().join("bin/mysqld.my");
     for node in cluster.nodes() {
         std::fs::copy(&manifest, node.data().join("mysqld.my"))?;
@@ -207,12 +207,12 @@ async fn nightly_mysql_with_a_keyring_plugin_is_rebuilt_and_restored() -> Result
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
-    if Base::from_environment(Family::MariaDb)?.is_none() {
+    if Base::from_environment(Flavor::MariaDb)?.is_none() {
         xenon_skip::missing_mariadb();
         return Ok(());
     }
     let key_file = |byte: &str| format!("1;{}\n7;{}\n", "5a".repeat(32), byte.repeat(32));
-    let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
     for node in cluster.nodes() {
         std::fs::create_dir(node.data().join("#keys"))?;
         std::fs::write(node.data().join(KEY_FILE), key_file("07"))?;

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 use xenon_backup::Manifest;
-use xenon_testkit::{Base, Family, Options};
+use xenon_testkit::{Base, Flavor, Options};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of, options_of_release};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
@@ -103,7 +103,7 @@ async fn rebuilds_backs_up_and_restores(mut options: Options) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_mysql_with_myisam_tables() -> Result<()> {
-    rebuilds_backs_up_and_restores(options_of(Family::MySql, 2)?).await
+    rebuilds_backs_up_and_restores(options_of(Flavor::MySql, 2)?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,13 +119,13 @@ async fn copies_mariadb_without_its_backup_tool() -> Result<()> {
         xenon_skip::unsupported("mariadb-backup is on PATH");
         return Ok(());
     }
-    let mut options = options_of(Family::MariaDb, 2)?;
+    let mut options = options_of(Flavor::MariaDb, 2)?;
     let base = tempfile::tempdir()?;
     std::fs::create_dir(base.path().join("bin"))?;
     for part in ["bin/mariadbd", "sbin", "lib", "share", "usr"] {
         symlink(options.base.dir.join(part), base.path().join(part))?;
     }
-    options.base = Base::of(Family::MariaDb, base.path())?;
+    options.base = Base::of(Flavor::MariaDb, base.path())?;
     rebuilds_backs_up_and_restores(options).await
 }
 

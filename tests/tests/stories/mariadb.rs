@@ -7,14 +7,14 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 use xenon_api::Request;
 use xenon_election::Standing;
-use xenon_testkit::{Base, Bins, Family, Fault, Options, Reach, Signal, Way, Whom};
+use xenon_testkit::{Base, Bins, Fault, Flavor, Options, Reach, Signal, Way, Whom};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, on_hosts_with, strike};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 
 /// The server to test with; `None`, and a word about it, where there is none.
 fn base() -> Result<Option<Base>> {
-    let base = Base::from_environment(Family::MariaDb)?;
+    let base = Base::from_environment(Flavor::MariaDb)?;
     if base.is_none() {
         xenon_skip::missing_mariadb();
     }

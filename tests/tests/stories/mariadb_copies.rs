@@ -4,13 +4,13 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_backup::{Manifest, ServerKind};
-use xenon_testkit::{Base, Bins, Family, Fault, Options, Signal};
+use xenon_testkit::{Base, Bins, Fault, Flavor, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, strike};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 
 async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
-    let Some(base) = Base::from_environment(Family::MariaDb)? else {
+    let Some(base) = Base::from_environment(Flavor::MariaDb)? else {
         xenon_skip::missing_mariadb();
         return Ok(None);
     };

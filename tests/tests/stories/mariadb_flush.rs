@@ -4,12 +4,12 @@
 use anyhow::Result;
 use std::time::Instant;
 use xenon_election::Rejoin;
-use xenon_testkit::{Family, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{HEALS, Story, options_of};
 
 /// Starts a cluster with one row. Automatic rebuilds are off, so they cannot hide a failure.
 async fn start() -> Result<(Story, usize)> {
-    let (story, leader) = Story::quiet_on(LocalCluster::create(options_of(Family::MariaDb, 3)?)?).await?;
+    let (story, leader) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
     story.rejoin(Rejoin::Ask).await?;
     story.insert_ids(leader, 0..1).await?;
     for node in 0..3 {

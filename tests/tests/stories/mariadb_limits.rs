@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use std::time::Instant;
 use tokio::task::JoinSet;
 use xenon_api::{Code, Request};
-use xenon_testkit::{Family, LocalCluster, Signal, Sql};
+use xenon_testkit::{Flavor, LocalCluster, Signal, Sql};
 use xenon_tests::{HEALS, REBUILT, Story, options_of};
 
 const WAITING: &str =
@@ -12,7 +12,7 @@ const WAITING: &str =
 const QUEUED: &str = "information_schema.PROCESSLIST WHERE STATE = 'Commit'";
 
 async fn start(nodes: usize) -> Result<(Story, usize)> {
-    let mut options = options_of(Family::MariaDb, nodes)?;
+    let mut options = options_of(Flavor::MariaDb, nodes)?;
     // A lost lease would disconnect the clients, too.
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
     let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;

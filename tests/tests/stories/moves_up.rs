@@ -5,7 +5,7 @@ use assert_cmd::Command;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_election::Series;
-use xenon_testkit::{Base, Bins, Family, Options, wait_until};
+use xenon_testkit::{Base, Bins, Flavor, Options, wait_until};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, configure, xenoncli};
 
 /// The old primary follows within this, if it can.
@@ -37,7 +37,7 @@ fn bases(variables: &[&str]) -> Result<Option<Vec<Base>>> {
 }
 
 fn series(base: &Base) -> Result<Series> {
-    Series::of(&format!("{}-{}", base.version, base.family))
+    Series::of(&format!("{}-{}", base.version, base.flavor))
         .with_context(|| format!("the series of {}", base.version))
 }
 
@@ -86,7 +86,7 @@ impl Upgrade {
         cluster.wait_all_following(2, HEALS).await?;
         let program = self.newer.client("mysqlupgrade");
         // MySQL brings its own tables up to date.
-        if self.newer.family == Family::MariaDb {
+        if self.newer.flavor == Flavor::MariaDb {
             let login = format!("--defaults-file={}", at.admin_login().display());
             let output = Command::new(program).args([&login, "--skip-ssl"]).timeout(UPGRADED).output()?;
             if !output.status.success() {

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Family, Fault, Signal, Whom};
+use xenon_testkit::{Fault, Flavor, Signal, Whom};
 use xenon_tests::{COMES_UP, HEALS, Story, options_of, xenoncli};
 
 const STATEMENT: Duration = Duration::from_secs(10);
@@ -101,7 +101,7 @@ async fn one_that_reads_is_named_when_the_primary_changes() -> Result<()> {
 /// Commits cannot wait for one more there.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_on_mariadb_it_is_an_error() -> Result<()> {
-    let (story, leader) = Story::begin_with(options_of(Family::MariaDb, 3)?, COMES_UP).await?;
+    let (story, leader) = Story::begin_with(options_of(Flavor::MariaDb, 3)?, COMES_UP).await?;
     follows_from_outside(&story, leader, true).await?;
     story.doctor_error(leader, "is not a voter of this cluster", HEALS).await?;
     story.cluster.end()

@@ -328,7 +328,7 @@ async fn a_server_that_does_not_let_its_agent_in_is_refused() -> Result<()> {
 /// Each server is sound by itself.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_servers_that_cannot_follow_each_other_are_refused() -> Result<()> {
-    let cluster = LocalCluster::create(xenon_tests::options_of(xenon_testkit::Family::MariaDb, 2)?)?;
+    let cluster = LocalCluster::create(xenon_tests::options_of(xenon_testkit::Flavor::MariaDb, 2)?)?;
     let file = cluster.node(1)?.defaults_file();
     std::fs::write(&file, std::fs::read_to_string(&file)? + "lower-case-table-names=1\n")?;
     cluster.start_agents()?;
@@ -342,7 +342,7 @@ async fn nightly_servers_that_cannot_follow_each_other_are_refused() -> Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_others_would_start_open_is_refused() -> Result<()> {
-    let mut options = xenon_tests::options_of(xenon_testkit::Family::MySql, 1)?;
+    let mut options = xenon_tests::options_of(xenon_testkit::Flavor::MySql, 1)?;
     options.server_lines.push("persisted-globals-load=OFF".to_owned());
     let cluster = servers_with(options).await?;
     cluster.kill_agent(0)?;

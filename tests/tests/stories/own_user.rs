@@ -123,7 +123,7 @@ async fn rebuilds_a_writable_data_directory_of_another_owner() -> Result<()> {
         xenon_skip::unsupported("other users need root");
         return Ok(());
     }
-    let mut options = xenon_tests::options_of(xenon_testkit::Family::MySql, 2)?;
+    let mut options = xenon_tests::options_of(xenon_testkit::Flavor::MySql, 2)?;
     (options.base, options.bins) = for_everybody(programs.path(), &options.base, &options.bins)?;
     options.user = Some(USER);
     let cluster = xenon_testkit::LocalCluster::create(options)?;

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::io::Write;
 use std::time::Duration;
 use xenon_api::Request;
-use xenon_testkit::{Family, Fault, LocalCluster, Whom};
+use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
 use xenon_tests::{COMES_UP, HEALS, options_of, wait_for_report};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -14,7 +14,7 @@ const ROWS: u64 = 500;
 
 /// Returns a cluster with an empty table on every node, and its leader.
 async fn start_cluster(nodes: usize) -> Result<(LocalCluster, usize)> {
-    let mut options = options_of(Family::MariaDb, nodes)?;
+    let mut options = options_of(Flavor::MariaDb, nodes)?;
     options.server_lines.push("slave_parallel_threads=8".to_owned());
     let cluster = LocalCluster::create(options)?;
     let leader = cluster.serve(COMES_UP).await?;

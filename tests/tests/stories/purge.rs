@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeStatus, Request};
 use xenon_election::Rejoin;
-use xenon_testkit::{Family, LocalCluster, Options, Signal};
+use xenon_testkit::{Flavor, LocalCluster, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, options, strike};
 
 const SEEN: Duration = Duration::from_secs(20);
@@ -150,9 +150,9 @@ async fn nightly_one_that_is_gone_for_too_long_is_warned_of_let_go_and_needs_a_r
     tell(&story, replica, Request::MysqlStart).await?;
     story.warning(replica, "this node needs a rebuild", at, HEALS).await?;
     // A MariaDB server does not say what it has purged.
-    let lacks = match story.cluster.base().family {
-        Family::MySql => "lacks transactions whose binlogs are purged here",
-        Family::MariaDb => "answers, lacks transactions, and has executed nothing new",
+    let lacks = match story.cluster.base().flavor {
+        Flavor::MySql => "lacks transactions whose binlogs are purged here",
+        Flavor::MariaDb => "answers, lacks transactions, and has executed nothing new",
     };
     story.warning(leader, &format!("{id} {lacks}"), at, SEEN).await?;
     // It does not hold anything any more.

@@ -80,7 +80,7 @@ async fn an_invalid_node_by_itself() -> Result<()> {
     let said = std::fs::read_to_string(kept[0].join("summary.txt"))?;
     let base = story.cluster.base();
     let replays =
-        if base.family == xenon_testkit::Family::MySql { "--include-gtids=" } else { "mariadb-binlog" };
+        if base.flavor == xenon_testkit::Flavor::MySql { "--include-gtids=" } else { "mariadb-binlog" };
     ensure!(said.starts_with("1 transaction(s) dropped by a rebuild") && said.contains(replays), "{said}");
     let log = named(&kept[0], "binlog.0");
     let shown = std::process::Command::new(base.client("mysqlbinlog")).arg("-v").args(&log).output()?;

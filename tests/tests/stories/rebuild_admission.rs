@@ -3,13 +3,13 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, JobState};
-use xenon_testkit::{Base, Family, LocalCluster};
+use xenon_testkit::{Base, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options_of, xenoncli};
 
 const SHORT: Duration = Duration::from_secs(15);
 
-async fn begin(family: Family) -> Result<(Story, usize, [usize; 2])> {
-    let (story, leader) = Story::begin_with(options_of(family, 3)?, COMES_UP).await?;
+async fn begin(flavor: Flavor) -> Result<(Story, usize, [usize; 2])> {
+    let (story, leader) = Story::begin_with(options_of(flavor, 3)?, COMES_UP).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     Ok((story, leader, [(leader + 1) % 3, (leader + 2) % 3]))
 }
@@ -32,7 +32,7 @@ async fn end_with_rebuilt(story: Story, replicas: [usize; 2]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rebuilds_two_replicas_that_may_lack_rows() -> Result<()> {
-    let (story, _, replicas) = begin(Family::MySql).await?;
+    let (story, _, replicas) = begin(Flavor::MySql).await?;
     for node in replicas {
         run(&story.cluster, node, "SET GLOBAL replica_exec_mode = IDEMPOTENT").await?;
     }
@@ -51,7 +51,7 @@ async fn rebuilds_two_replicas_that_may_lack_rows() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rebuilds_two_replicas_with_stopped_appliers_without_force() -> Result<()> {
-    let (story, leader, replicas) = begin(Family::MySql).await?;
+    let (story, leader, replicas) = begin(Flavor::MySql).await?;
     let delete_unknown_row = "CREATE TABLE app.stray (id INT PRIMARY KEY); SET sql_log_bin = 0; \
                               INSERT INTO app.stray VALUES (1); SET sql_log_bin = 1; DELETE FROM app.stray";
     run(&story.cluster, leader, delete_unknown_row).await?;
@@ -67,8 +67,8 @@ async fn rebuilds_two_replicas_with_stopped_appliers_without_force() -> Result<(
 }
 
 /// The leader cannot open without the only other node, which lacks what the leader has purged.
-async fn rebuilds_from_an_elected_leader(family: Family) -> Result<()> {
-    let (story, lost, [behind, ahead]) = begin(family).await?;
+async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
+    let (story, lost, [behind, ahead]) = begin(flavor).await?;
     story.cluster.switch_off(behind)?;
     story.some_more().await?;
     let written = story.cluster.status(lost).await?.mysql.executed;
@@ -87,7 +87,7 @@ async fn rebuilds_from_an_elected_leader(family: Family) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_rebuilds_from_an_elected_leader() -> Result<()> {
-    rebuilds_from_an_elected_leader(Family::MySql).await
+    rebuilds_from_an_elected_leader(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -95,7 +95,7 @@ async fn mariadb_rebuilds_from_an_elected_leader() -> Result<()> {
     if lacks_mariadb()? {
         return Ok(());
     }
-    rebuilds_from_an_elected_leader(Family::MariaDb).await
+    rebuilds_from_an_elected_leader(Flavor::MariaDb).await
 }
 
 /// The primary's waiting commits block mariadb-backup. `imported_dump` has the same case for CLONE.
@@ -104,7 +104,7 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     if lacks_mariadb()? {
         return Ok(());
     }
-    let (story, leader, [empty, lost]) = begin(Family::MariaDb).await?;
+    let (story, leader, [empty, lost]) = begin(Flavor::MariaDb).await?;
     // This branch is in InnoDB but not in the binary log, as after a crash during XA PREPARE.
     let mut session = story.cluster.admin(leader).await?;
     for sql in [
@@ -133,7 +133,7 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
 }
 
 fn lacks_mariadb() -> Result<bool> {
-    let is_missing = Base::from_environment(Family::MariaDb)?.is_none();
+    let is_missing = Base::from_environment(Flavor::MariaDb)?.is_none();
     if is_missing {
         xenon_skip::missing_mariadb();
     }
@@ -145,7 +145,7 @@ async fn force_replaces_a_waiting_rebuild() -> Result<()> {
     if xenon_tests::never_pauses() {
         return Ok(());
     }
-    let (story, _, [node, lost]) = begin(Family::MySql).await?;
+    let (story, _, [node, lost]) = begin(Flavor::MySql).await?;
     story.pause_at(node, "stop")?;
     story.begin_rebuild(node, None).await?;
     let job = story.stands_at(node, "stop").await?;
@@ -160,7 +160,7 @@ async fn force_replaces_a_waiting_rebuild() -> Result<()> {
 /// The account admits only the endpoints' addresses, but connections come from 127.0.0.1.
 #[tokio::test(flavor = "multi_thread")]
 async fn admits_a_second_address_and_reports_a_rejected_login() -> Result<()> {
-    let cluster = LocalCluster::create(options_of(Family::MySql, 2)?)?;
+    let cluster = LocalCluster::create(options_of(Flavor::MySql, 2)?)?;
     configure(&cluster, "replication.user", |_, _| "narrow".into())?;
     configure(&cluster, "replication.passwd", |node, _| ["Right-1", "Wrong-2"][node].into())?;
     cluster.start_agents()?;

@@ -3,12 +3,12 @@
 use crate::forced_repair::run_printed_command;
 use anyhow::{Context, Result};
 use std::time::Instant;
-use xenon_testkit::{Family, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{HEALS, REBUILT, Story, options_of};
 
 /// Loses the primary when one replica has acknowledged rows 1 and 2, and has purged row 1. Returns both nodes.
 async fn lose_primary_beside_a_gap() -> Result<(Story, usize, usize)> {
-    let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Family::MariaDb, 3)?)?).await?;
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
     let (cluster, replica, behind) = (&story.cluster, (primary + 1) % 3, (primary + 2) % 3);
     story.insert_ids(primary, 0..1).await?;
     for node in [replica, behind] {

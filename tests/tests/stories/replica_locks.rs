@@ -3,14 +3,14 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_api::Request;
-use xenon_testkit::{Family, Fault, Whom};
+use xenon_testkit::{Fault, Flavor, Whom};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options_of};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_lock_on_the_only_acknowledging_replica_is_ended_in_a_failover() -> Result<()> {
-    let (story, primary) = Story::begin_with(options_of(Family::MariaDb, 3)?, COMES_UP).await?;
+    let (story, primary) = Story::begin_with(options_of(Flavor::MariaDb, 3)?, COMES_UP).await?;
     let cluster = &story.cluster;
     let (locked, endpoint) = ((primary + 1) % 3, cluster.node(primary)?.endpoint);
     // An elected replica ends its own locks, which would hide the fault.

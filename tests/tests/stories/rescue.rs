@@ -136,7 +136,7 @@ async fn what_the_primary_of_two_had_alone_is_fetched_from_its_disk() -> Result<
     assert_eq!(user.0, 1);
     let channels = "SELECT COUNT(*) FROM performance_schema.replication_connection_configuration \
                     WHERE channel_name = 'xenon_rescue'";
-    if cluster.base().family == xenon_testkit::Family::MySql {
+    if cluster.base().flavor == xenon_testkit::Flavor::MySql {
         assert_eq!(sql.row::<(u64,)>(channels, CALL).await?.0, 0, "nothing is left over");
     }
     sql.run("XA ROLLBACK 'half'", CALL).await?;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::path::Path;
-use xenon_testkit::{Base, Family, LocalCluster};
+use xenon_testkit::{Base, Flavor, LocalCluster};
 use xenon_tests::{HEALS, REBUILT, Story, configure, make_private, options_of};
 
 fn write_authority(path: &Path, name: &str) -> Result<CertifiedIssuer<'static, KeyPair>> {
@@ -38,11 +38,11 @@ async fn trust(cluster: &LocalCluster, node: usize, ca: &Path, connects: bool) -
     cluster.wait_until(HEALS, &format!("the receiver connects: {connects}"), settled).await.map(drop)
 }
 
-async fn verifies_the_source(family: Family) -> Result<()> {
+async fn verifies_the_source(flavor: Flavor) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let [ca, other_ca, cert, key] =
         ["ca.pem", "other.pem", "cert.pem", "key.pem"].map(|name| folder.path().join(name));
-    let mut options = options_of(family, 3)?;
+    let mut options = options_of(flavor, 3)?;
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3000.into()));
     options
         .server_lines
@@ -63,7 +63,7 @@ async fn verifies_the_source(family: Family) -> Result<()> {
     story.doctor_error(replica, "be signed by replication.ssl-ca", HEALS).await?;
 
     trust(cluster, replica, &ca, true).await?;
-    if family == Family::MySql {
+    if flavor == Flavor::MySql {
         cluster.wait_all_following(2, HEALS).await?;
         story.begin_rebuild(replica, None).await?;
         story.rebuilt(replica, REBUILT).await?;
@@ -73,7 +73,7 @@ async fn verifies_the_source(family: Family) -> Result<()> {
 }
 
 fn has_mariadb() -> Result<bool> {
-    let has = Base::from_environment(Family::MariaDb)?.is_some();
+    let has = Base::from_environment(Flavor::MariaDb)?.is_some();
     if !has {
         xenon_skip::missing_mariadb();
     }
@@ -82,12 +82,12 @@ fn has_mariadb() -> Result<bool> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_verifies_the_source() -> Result<()> {
-    verifies_the_source(Family::MySql).await
+    verifies_the_source(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_verifies_the_source() -> Result<()> {
-    if has_mariadb()? { verifies_the_source(Family::MariaDb).await } else { Ok(()) }
+    if has_mariadb()? { verifies_the_source(Flavor::MariaDb).await } else { Ok(()) }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -95,7 +95,7 @@ async fn mariadb_in_clear_text_is_reported_and_refused_with_a_ca() -> Result<()>
     if !has_mariadb()? {
         return Ok(());
     }
-    let mut options = options_of(Family::MariaDb, 2)?;
+    let mut options = options_of(Flavor::MariaDb, 2)?;
     options.server_lines.push("skip-ssl".to_owned());
     let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;
     doctor_reports(&story, "is not encrypted").await?;

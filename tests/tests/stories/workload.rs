@@ -2,12 +2,12 @@
 
 use anyhow::{Result, ensure};
 use xenon_api::Request;
-use xenon_testkit::{Family, Fault, LocalCluster, Whom};
+use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
 use xenon_tests::workload::{Defect, Job, Workload};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, options_of};
 
-async fn begin(family: Family, nodes: usize) -> Result<(LocalCluster, Workload)> {
-    let cluster = LocalCluster::create(options_of(family, nodes)?)?;
+async fn begin(flavor: Flavor, nodes: usize) -> Result<(LocalCluster, Workload)> {
+    let cluster = LocalCluster::create(options_of(flavor, nodes)?)?;
     cluster.serve(COMES_UP).await?;
     let mut workload = Workload::start(&cluster, 1).await?;
     workload.begin(Job::LargeTransaction);
@@ -16,8 +16,8 @@ async fn begin(family: Family, nodes: usize) -> Result<(LocalCluster, Workload)>
     Ok((cluster, workload))
 }
 
-async fn survives_switchovers_and_a_crash(family: Family) -> Result<()> {
-    let (cluster, mut workload) = begin(family, 3).await?;
+async fn survives_switchovers_and_a_crash(flavor: Flavor) -> Result<()> {
+    let (cluster, mut workload) = begin(flavor, 3).await?;
     let mut primary = cluster.wait_all_following(2, HEALS).await?.value;
     for _ in 0..2 {
         let target = (primary + 1) % 3;
@@ -39,12 +39,12 @@ async fn survives_switchovers_and_a_crash(family: Family) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_switchovers_and_a_crash_on_mysql() -> Result<()> {
-    survives_switchovers_and_a_crash(Family::MySql).await
+    survives_switchovers_and_a_crash(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_switchovers_and_a_crash_on_mariadb() -> Result<()> {
-    survives_switchovers_and_a_crash(Family::MariaDb).await
+    survives_switchovers_and_a_crash(Flavor::MariaDb).await
 }
 
 /// Each statement adds exactly one defect to those of the statements before it.
@@ -73,7 +73,7 @@ const DAMAGE: [(Defect, &str); 11] = [
 /// Runs on MariaDB, where an administrator can write on a replica without changing `read_only`.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_checker_detects_planted_damage() -> Result<()> {
-    let (cluster, mut workload) = begin(Family::MariaDb, 2).await?;
+    let (cluster, mut workload) = begin(Flavor::MariaDb, 2).await?;
     workload.check(&cluster, HEALS).await?;
     let replica = 1 - cluster.wait_for_leader(HEALS).await?.value;
     let mut admin = cluster.admin(replica).await?;

@@ -1,7 +1,7 @@
 //! A MariaDB server that crashes between logging an XA statement and executing it in InnoDB keeps the same data as the others.
 
 use anyhow::{Result, ensure};
-use xenon_testkit::{Family, Fault, LocalCluster, Sql, Whom};
+use xenon_testkit::{Fault, Flavor, LocalCluster, Sql, Whom};
 use xenon_tests::{COMES_UP, HEALS, options_of};
 
 const WAITING: &str = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
@@ -61,7 +61,7 @@ async fn expect_everywhere(cluster: &LocalCluster, ids: &[u32], prepared: usize)
 /// MariaDB logs a one-phase commit without its XID, and a crash leaves it prepared.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_phase_commits_are_told_from_unlogged_branches_on_mariadb() -> Result<()> {
-    let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
     let mut primary = cluster.serve(COMES_UP).await?;
     cluster.admin(primary).await?.run("CREATE TABLE app.t (id INT PRIMARY KEY)", HEALS).await?;
     for (id, has_unlogged_branch, ids) in [(1, false, &[11][..]), (2, true, &[11, 12])] {
@@ -91,7 +91,7 @@ async fn one_phase_commits_are_told_from_unlogged_branches_on_mariadb() -> Resul
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_xa_statements_are_completed_on_mariadb() -> Result<()> {
-    let cluster = LocalCluster::create(options_of(Family::MariaDb, 3)?)?;
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
     let mut primary = cluster.serve(COMES_UP).await?;
     cluster.admin(primary).await?.run("CREATE TABLE app.t (id INT PRIMARY KEY)", HEALS).await?;
     let connect = async |node| Sql::connect(&cluster.node(node)?, &cluster.accounts().app).await;

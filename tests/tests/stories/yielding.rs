@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 use xenon_api::Request;
-use xenon_testkit::{Family, Fault, LocalCluster, Signal, Whom};
+use xenon_testkit::{Fault, Flavor, LocalCluster, Signal, Whom};
 use xenon_tests::{HEALS, Story, http, options_of, strike};
 
 /// `app.gate()` sleeps while an otherwise unused variable is set on the server. The agent would end a lock instead.
@@ -20,8 +20,8 @@ struct Backlogged {
 }
 
 impl Backlogged {
-    async fn start(family: Family) -> Result<Self> {
-        let mut options = options_of(family, 3)?;
+    async fn start(flavor: Flavor) -> Result<Self> {
+        let mut options = options_of(flavor, 3)?;
         options.server_lines.push("sync-relay-log=1".to_owned());
         options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
         let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
@@ -151,8 +151,8 @@ impl Backlogged {
     }
 }
 
-async fn old_primary_leads_again(family: Family) -> Result<()> {
-    let it = Backlogged::start(family).await?;
+async fn old_primary_leads_again(flavor: Flavor) -> Result<()> {
+    let it = Backlogged::start(flavor).await?;
     let story = &it.story;
     story.run_on(it.primary, "CREATE TABLE app.notes (note VARCHAR(20) PRIMARY KEY)").await?;
 
@@ -160,7 +160,7 @@ async fn old_primary_leads_again(family: Family) -> Result<()> {
     it.expect_progress(leader).await?;
     it.restart_and_commit(11).await?;
 
-    let is_mariadb = family == Family::MariaDb;
+    let is_mariadb = flavor == Flavor::MariaDb;
     let tail_to_rewind = async {
         if is_mariadb {
             it.write_received_and_uncommitted().await?;
@@ -192,12 +192,12 @@ async fn old_primary_leads_again(family: Family) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_old_primary_leads_again_on_mysql() -> Result<()> {
-    old_primary_leads_again(Family::MySql).await
+    old_primary_leads_again(Flavor::MySql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_old_primary_leads_again_on_mariadb() -> Result<()> {
-    old_primary_leads_again(Family::MariaDb).await
+    old_primary_leads_again(Flavor::MariaDb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,7 +206,7 @@ async fn nightly_a_leader_yields_to_an_agent_of_the_previous_release() -> Result
         xenon_skip::missing("the previous release (scripts/released, XENON_PREVIOUS_BIN_DIR)");
         return Ok(());
     };
-    let it = Backlogged::start(Family::MariaDb).await?;
+    let it = Backlogged::start(Flavor::MariaDb).await?;
     let cluster = &it.story.cluster;
     it.crash_after(async { Ok(()) }).await?;
     cluster.kill_agent(it.primary)?;

@@ -13,7 +13,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::Output;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
-use xenon_playground::{Family, Node, State};
+use xenon_playground::{Flavor, Node, State};
 
 #[derive(Debug, Args)]
 #[command(
@@ -66,10 +66,10 @@ enum Server {
 }
 
 impl Server {
-    fn family(self) -> Family {
+    fn flavor(self) -> Flavor {
         match self {
-            Self::Mysql => Family::MySql,
-            Self::Mariadb => Family::MariaDb,
+            Self::Mysql => Flavor::MySql,
+            Self::Mariadb => Flavor::MariaDb,
         }
     }
 

@@ -11,7 +11,7 @@ use crate::session::Session;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use xenon_playground::{Base, Bins, Cluster, Family, Node, Options, Settings, State, random_text};
+use xenon_playground::{Base, Bins, Cluster, Flavor, Node, Options, Settings, State, random_text};
 
 /// The file with the agents' tokens for the HTTP API, beside their configuration.
 const TOKENS: &str = "tokens";
@@ -22,8 +22,8 @@ pub(super) async fn run(folder: PathBuf, arguments: StartArguments) -> Outcome {
     let options = prepare(&folder, &arguments)?;
     let mut stop = ShutdownSignals::listen(arguments.background)?;
     let mut progress = Progress::new();
-    let Base { family, version, .. } = &options.base;
-    progress.step(format!("making {} data folders for {family} {version}", arguments.nodes));
+    let Base { flavor, version, .. } = &options.base;
+    progress.step(format!("making {} data folders for {flavor} {version}", arguments.nodes));
     let made = tokio::task::spawn_blocking(move || Cluster::create(arguments.nodes.into(), options)).await;
     let cluster = match made {
         Ok(Ok(cluster)) => cluster,
@@ -61,10 +61,10 @@ pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Opti
             .hint(format!("another --dir, or remove it with: xenoncli playground stop --remove{dir}")));
         }
     }
-    let family = arguments.server.family();
+    let flavor = arguments.server.flavor();
     let base = match &arguments.basedir {
-        Some(dir) => of_family(family, Base::at(dir)?)?,
-        None => Base::from_environment(family)?.ok_or_else(|| server_not_found(family))?,
+        Some(dir) => of_flavor(flavor, Base::at(dir)?)?,
+        None => Base::from_environment(flavor)?.ok_or_else(|| server_not_found(flavor))?,
     };
     let settings = Settings {
         has_client_ports: true,
@@ -80,23 +80,23 @@ pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Opti
 }
 
 /// Rejects an installation of the wrong server family.
-fn of_family(family: Family, base: Base) -> Outcome<Base> {
-    if base.family == family {
+fn of_flavor(flavor: Flavor, base: Base) -> Outcome<Base> {
+    if base.flavor == flavor {
         return Ok(base);
     }
-    let why = format!("{} is {}, not {family}", base.mysqld.display(), base.family);
-    Err(Failure::new(why).hint(format!("--server {}", base.family.to_string().to_lowercase())))
+    let why = format!("{} is {}, not {flavor}", base.mysqld.display(), base.flavor);
+    Err(Failure::new(why).hint(format!("--server {}", base.flavor.to_string().to_lowercase())))
 }
 
-fn server_not_found(family: Family) -> Failure {
-    let (program, variable) = (family.program(), family.variable());
-    let why = format!("no {family} server was found: {program} is not on PATH, and {variable} is not set");
-    Failure::new(why).hint(match family {
-        Family::MySql => {
+fn server_not_found(flavor: Flavor) -> Failure {
+    let (program, variable) = (flavor.program(), flavor.basedir_variable());
+    let why = format!("no {flavor} server was found: {program} is not on PATH, and {variable} is not set");
+    Failure::new(why).hint(match flavor {
+        Flavor::MySql => {
             "install MySQL 8.0 or later, or give --basedir FOLDER (the one that holds bin/mysqld); in a checkout of \
              Xenon, make play fetches one"
         }
-        Family::MariaDb => {
+        Flavor::MariaDb => {
             "install mariadb-server and mariadb-backup, or give --basedir FOLDER (the one that holds bin/mariadbd); in \
              a checkout of Xenon, make play ARGS=\"--server mariadb\" fetches one"
         }

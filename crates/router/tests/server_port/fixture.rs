@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use xenon_router::{AgentAccount, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
-use xenon_testkit::{Base, Family, PlainServer};
+use xenon_testkit::{Base, Flavor, PlainServer};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const USER: Login<'static> =
@@ -31,9 +31,9 @@ const SCHEMA: &str = "
 pub(crate) type Case = (&'static str, fn(&mut Fixture<'_>));
 
 /// Runs each case with a new router and empty tables.
-pub(crate) fn run(family: Family, cases: &[Case]) {
-    let Some(base) = Base::from_environment(family).unwrap() else {
-        return xenon_skip::missing(family);
+pub(crate) fn run(flavor: Flavor, cases: &[Case]) {
+    let Some(base) = Base::from_environment(flavor).unwrap() else {
+        return xenon_skip::missing(flavor);
     };
     let server = PlainServer::start(&base).unwrap();
     Fixture::new(&server, &base).admin.run(SCHEMA);
@@ -172,7 +172,7 @@ impl<'a> Fixture<'a> {
     }
 
     pub(crate) fn is_mariadb(&self) -> bool {
-        self.base.family == Family::MariaDb
+        self.base.flavor == Flavor::MariaDb
     }
 
     pub(crate) fn client(&self) -> Client {

@@ -17,12 +17,12 @@ macro_rules! on_both_families {
 
         #[test]
         fn on_mysql() {
-            $crate::fixture::run(xenon_testkit::Family::MySql, CASES);
+            $crate::fixture::run(xenon_testkit::Flavor::MySql, CASES);
         }
 
         #[test]
         fn on_mariadb() {
-            $crate::fixture::run(xenon_testkit::Family::MariaDb, CASES);
+            $crate::fixture::run(xenon_testkit::Flavor::MariaDb, CASES);
         }
     };
 }

@@ -65,7 +65,7 @@ fn begin(arguments: &Arguments) -> Result<()> {
         anyhow::bail!("{obstacle}");
     }
     let seed = arguments.seed.unwrap_or_else(rand::random);
-    let server = xenon_tests::options(1)?.base.family.to_string().to_lowercase();
+    let server = xenon_tests::options(1)?.base.flavor.to_string().to_lowercase();
     let again = format!("make chaos XENON_SERVER={server} MINUTES={} SEED={seed}", arguments.minutes);
     println!("seed {seed}; the same faults again: {again}");
     let rounds = schedule::Schedule::new(seed, usize::from(arguments.nodes), |name| arguments.wants(name));

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
-use xenon_testkit::{Family, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::HEALS;
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/drivers");
@@ -66,7 +66,7 @@ impl Programs {
     /// Starts a driver's program: with default options, or with TLS if a certificate is given.
     pub(super) fn start(&self, driver: Driver, cluster: &LocalCluster, ca: Option<&Path>) -> Result<Client> {
         let python = self.installed.join("python/bin/python");
-        let is_mysql = cluster.base().family == Family::MySql;
+        let is_mysql = cluster.base().flavor == Flavor::MySql;
         let mut command = Command::new(match driver {
             Driver::ConnectorJ | Driver::ConnectorJPrepared => Path::new("java"),
             Driver::Pdo | Driver::Mysqli => Path::new("php"),

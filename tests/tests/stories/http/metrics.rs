@@ -28,9 +28,9 @@ impl Page {
         self.0.get(series).copied().with_context(|| format!("{series} is not on the page"))
     }
 
-    fn sum(&self, family: &str) -> f64 {
-        let of_family = self.0.iter().filter(|(name, _)| name.split('{').next() == Some(family));
-        of_family.map(|(_, number)| number).sum()
+    fn sum(&self, flavor: &str) -> f64 {
+        let of_flavor = self.0.iter().filter(|(name, _)| name.split('{').next() == Some(flavor));
+        of_flavor.map(|(_, number)| number).sum()
     }
 }
 

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use xenon_backup::{CopyError, Export, Load, Scratch, ScratchOptions, WorkFolder};
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
 use xenon_mysqld::MysqldOptions;
-use xenon_testkit::{Family, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, options_of};
 
 async fn read_all(mut export: Export) -> Result<Vec<u8>, CopyError> {
@@ -37,7 +37,7 @@ async fn load_error(cluster: &LocalCluster, stream: &[u8]) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waits_for_xa_detects_damage_and_gives_way_to_ddl() -> Result<()> {
-    let cluster = LocalCluster::create(options_of(Family::MariaDb, 1)?)?;
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 1)?)?;
     cluster.serve(COMES_UP).await?;
     let (node, admin) = (cluster.node(0)?, cluster.accounts().admin);
     let client = MysqlClient::new(MysqlClientOptions {
