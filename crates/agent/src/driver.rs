@@ -27,7 +27,7 @@ const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest wait for an event.
 const EVENTS_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The node, and all that carries out its actions.
+/// The node, and the components that execute its actions.
 pub(crate) struct Driver {
     pub(crate) node: Node,
     pub(crate) store: Store,
@@ -37,9 +37,8 @@ pub(crate) struct Driver {
     pub(crate) io: Io,
     pub(crate) admin: Admin,
     pub(crate) supervisor: Supervisor,
-    /// Where the HTTP API reads this node's state; `None` when it is off.
+    /// Publishes the node's state to the HTTP API, if that is enabled.
     pub(crate) http: Option<ApiHandle>,
-    /// The ports for clients; `None` without any.
     pub(crate) clients: Option<ClientPorts>,
     /// The reason why the agent's port is not listening, if it is not.
     pub(crate) not_reached: watch::Receiver<Option<String>>,

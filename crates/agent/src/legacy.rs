@@ -1,4 +1,4 @@
-//! Taking over the member list of the Go tool (`peers.json`), once, on the very first start.
+//! Imports the Go tool's member list (`peers.json`) at the first start.
 
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;

@@ -28,24 +28,22 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use xenon_config::Loaded;
 
-/// The agent that keeps a MySQL group writable and loses nothing.
+/// The agent that keeps a MySQL cluster writable without losing acknowledged commits.
 ///
-/// It runs beside every mysqld, as mysqld's user, and takes everything else from its configuration file.
-/// Clusters are formed and looked at with xenoncli.
+/// Run one agent on each database host, as mysqld's user. Use xenoncli to form and inspect clusters.
 #[derive(Parser)]
 #[command(name = "xenon", version)]
 struct Arguments {
     /// The configuration file (xenon.json).
     #[arg(short, long, value_name = "FILE", required_unless_present = "check")]
     config: Option<PathBuf>,
-    /// Read a configuration file as a start would, say what is wrong with it, and end. Nothing is started, changed or
-    /// connected to.
+    /// Validate a configuration file and exit, without starting, changing or connecting to anything.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["config", "role"])]
     check: Option<PathBuf>,
-    /// Shut down the mysqld that the stopped agent has left running, wait for it, and end.
+    /// Shut down the mysqld that a stopped agent left running, and wait for it to exit.
     #[arg(long, conflicts_with_all = ["check", "role"])]
     stop_mysqld: bool,
-    /// Accepted from scripts of the Go tool. IDLE: this node follows for ever, as with raft.super-idle.
+    /// Accepted for scripts of the Go tool. IDLE makes this node a permanent replica, like raft.super-idle.
     #[arg(short, long, ignore_case = true)]
     role: Option<RoleWord>,
 }

@@ -9,7 +9,7 @@ use std::fmt;
 pub struct Password(String);
 
 impl Password {
-    /// The text itself. For the server alone; never for a log, an argument or an error.
+    /// Returns the plain text, which must never reach a log, an argument or an error.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -27,55 +27,55 @@ impl fmt::Debug for Password {
     }
 }
 
-/// An account that is to be made.
+/// An account to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewAccount {
-    /// Its name.
+    /// The user name.
     pub user: String,
-    /// The hosts that it may connect from, as MySQL matches them: `%`, `10.0.0.%`.
+    /// The host pattern, such as `%` or `10.0.0.%`.
     pub host: String,
-    /// Its password.
+    /// The password.
     pub password: Password,
-    /// It must connect with TLS.
+    /// The account must connect with TLS.
     pub require_tls: bool,
-    /// What it may do.
+    /// The privileges to grant.
     pub rights: Rights,
 }
 
-/// What a new account may do.
+/// The privileges of a new account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Rights {
-    /// Log in, and nothing else.
+    /// No privileges (`USAGE`).
     None,
     /// All privileges, with GRANT OPTION.
     All,
-    /// These privileges.
+    /// Specific privileges.
     Some {
-        /// In MySQL's words: `SELECT`, `CREATE TEMPORARY TABLES`, `ALL`.
+        /// Privilege names, such as `SELECT`, `CREATE TEMPORARY TABLES` or `ALL`.
         privileges: Vec<String>,
-        /// On this database; `*` = all.
+        /// The database, or `*` for all.
         database: String,
-        /// On this table of it; `*` = all.
+        /// The table, or `*` for all.
         table: String,
     },
 }
 
-/// An account that is there.
+/// An existing account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Account {
-    /// Its name; empty = anybody.
+    /// The user name; empty for an anonymous account.
     pub user: String,
-    /// The hosts that it may connect from.
+    /// The host pattern, such as `%` or `10.0.0.%`.
     pub host: String,
-    /// It has the privilege SUPER.
+    /// The account has the SUPER privilege.
     pub is_super: bool,
-    /// It must connect with TLS.
+    /// The account must connect with TLS.
     pub requires_tls: bool,
-    /// It cannot log in until it is unlocked.
+    /// The account is locked.
     pub is_locked: bool,
-    /// Its authentication plugin.
+    /// The authentication plugin.
     pub plugin: String,
 }
 

@@ -16,42 +16,42 @@ use xenon_gtid::{GtidSet, Uuid};
 pub struct Call {
     /// [`crate::PROTOCOL_VERSION`] of the caller.
     pub version: u32,
-    /// Who asks, for the event log (`user@host`).
+    /// The caller's name for the event log (`user@host`).
     pub who: String,
-    /// What.
+    /// The request.
     pub request: Request,
 }
 
-/// What can be asked.
+/// The requests that an agent accepts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum Request {
-    /// This node's whole status.
+    /// Return this node's status.
     Status,
     /// Check that the agent answers.
     Ping,
-    /// Between agents: what does the primary do beside taking writes?
+    /// Between agents: list the primary's scheduled events and external replication channels.
     Duties,
-    /// Add nodes: forms the cluster when this node has none, else only the leader does it.
+    /// Add nodes (leader only), or form a cluster if this node has none.
     ClusterAdd {
         /// Endpoints.
         nodes: Vec<NodeId>,
-        /// As idle nodes.
+        /// Add them as non-voting replicas.
         idle: bool,
     },
-    /// Form the cluster of this node and these with one node's data, which the others get. Not a part of
-    /// [`Request::ClusterAdd`]: an older agent would leave that node out, and form a cluster that elects nobody.
+    /// Form a cluster from one node's data, and rebuild the other nodes from it. This is separate from
+    /// [`Request::ClusterAdd`] because an older agent would ignore `keep`, and form a cluster that elects no leader.
     FormAround {
         /// Endpoints.
         nodes: Vec<NodeId>,
         /// The node whose data is kept.
         keep: NodeId,
     },
-    /// Between agents: what this node would bring into a cluster.
+    /// Between agents: describe this node's data and settings before it joins a cluster.
     FormationFacts,
     /// Between agents: forget a cluster that has never had a leader, so that its nodes can form another one.
     Disband {
-        /// Which.
+        /// The cluster's UUID.
         cluster: Uuid,
     },
     /// Remove nodes (leader only).
@@ -59,21 +59,21 @@ pub enum Request {
         /// Endpoints.
         nodes: Vec<NodeId>,
     },
-    /// C6: a majority is gone for good, and those that are left go on without it, this node first.
+    /// C6: continue without permanently lost members, with this node as the primary.
     ForceMajority {
-        /// The members that are given up: exactly those that do not answer.
+        /// The members to remove, which must be exactly those that do not answer.
         lost: Vec<NodeId>,
-        /// Only return what would happen, whichever members do not answer.
+        /// Only return the plan.
         dry_run: bool,
     },
-    /// Between agents: what this node has, and knows of members that may be lost.
+    /// Between agents: return this node's position and its last contact with each member.
     SurvivorFacts,
-    /// Hand leadership over to this node, or to the best one (leader only).
+    /// Hand leadership over to `target`, or to the best candidate (leader only).
     HandOver {
         /// The wanted successor.
         target: Option<NodeId>,
     },
-    /// T1: the same, after a check for blockers (leader only).
+    /// T1: hand over after a check for blockers (leader only).
     Switchover {
         /// The wanted successor.
         target: Option<NodeId>,
@@ -82,12 +82,12 @@ pub enum Request {
         /// How long to wait for blockers to end, milliseconds, at most an hour.
         wait_ms: u64,
     },
-    /// T1: the same at a later time: the leader keeps the schedule (leader only). Not a part of
-    /// [`Request::Switchover`]: an older agent would leave the time out, and switch over at once.
+    /// T1: schedule a switchover (leader only). This is separate from [`Request::Switchover`] because an older agent
+    /// would ignore the time, and switch over at once.
     PlanSwitchover {
         /// The wanted successor.
         target: Option<NodeId>,
-        /// When, milliseconds since 1970.
+        /// The start time, in Unix milliseconds.
         at_unix_ms: u64,
         /// How long to wait then for blockers to end, milliseconds, at most an hour.
         wait_ms: u64,
@@ -115,26 +115,26 @@ pub enum Request {
     },
     /// T4: no node campaigns, and no leader steps down for a lost lease (leader only).
     Pause,
-    /// T4: the same until a time, at which the leader ends it. Not a part of [`Request::Pause`]: an older agent would
-    /// leave the time out, and pause for good.
+    /// T4: pause until a given time. This is separate from [`Request::Pause`] because an older agent would ignore the
+    /// time, and pause indefinitely.
     PauseUntil {
-        /// When, milliseconds since 1970.
+        /// The end time, in Unix milliseconds.
         until_unix_ms: u64,
     },
-    /// T4: elections again: at the leader; or at any node when there is none.
+    /// T4: end a pause. Any node accepts this while there is no leader.
     Resume,
     /// Let the leader accept writes without fencing the old primary.
     SkipFencing,
-    /// Take this node out until a time; `None` ends that.
+    /// Start this node's maintenance, or end it with `None`.
     Maintenance {
-        /// When it ends by itself, milliseconds since 1970.
+        /// The end time, in Unix milliseconds.
         until_unix_ms: Option<u64>,
     },
     /// Between agents: a member is in maintenance, or was until this time. Repeated while it lasts.
     InMaintenance(Maintenance),
-    /// V8: a priority that overrides the node's own config file; `None` takes it back (leader only).
+    /// V8: override a member's configured priority, or remove the override with `None` (leader only).
     SetPriority {
-        /// Whose.
+        /// The member.
         node: NodeId,
         /// 0 leads only as a last resort.
         priority: Option<u32>,
@@ -147,7 +147,7 @@ pub enum Request {
     LeadWithErrant,
     /// `raft enablepurgebinlog` and `raft disablepurgebinlog`: whether this node's agent purges binary logs.
     PurgeBinlog {
-        /// On.
+        /// Enables purging.
         on: bool,
     },
     /// Start mysqld.
@@ -160,12 +160,12 @@ pub enum Request {
     MysqlKill,
     /// Switch the monitor (automatic restart of mysqld) on or off.
     Monitor {
-        /// On.
+        /// Enables the monitor.
         on: bool,
     },
-    /// What the agents do with a node that cannot rejoin with its data (leader only).
+    /// Set the policy for nodes that cannot rejoin with their data (leader only).
     SetRejoin {
-        /// What.
+        /// The policy.
         rejoin: Rejoin,
     },
     /// W4: rebuild this node from another member's data.
@@ -178,112 +178,111 @@ pub enum Request {
     CancelBackup,
     /// Cancel a job of this kind only: another job that runs here continues.
     CancelJob {
-        /// Which.
+        /// The kind of job to cancel.
         kind: JobKind,
     },
     /// W4: replace this node's data with a backup.
     Restore(RestoreOptions),
-    /// Between agents: how large is the data here, and where is its server? Asked before a copy.
+    /// Between agents: return this node's data size, server address and copy methods.
     DonorFacts {
         /// The recipient can also copy by stream, so the donor does not refuse where CLONE is not possible.
         #[serde(default)]
         streams: bool,
     },
-    /// Between agents, to the leader: may this node be rebuilt now? One at a time may. Repeated while the rebuild
-    /// runs.
+    /// Between agents: acquire or renew the leader's rebuild lock, which admits one node at a time.
     MayRebuild {
-        /// Which node.
+        /// The node to rebuild.
         node: NodeId,
-        /// It has ended: another may begin.
+        /// The rebuild has ended, so the lock is released.
         over: bool,
     },
     /// Between agents, to the donor: the progress of the copy of its data. Repeated while it runs.
     Copies {
         /// The copy.
         copy: GivenCopy,
-        /// It has ended.
+        /// The copy has ended.
         over: bool,
     },
     /// Events after this sequence number, oldest first, at most 500; waits up to `wait_ms` for one.
     Events {
-        /// Sequence number of the last one seen; 0 for all that are kept.
+        /// The last sequence number seen, or 0 for all events.
         after: u64,
-        /// How long to wait for a first one, milliseconds, at most 10,000.
+        /// The longest wait for a new event, in milliseconds; at most 10,000.
         wait_ms: u64,
     },
     /// Events by time and kind, also from disk; returns at once.
     FindEvents(EventQuery),
-    /// Between agents, to the leader: what became known of the node that was the primary before, for the report.
+    /// Between agents: add information about the former primary to the leader's failover report.
     #[serde(rename = "aftermath")]
     FollowUp {
-        /// Which node.
+        /// The former primary.
         node: NodeId,
-        /// What, as a sentence.
+        /// The message.
         what: String,
-        /// Transactions that were set aside there (W3).
+        /// W3: the transactions that were quarantined there.
         #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
         quarantined: GtidSet,
-        /// Transactions are kept aside, and an operator has to decide about them.
+        /// An operator must review the message or the quarantine.
         #[serde(default)]
         decide: bool,
     },
     /// The failovers and handovers that this node has reported, newest first.
     Reports,
-    /// One of them, whole.
+    /// Return one complete report.
     Report {
         /// [`crate::ReportHead::id`].
         id: String,
     },
-    /// The last hours of this node's server.
+    /// Return the load and lag samples of the last hours.
     History,
     /// Why each node leads, may lead, or may not.
     Explain,
     /// The accounts of this node's server.
     Accounts,
-    /// Make an account (leader only: it goes to every node by replication).
+    /// Create an account, which replicates to every node (leader only).
     CreateAccount(NewAccount),
     /// Drop an account (leader only).
     DropAccount {
-        /// Its name.
+        /// The user name.
         user: String,
-        /// Its host part.
+        /// The host pattern.
         host: String,
     },
-    /// Give an account another password (leader only).
+    /// Change an account's password (leader only).
     ChangePassword {
-        /// Its name.
+        /// The user name.
         user: String,
-        /// Its host part.
+        /// The host pattern.
         host: String,
-        /// The new one.
+        /// The new password.
         password: Password,
     },
     /// `mysql sysvar`: set global variables of this node's server.
     SetGlobals {
-        /// Which, to what.
+        /// The variables and their values.
         assignments: Vec<Assignment>,
     },
-    /// What this node's server would do with these variables. Nothing is set.
+    /// Validate assignments on this node's server without applying them.
     CheckGlobals {
-        /// Which, to what.
+        /// The variables and their values.
         assignments: Vec<Assignment>,
     },
-    /// What the threads of this node's mysqld are doing.
+    /// Dump the stacks of mysqld's threads.
     Stacks {
         /// The tool that reads them.
         tool: StackTool,
-        /// The tool may stop even a server that clients wait for, while it reads.
+        /// Allows the tool to pause a server that clients depend on.
         may_stop: bool,
     },
     /// Checks of this node, and of its connections to the others.
     Doctor {
-        /// Nodes to reach beside the members of its cluster.
+        /// Nodes to connect to in addition to the members.
         peers: Vec<NodeId>,
     },
 }
 
 impl Request {
-    /// Its name, for the event log.
+    /// Returns the request's name for the event log.
     pub fn name(&self) -> &'static str {
         match self {
             Request::Status => "status",
@@ -351,8 +350,7 @@ impl Request {
         }
     }
 
-    /// The request for the event log: its name and arguments, as on the command line. It contains no secrets: of
-    /// `mysql sysvar` the names, not the values.
+    /// Formats the request as a command line for the event log. Omits passwords and the values of variables.
     pub fn told(&self) -> String {
         let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(",");
         let to =

@@ -6,23 +6,23 @@ use std::fmt;
 use xenon_election::Wish;
 use xenon_gtid::{GtidSet, Uuid};
 
-/// Facts about a node that are needed, beside its status, before it joins a cluster.
+/// The facts that decide whether a node can join a cluster.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct FormationFacts {
-    /// What its own configuration asks for.
+    /// The node's configured membership settings.
     pub wish: Wish,
-    /// It belongs to a cluster that has never had a leader, as far as it knows.
+    /// The node's cluster is not known to have had a leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub never_led: bool,
-    /// The state of its server; `None` when that does not answer, or there is none.
+    /// The server's data; `None` on a witness, or if the server does not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<ServerData>,
     /// Settings that must differ between servers.
     pub facts: NodeFacts,
-    /// Why its server could never lead, whatever it did; `None` when it could.
+    /// A permanent reason why the server cannot be a primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_leads: Option<String>,
-    /// Why it could never follow.
+    /// A permanent reason why the server cannot be a replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_follows: Option<String>,
 }
@@ -42,17 +42,17 @@ pub struct ServerData {
     /// The `server_uuid` of its source, while receiver and applier have no error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Uuid>,
-    /// Its databases; `None` when they could not be read.
+    /// The databases; `None` if they could not be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holds: Option<DataSummary>,
 }
 
-/// The databases of a server that are not empty, without the system's (`mysql`, `sys`, …).
+/// A server's non-empty application databases.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DataSummary {
-    /// Their names in order, at most [`DataSummary::DATABASES_MAX`].
+    /// The sorted names, at most [`DataSummary::DATABASES_MAX`].
     pub databases: Vec<String>,
-    /// There are more.
+    /// The list of databases is truncated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
     /// The day on which the oldest of their tables was created, like `2024-03-01`; `None` = not known.
@@ -62,7 +62,7 @@ pub struct DataSummary {
     /// there are more than [`DataSummary::TABLES_MAX`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables: Option<Vec<String>>,
-    /// There are more tables.
+    /// The server has too many tables to list.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more_tables: bool,
 }

@@ -16,11 +16,11 @@ pub struct CheckUp {
     pub node: NodeId,
     /// Facts to compare with those of the other nodes.
     pub facts: NodeFacts,
-    /// Its findings, passed checks included.
+    /// The findings, including passed checks.
     pub findings: Vec<Finding>,
 }
 
-/// Facts that mean something only beside those of the other nodes.
+/// Settings and versions that are compared across nodes.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeFacts {
@@ -53,22 +53,22 @@ pub struct NodeFacts {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Finding {
-    /// Where; `None` = it concerns the cluster as a whole.
+    /// The node concerned; `None` for the whole cluster.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub node: Option<NodeId>,
-    /// The check: a short name that does not change.
+    /// The stable name of the check. `docs/reference/doctor-checks.md` lists them.
     pub check: String,
-    /// Its level.
+    /// The severity.
     pub level: Level,
-    /// What was found, as a sentence.
+    /// The message.
     pub text: String,
-    /// What to do about it; empty where nothing is to be done.
+    /// The suggested fix, if one is needed.
     #[serde(rename = "cure")]
     pub hint: String,
 }
 
 impl Finding {
-    /// The findings for a node whose agent does not answer: that, and the checks that were not made.
+    /// Returns an error for an unreachable agent, and an unknown result for each check that needs the agent.
     pub fn unreached(node: &NodeId, what: &str, hint: &str) -> Vec<Finding> {
         let finding = |check: &str, level, text: &str, hint: &str| Finding {
             node: Some(node.clone()),
@@ -116,18 +116,18 @@ impl Diagnosis {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Level {
-    /// As it should be.
+    /// The check passed.
     Ok,
-    /// It could not be checked.
+    /// The check could not run.
     Unknown,
-    /// It works, and may fail later.
+    /// The problem may cause a failure later.
     Warn,
     /// Data or service is in danger, or the cluster does not work.
     Error,
 }
 
 impl Level {
-    /// The word that tables show.
+    /// Returns the name shown in tables.
     pub fn word(self) -> &'static str {
         match self {
             Level::Ok => "OK",

@@ -1,4 +1,4 @@
-//! Events, as the agent keeps them for operators.
+//! The entries of an agent's event log, and queries for them.
 
 use crate::EventCode;
 use serde::{Deserialize, Serialize};
@@ -8,20 +8,19 @@ use xenon_election::NodeId;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Event {
-    /// Counts this node's events, and goes on over restarts of the agent. Where earlier events are lost, it goes on
-    /// with a greater number.
+    /// The sequence number on this node. It increases across agent restarts, and jumps if stored events were lost.
     pub seq: u64,
-    /// When, milliseconds since 1970 by the node's own clock.
+    /// The node's time, in Unix milliseconds.
     pub unix_ms: u64,
     /// The node.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub node: NodeId,
-    /// Its kind.
+    /// The category.
     pub kind: EventKind,
     /// A stable code, for the events that programs react to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<EventCode>,
-    /// What happened, as a sentence.
+    /// The message, whose wording may change.
     pub text: String,
     /// Milliseconds since the failover or handover that it belongs to began on this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -39,7 +38,7 @@ pub enum EventKind {
     Step,
     /// The local mysqld: started, died, hung.
     Mysqld,
-    /// Members came or went.
+    /// Membership changes.
     Config,
     /// Handovers.
     Handover,
@@ -71,7 +70,7 @@ impl EventKind {
         EventKind::Agent,
     ];
 
-    /// The word that logs and tables show.
+    /// Returns the name shown in logs and tables.
     pub fn word(self) -> &'static str {
         match self {
             EventKind::Election => "election",
@@ -91,20 +90,20 @@ impl EventKind {
 /// A filter for the events in memory and on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct EventQuery {
-    /// Only those with a greater sequence number.
+    /// Selects events after this sequence number.
     pub after: u64,
-    /// Only those of this time or later, milliseconds since 1970.
+    /// The inclusive start time, in Unix milliseconds.
     pub since_unix_ms: u64,
-    /// Only those before this time; `None` = no bound.
+    /// The exclusive end time, in Unix milliseconds.
     #[serde(default)]
     pub until_unix_ms: Option<u64>,
-    /// Only of these kinds; empty = of any.
+    /// The kinds to select; empty selects all.
     #[serde(default)]
     pub kinds: Vec<EventKind>,
-    /// Only those with this text, which is given in lower case; case is ignored. Empty = any.
+    /// Lower-case text to search for, ignoring case; empty selects all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub words: String,
-    /// The last ones of them rather than the first ones.
+    /// Returns the newest matches instead of the oldest.
     #[serde(default)]
     pub newest: bool,
     /// At most this many, and never more than [`EventQuery::LIMIT_MAX`].
@@ -112,7 +111,7 @@ pub struct EventQuery {
 }
 
 impl EventQuery {
-    /// Events in one answer.
+    /// The maximum page size.
     pub const LIMIT_MAX: u32 = 500;
 
     /// Whether an event matches.
@@ -142,19 +141,19 @@ impl EventQuery {
     }
 }
 
-/// Some events, oldest first.
+/// A page of events, oldest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EventPage {
     /// The events.
     pub events: Vec<Event>,
-    /// When this agent started, milliseconds since 1970. `seq` goes on over a restart.
+    /// The agent's start time, in Unix milliseconds.
     pub agent_started_unix_ms: u64,
-    /// Events were dropped (the log is bounded) between what was asked for and the first one here.
+    /// Some requested events before this page are no longer stored.
     pub gap: bool,
 }
 
-/// Events of several nodes by time; those of one node stay in their order whatever its clock did.
+/// Merges several nodes' events by time. Each node's order is preserved even if its clock was set back.
 pub fn merged_events(of_nodes: Vec<Vec<Event>>) -> Vec<Event> {
     let mut all: Vec<(u64, Event)> = Vec::new();
     for events in of_nodes {

@@ -1,57 +1,57 @@
-//! A long job of an agent: a rebuild, a backup, a restore. One at a time.
+//! Long-running jobs: rebuilds, backups and restores. An agent runs one at a time.
 
 use crate::{CopyMethod, JobPhase};
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 
-/// The job of an agent that is under way, or its last one.
+/// An agent's current or last job.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobStatus {
-    /// What it is.
+    /// The kind of job.
     pub kind: JobKind,
-    /// Its state.
+    /// The job's state.
     pub state: JobState,
     /// The current or last phase.
     pub phase: JobPhase,
-    /// Who asked for it: an operator's `user@host`, or `policy`.
+    /// The initiator: an operator's `user@host`, or `policy`.
     #[serde(default)]
     pub by: String,
-    /// Where the data comes from.
+    /// The node that supplies the data.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub donor: Option<NodeId>,
     /// Bytes copied.
     pub bytes_done: u64,
     /// Bytes to copy, as far as known; 0 = not yet known.
     pub bytes_total: u64,
-    /// Progress of the copy, of 100.
+    /// The progress of the copy, in percent.
     pub percent: u8,
-    /// Bytes a second, lately.
+    /// The recent copy rate.
     pub bytes_per_s: u64,
-    /// Seconds until the copy is there, at that speed; `None` = cannot be said.
+    /// The estimated seconds until the copy is complete, if known.
     pub eta_s: Option<u64>,
     /// Attempts begun.
     pub tries: u32,
     /// Why the last attempt failed; empty when none did.
     pub last_error: String,
-    /// When it began, milliseconds since 1970 by the node's own clock.
+    /// The start time, in Unix milliseconds.
     pub started_unix_ms: u64,
-    /// Seconds until it is tried again.
+    /// The seconds until the next attempt.
     #[serde(default)]
     pub again_in_s: Option<u64>,
-    /// What was done so far, a sentence each, oldest first: the newest [`JobStatus::LINES`].
+    /// The latest progress messages, oldest first.
     #[serde(default)]
     pub lines: Vec<String>,
-    /// Sentences that are no longer in `lines`, so that a reader who counts knows where it is.
+    /// The number of earlier messages that were dropped from `lines`.
     #[serde(default)]
     pub lines_before: u64,
 }
 
 impl JobStatus {
-    /// Number of sentences that are kept.
+    /// The number of progress messages that are kept.
     pub const LINES: usize = 60;
 
-    /// It is under way.
+    /// Returns whether the job is running or waiting for a retry.
     pub fn is_active(&self) -> bool {
         self.state.is_active()
     }
@@ -142,17 +142,17 @@ pub enum BlockCause {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum JobKind {
-    /// Another member's data takes the place of this node's.
+    /// Replaces this node's data with another member's.
     #[default]
     Rebuild,
-    /// A copy of this node's data is made.
+    /// Copies this node's data to a directory.
     Backup,
-    /// A backup takes the place of this node's data.
+    /// Replaces this node's data with a backup.
     Restore,
 }
 
 impl JobKind {
-    /// The word that tables show.
+    /// Returns the name shown in tables.
     pub fn word(self) -> &'static str {
         match self {
             JobKind::Rebuild => "rebuild",
@@ -167,26 +167,26 @@ impl JobKind {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
-    /// It runs.
+    /// The job is running.
     #[default]
     Running,
-    /// It waits for its next attempt.
+    /// The job waits for its next attempt.
     Waiting,
-    /// It has succeeded.
+    /// The job succeeded.
     Done,
-    /// It has failed, and is not tried again.
+    /// The job failed and is not retried.
     Failed,
-    /// An operator has cancelled it.
+    /// An operator cancelled the job.
     Cancelled,
 }
 
 impl JobState {
-    /// It is under way.
+    /// Returns whether the job is running or waiting for a retry.
     pub fn is_active(self) -> bool {
         matches!(self, JobState::Running | JobState::Waiting)
     }
 
-    /// The word that tables show.
+    /// Returns the name shown in tables.
     pub fn word(self) -> &'static str {
         match self {
             JobState::Running => "running",
@@ -225,7 +225,7 @@ impl GivenCopy {
         if self.logical { CopyMethod::Logical } else { self.method }
     }
 
-    /// Progress, of 100; at most 99 before the copy has ended.
+    /// Returns the progress in percent, capped at 99.
     pub fn percent(&self) -> u64 {
         self.bytes_done.saturating_mul(100).checked_div(self.bytes_total).unwrap_or(0).min(99)
     }
@@ -236,12 +236,12 @@ impl GivenCopy {
 pub struct RebuildOptions {
     /// The node to copy from; `None` = the best one.
     pub from: Option<NodeId>,
-    /// How; `None` = CLONE where both servers can, else the tool that suits them.
+    /// The copy method; `None` selects one that both servers support, preferring CLONE.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<CopyMethod>,
-    /// Although too few other nodes are healthy, or the data folder's own disk is not mounted.
+    /// Proceeds even if too few other nodes are healthy, or the data disk is not mounted.
     pub force: bool,
-    /// Limit in MiB a second, 0 = no limit; `None` = as the node's config says.
+    /// The rate limit in MiB/s; 0 is unlimited, and `None` uses the configured limit.
     pub throttle_mib_s: Option<u32>,
     /// Only return what would be done.
     pub dry_run: bool,
@@ -252,7 +252,7 @@ pub struct RebuildOptions {
 pub struct BackupOptions {
     /// The folder, on the node's own host: absolute, new or empty.
     pub to: String,
-    /// Limit in MiB a second, 0 = no limit; `None` = as the node's config says.
+    /// The rate limit in MiB/s; 0 is unlimited, and `None` uses the configured limit.
     pub throttle_mib_s: Option<u32>,
 }
 
@@ -268,7 +268,7 @@ pub struct RestoreOptions {
 /// Facts about a donor's data, for the recipient of a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DonorFacts {
-    /// Bytes of its data, binary logs left out.
+    /// The data size, without binary logs.
     pub data_bytes: u64,
     /// Host at which the others reach its server.
     pub host: String,
@@ -295,9 +295,9 @@ pub struct DonorFacts {
 pub struct ToolFacts {
     /// The copy method that it stands for; never [`CopyMethod::Clone`].
     pub method: CopyMethod,
-    /// Its version, when it is installed.
+    /// The tool's version, if it is installed.
     pub version: Option<String>,
-    /// Otherwise what is missing, and what to install.
+    /// Installation advice, if the tool is missing.
     #[serde(default)]
     pub lacks: String,
 }

@@ -74,23 +74,23 @@ use serde::{Deserialize, Serialize};
 use xenon_election::{Message, NodeId};
 use xenon_gtid::Uuid;
 
-/// Where agents send [`Envelope`]s.
+/// The path for [`Envelope`]s.
 pub const PATH_PEER: &str = "/peer/v1/message";
 
-/// Where the command line posts [`Call`]s.
+/// The path for [`Call`]s.
 pub const PATH_CALL: &str = "/peer/v1/call";
 
-/// Where agents ask each other for a [`StreamRequest`].
+/// The path for [`StreamRequest`]s.
 pub const PATH_STREAM: &str = "/peer/v1/stream";
 
-/// Name of the file in `raft.meta-datadir` in which an agent keeps the cluster's members, an endpoint a line:
-/// xenoncli asks them when this host's agent does not run.
+/// The file in `raft.meta-datadir` that lists the members, one endpoint per line. `xenoncli` contacts them if the local
+/// agent is down.
 pub const MEMBERS_FILE: &str = "members";
 
-/// Version of these types; an agent of another major version is refused with both named.
+/// The version of the wire protocol. Agents reject any other version.
 pub const PROTOCOL_VERSION: u32 = 1;
 
-/// A message between agents, with who sends it and in which cluster.
+/// An election message with its sender and cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
     /// [`PROTOCOL_VERSION`] of the sender.

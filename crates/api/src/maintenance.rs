@@ -1,4 +1,4 @@
-//! Members that an operator has taken out until a time.
+//! Maintenance windows, and the validation of variables before a rolling change.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -11,18 +11,18 @@ pub struct Maintenance {
     /// The member.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub node: NodeId,
-    /// When it ends by itself, milliseconds since 1970 by that node's clock.
+    /// The end time, in Unix milliseconds.
     pub until_unix_ms: u64,
-    /// The same as people read it, in that node's time zone.
+    /// The end time, formatted in the node's time zone.
     #[serde(default)]
     pub until: String,
-    /// Who asked for it.
+    /// The operator who started the maintenance.
     #[serde(default)]
     pub by: String,
 }
 
 impl Maintenance {
-    /// It lasts at most this many days.
+    /// The longest maintenance window.
     pub const DAYS_MAX: u64 = 30;
 }
 
@@ -33,13 +33,13 @@ impl fmt::Display for Maintenance {
     }
 }
 
-/// What a server would do with a global variable that an operator wants to set.
+/// A global variable whose new value the server would accept.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckedGlobal {
-    /// Its name, as this server has it.
+    /// The variable's name on this server.
     pub name: String,
-    /// Its value now.
+    /// The current value.
     pub value: String,
-    /// The server reads it only when it starts.
+    /// A change takes effect only after a restart.
     pub at_start: bool,
 }

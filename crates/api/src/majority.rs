@@ -1,34 +1,34 @@
-//! A majority of the members is gone for good: what those that are left know, and what going on without it means.
+//! Recovery from quorum loss: the surviving members' state, and the plan for continuing without the others.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xenon_election::{ConfigId, GroupConfig, NodeId, Position};
 use xenon_gtid::{GtidSet, Uuid};
 
-/// What a member knows that is left.
+/// The election state of a member that still answers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SurvivorFacts {
-    /// Its cluster; `None` = member of none.
+    /// The node's cluster, if any.
     pub cluster: Option<Uuid>,
-    /// Its list of members.
+    /// The version of the node's member list.
     pub config: ConfigId,
-    /// That list in full, for a chosen node that has missed it. A status leaves it out.
+    /// The full member list, for a chosen node that has missed it. Omitted from a status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<GroupConfig>,
-    /// Its term.
+    /// The current term.
     pub term: u64,
-    /// The leader that it hears or is.
+    /// The current leader, which may be this node.
     pub leader: Option<NodeId>,
-    /// It takes no part in elections (`raft disable`).
+    /// The node was disabled with `raft disable`.
     pub is_disabled: bool,
-    /// It votes and has no data.
+    /// The node votes and has no data.
     pub is_witness: bool,
-    /// What its server has received; `None` while that does not answer.
+    /// The transactions that the server has received; `None` if it does not answer.
     pub position: Option<Position>,
     /// The `server_uuid` of a node that is known to have been a replica in its last marker's term; `None` from an older agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica_uuid: Option<Uuid>,
-    /// Its vote counts only together with all the others' (S3).
+    /// S3: the node may have lost transactions, so its vote counts only if all voters vote.
     pub is_in_doubt: bool,
     /// Why its data may be incomplete, whatever its GTID set says.
     pub incomplete: Option<String>,
@@ -40,31 +40,29 @@ pub struct SurvivorFacts {
     /// The effect on the node's data of the repair that would make it fit; `None` if no repair is needed or possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
-    /// The primary that it knows of last.
+    /// The last known primary.
     pub primary: Option<LastPrimary>,
-    /// How long ago it heard each other member, milliseconds; those that it has not heard since its agent started are
-    /// left out.
+    /// The milliseconds since each member was last heard. Omits members not heard since the agent started.
     pub heard_ms_ago: BTreeMap<NodeId, u64>,
 }
 
 /// The last primary, as a replica knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastPrimary {
-    /// Its node.
+    /// The primary's endpoint.
     pub node: NodeId,
-    /// What its server had committed when it was heard last; `None` = not known, since the agent that says so was
-    /// restarted.
+    /// The primary's GTID set in its last heartbeat; `None` if the reporting agent has restarted since.
     pub received: Option<GtidSet>,
 }
 
-/// What happens when those that are left go on without the others.
+/// The plan for continuing without the lost members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MajorityPlan {
-    /// The node that goes on first: none that is left has more.
+    /// The most up-to-date survivor, which becomes the primary.
     pub keep: NodeId,
     /// Every member.
     pub nodes: Vec<LeftOrLost>,
-    /// What may be lost, a sentence each.
+    /// Descriptions of the data that may be lost.
     pub losses: Vec<String>,
 }
 
@@ -75,14 +73,14 @@ pub struct LeftOrLost {
     /// The member.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub node: NodeId,
-    /// It does not answer, and is given up.
+    /// The member does not answer, and will be removed.
     pub is_lost: bool,
-    /// What it has, or when it was heard last.
+    /// A description of the member's data or last contact.
     pub text: String,
 }
 
 impl MajorityPlan {
-    /// The members that are given up.
+    /// Returns the members to remove.
     pub fn lost(&self) -> Vec<NodeId> {
         self.nodes.iter().filter(|node| node.is_lost).map(|node| node.node.clone()).collect()
     }

@@ -22,7 +22,7 @@ pub struct TraceMetadata {
     /// The node that cannot serve, when the sender only forwards this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<NodeId>,
-    /// Who asked for that (`user@host`), when somebody did.
+    /// The operator who requested the campaign (`user@host`), if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// When the sender's server last answered as the primary, milliseconds before this was sent.

@@ -1,37 +1,36 @@
-//! Outages: one that goes on, and which reports are about the same one.
+//! Determines the duration of a current outage, and groups the failover reports that belong to one outage.
 
 use crate::{NodeStatus, ReportHead, ReportKind, ReportOutcome};
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 
-/// How much the clocks of two nodes may differ, milliseconds.
+/// The tolerated clock skew between nodes.
 const CLOCKS_DIFFER_MAX_MS: u64 = 1_000;
 
 /// Clients cannot write, as far as the reporting node knows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Outage {
-    /// When a primary was last known to take writes, milliseconds since 1970 by that node's clock.
+    /// The last time that a primary was known to accept writes, in Unix milliseconds.
     pub since_unix_ms: u64,
-    /// How long ago that was when this was sent, milliseconds: it needs no comparison of clocks.
+    /// The duration so far, in milliseconds. Unlike the start time, it is unaffected by clock skew.
     pub for_ms: u64,
-    /// The agent has heard of no primary since it was started, so it may have begun earlier.
+    /// The duration is a lower bound, because the agent has seen no primary since it started.
     #[serde(default)]
     pub at_least: bool,
-    /// That primary.
+    /// The last known primary.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub old_primary: Option<NodeId>,
 }
 
 impl Outage {
-    /// The outage of a cluster, from what its nodes say at one moment. `None` while a primary takes writes, and while
-    /// nobody knows of an outage.
+    /// Returns the most reliable of the nodes' outages, or `None` if a primary accepts writes or no node reports one.
     pub fn of<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a Outage> {
         let statuses: Vec<&NodeStatus> = statuses.into_iter().collect();
         let answers = |id: &NodeId| statuses.iter().any(|status| status.id == *id);
         let has_primary = |status: &&NodeStatus| {
             let serves = status.leads() && status.mysql.alive && status.mysql.writable;
-            // A leader that answers speaks for itself; its followers notice later.
+            // Followers notice an outage late, so they count only if the leader itself did not answer.
             let hears_another = status.leader.as_ref().is_some_and(|leader| !answers(leader));
             serves || status.outage.is_none() && hears_another
         };
@@ -48,7 +47,7 @@ impl Outage {
             old.is_none_or(|old| *old == status.id || !about_itself.contains(&old))
         };
         let known = statuses.iter().filter(counts).filter_map(|status| status.outage.as_ref());
-        // Whoever has heard of a primary last knows best. Of those that have never heard of one, it is the oldest.
+        // Prefer the most recent contact with a primary, and otherwise the greatest lower bound.
         known.min_by_key(|outage| match outage.at_least {
             false => (false, outage.for_ms),
             true => (true, u64::MAX - outage.for_ms),
@@ -68,9 +67,8 @@ impl ReportHead {
         }
     }
 
-    /// Marks those of all nodes that are about the same outage ([`ReportHead::part_of`]): campaigns that were given up
-    /// before another one ended it, or, while nobody has, before the newest one; and a primary that was replaced before
-    /// anybody had noticed it.
+    /// Sets [`ReportHead::part_of`] on secondary reports: aborted campaigns, and promotions that were superseded before
+    /// any node noticed them. The main report is the promotion that ended the outage, or else the newest campaign.
     pub fn join(reports: &mut [ReportHead]) {
         let all = reports.to_vec();
         for report in reports {
@@ -79,7 +77,7 @@ impl ReportHead {
         }
     }
 
-    /// The report that this one is a part of.
+    /// Returns the main report of this outage, unless it is this one.
     fn whole<'a>(&self, all: &'a [ReportHead]) -> Option<&'a ReportHead> {
         let same = || all.iter().filter(|other| self.is_about_the_outage_of(other));
         let ended = || same().filter(|other| other.outcome == ReportOutcome::Promoted);
@@ -91,7 +89,7 @@ impl ReportHead {
             };
             return ended().filter(unnoticed).max_by_key(|other| other.place());
         }
-        // A switchover that was given up has left the old primary in place.
+        // An aborted switchover leaves the old primary in place.
         let campaign = |other: &&ReportHead| other.kind != ReportKind::Switchover;
         let newest = || same().filter(campaign).max_by_key(|other| other.place());
         ended()
@@ -101,7 +99,7 @@ impl ReportHead {
     }
 
     fn is_about_the_outage_of(&self, other: &ReportHead) -> bool {
-        // What a leader gives up in its own term comes after its election.
+        // A handover that a leader aborts is unrelated to the election of that leader.
         let is_its_own = self.node == other.node && self.term == other.term;
         let since = other.last_good_unix_ms.unwrap_or(other.began_unix_ms).min(other.began_unix_ms);
         self.id != other.id
@@ -115,12 +113,12 @@ impl ReportHead {
         self.began_unix_ms.saturating_add(self.took_ms as u64)
     }
 
-    /// By terms first, since clocks differ.
+    /// Sorts by term first, because clocks differ.
     fn place(&self) -> (u64, u64, &str) {
         (self.term, self.began_unix_ms, &self.id)
     }
 
-    /// Why clients had to wait, where the cause of this failover is only that a new leader has never served.
+    /// Returns the original cause of the outage, if this report only blames an intermediate leader that never served.
     fn first_cause(&self, all: &[ReportHead]) -> Option<String> {
         let old = self.old_primary.as_ref().filter(|_| self.kind == ReportKind::Failover)?;
         let blames_old = |report: &&ReportHead| report.is_caused_by(old);
@@ -138,7 +136,7 @@ mod tests {
 
     const OLD: &str = "10.0.0.1:8801";
 
-    /// By node `number`, from second `from` to second `to`; the old primary has served until `served`.
+    /// Creates a report of node `number`. Times are in seconds, and the old primary served until `served`.
     fn report(number: u8, term: u64, outcome: ReportOutcome, served: f64, from: f64, to: f64) -> ReportHead {
         let ms = |seconds: f64| (seconds * 1e3) as u64;
         ReportHead {
@@ -160,7 +158,7 @@ mod tests {
         }
     }
 
-    /// A node that hears no leader, and what it knows of the outage: since how many milliseconds, and whose.
+    /// Creates a node without a leader. `outage` holds the duration in milliseconds and the old primary's number.
     fn status(number: u8, outage: Option<(u64, u8)>) -> NodeStatus {
         let node = |number: u8| format!("10.0.0.{number}:8801");
         let mut status: NodeStatus = serde_json::from_str(STATUS).expect("a status");
@@ -187,17 +185,17 @@ mod tests {
     fn whoever_knows_best_says_for_how_long() {
         let told = |statuses: &[NodeStatus]| Outage::of(statuses).map(|outage| outage.for_ms);
         assert_eq!(told(&[status(1, None), status(2, None)]), None);
-        // The old primary itself knows when it served last; another one has heard a heartbeat of it since.
+        // The old primary's own figure overrides a follower's later heartbeat.
         assert_eq!(told(&[status(1, Some((9_000, 1))), status(2, Some((1_000, 1)))]), Some(9_000));
-        // Of another primary after it one node has heard.
+        // One node has heard a later primary.
         assert_eq!(told(&[status(1, Some((9_000, 1))), status(2, Some((4_000, 3)))]), Some(4_000));
-        // Agents that were restarted know less than one that was not, and the oldest of them most.
+        // An exact duration beats a lower bound, and the greatest lower bound beats the others.
         assert_eq!(told(&[status(1, Some((500, 0))), status(2, Some((7_000, 3)))]), Some(7_000));
         assert_eq!(told(&[status(1, Some((500, 0))), status(2, Some((800, 0)))]), Some(800));
 
         let leads = |number, outage| NodeStatus { state: crate::NodeState::Leader, ..status(number, outage) };
         assert_eq!(told(&[leads(1, None), status(2, Some((700, 3)))]), None, "a primary serves");
-        // A follower hears a leader that does not answer here: it may serve. One that answers speaks for itself.
+        // A leader that only its follower hears may still be serving.
         let follows =
             |number| NodeStatus { leader: Some(NodeId::new("10.0.0.3:8801")), ..status(number, None) };
         assert_eq!(told(&[follows(1), status(2, Some((700, 3)))]), None);
@@ -216,7 +214,7 @@ mod tests {
         let mut reports = [
             report(3, 3, Promoted, 100.0, 111.0, 111.6),
             report(2, 2, GivenUp, 100.0, 100.2, 111.1),
-            // By a clock that is late.
+            // This node's clock is behind.
             report(3, 2, GivenUp, 99.3, 99.5, 99.6),
         ];
         reports[0].cause = "leader 10.0.0.2:8801 of term 2 is not heard any more".to_owned();
@@ -228,7 +226,7 @@ mod tests {
         assert_eq!(reports[1].outage_cause, None);
     }
 
-    /// Seen when two agents that had been stopped went on: the old leader was open for a moment.
+    /// After two suspended agents resume, the old leader can be writable for a moment.
     #[test]
     fn a_primary_that_nobody_has_noticed_has_not_ended_it() {
         let mut reports = [
@@ -239,7 +237,7 @@ mod tests {
         ];
         let whole = reports[0].id.clone();
         assert_eq!(wholes(&mut reports), [None, Some(whole.as_str()), Some(whole.as_str()), None]);
-        // It was heard to serve: two outages.
+        // If a node heard that primary, there were two outages.
         reports[0].last_good_unix_ms = Some(111_500);
         assert_eq!(wholes(&mut reports)[1], None);
     }
@@ -259,15 +257,15 @@ mod tests {
     fn what_has_nothing_to_do_with_each_other_stays_apart() {
         let mut reports = [
             report(3, 7, Promoted, 900.0, 900.1, 900.4),
-            // A switchover that the new leader gives up later, in its own term.
+            // The new leader later aborts a switchover.
             report(3, 7, GivenUp, 900.9, 900.9, 901.2),
-            // The old primary went on, an hour before.
+            // An unrelated earlier campaign.
             report(2, 6, GivenUp, 500.0, 500.1, 501.0),
             report(3, 5, GivenUp, 400.0, 400.1, 401.0),
             report(2, 4, Promoted, 100.0, 100.1, 100.4),
         ];
         assert_eq!(wholes(&mut reports), [None; 5]);
-        // Of an agent that tells nothing of when it was served.
+        // Older agents omit this time.
         reports[0].last_good_unix_ms = None;
         assert_eq!(wholes(&mut reports), [None; 5]);
     }

@@ -8,28 +8,28 @@ use xenon_election::NodeId;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PlannedSwitchover {
-    /// When it starts, milliseconds since 1970 by the leader's clock.
+    /// The start time by the leader's clock, in Unix milliseconds.
     pub at_unix_ms: u64,
-    /// The same as people read it, in the leader's time zone.
+    /// The start time, formatted in the leader's time zone.
     #[serde(default)]
     pub at: String,
-    /// The node that is to lead; `None` = the best one then.
+    /// The new primary; `None` selects the best candidate at the start.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub target: Option<NodeId>,
-    /// How long it waits then for blockers to end, milliseconds.
+    /// The longest wait for blockers to clear, in milliseconds.
     #[serde(default)]
     pub wait_ms: u64,
-    /// Who asked for it.
+    /// The operator who scheduled the switchover.
     #[serde(default)]
     pub by: String,
-    /// It has started.
+    /// The switchover has started.
     #[serde(default)]
     pub begun: bool,
 }
 
 impl PlannedSwitchover {
-    /// It can be scheduled at most this many days ahead.
+    /// The limit on scheduling ahead.
     pub const DAYS_MAX: u64 = 30;
 }
 

@@ -1,5 +1,4 @@
-//! The privileges of MySQL and MariaDB, and the levels on which each can be granted. Whether a server has one of them, it
-//! says itself.
+//! The privileges of MySQL and MariaDB, and their scopes. The server rejects those that its version lacks.
 
 /// The lowest level on which a privilege can be granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,11 +101,11 @@ const ON_SERVERS: &[&str] = &[
     "SLAVE MONITOR",
 ];
 
-/// Checks a list such as `select, Create  Temporary Tables` for rights on `database`.`table` (`*` = all), and gives
-/// it in MySQL's words, each once. `ALL` stands alone.
+/// Validates a list such as `select, Create Temporary Tables` for `database`.`table`, where `*` means all. Returns the
+/// canonical names without duplicates.
 ///
 /// # Errors
-/// What is wrong with it, with the nearest known name.
+/// A name is unknown or does not fit the scope, or `ALL` is combined with others.
 pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<String>, String> {
     let reach = match (database, table) {
         ("*", "*") => Reach::Server,

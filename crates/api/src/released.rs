@@ -1,11 +1,11 @@
-//! What agents of the first release send, and understand: later ones work beside them.
+//! Tests compatibility with the messages, stored reports and phrases of released versions.
 
 use crate::{CauseCode, Event, EventCode, Refusal, Report, TaskCode};
 use serde_json::{Value, json};
 use std::path::Path;
 use xenon_election::Message;
 
-/// Whatever an older agent knows of a message is there under its name.
+/// Asserts that `new` has every field of `old`, with the same value.
 fn has(new: &Value, old: &Value, at: &str) {
     match (new, old) {
         (Value::Object(new), Value::Object(old)) => {

@@ -19,7 +19,7 @@ use std::fmt;
 use xenon_election::{NodeId, Refused};
 use xenon_plan::duties::Duties;
 
-/// The answer.
+/// The result of a request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
@@ -42,9 +42,9 @@ pub enum Response {
     },
     /// To [`Request::Duties`].
     Duties(Box<Duties>),
-    /// To every request that changes something: what was done, as a sentence.
+    /// To every request that changes something.
     Done {
-        /// The sentence.
+        /// A description of the change.
         message: String,
     },
     /// To [`Request::Events`].
@@ -115,12 +115,12 @@ pub struct SwitchoverPlan {
     pub notes: Vec<String>,
 }
 
-/// A request that was refused or failed: what, why, and what to try.
+/// The error of a refused or failed request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// What was refused, and why.
+    /// The error message.
     pub what: String,
-    /// What to try.
+    /// The suggested next step.
     #[serde(rename = "cure")]
     pub hint: String,
     /// The node to ask instead, if there is one.
@@ -132,10 +132,10 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// The hint of a refusal that holds for the moment only.
+    /// The usual hint of a transient refusal.
     pub const LATER: &str = "try again in a moment";
 
-    /// A refusal without another node to ask.
+    /// Creates a permanent refusal without a redirect.
     pub fn new(what: impl Into<String>, hint: impl Into<String>) -> Refusal {
         Refusal { what: what.into(), hint: hint.into(), ask: None, transient: false }
     }
@@ -159,7 +159,7 @@ impl Reply {
         Reply::Refused(Refusal::transient(what, Refusal::LATER))
     }
 
-    /// A refusal.
+    /// Creates a permanent refusal.
     pub fn refused(what: impl Into<String>, hint: impl Into<String>) -> Reply {
         Reply::Refused(Refusal::new(what, hint))
     }

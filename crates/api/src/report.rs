@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 
-/// A failover or handover, reported by the node that became the primary, or that gave up.
+/// A failover or handover, reported by the node that was promoted or aborted the attempt.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Report {
-    /// The part that lists show.
+    /// The summary.
     #[serde(flatten)]
     pub head: ReportHead,
-    /// Evidence for the cause: what this node observed of the old primary, a sentence each.
+    /// This node's observations of the old primary.
     pub evidence: Vec<String>,
     /// The votes, with each voter's position.
     pub votes: Vec<ReportVote>,
@@ -23,18 +23,17 @@ pub struct Report {
     pub rescued: GtidSet,
     /// Why missing transactions could not be fetched from there; empty when none were missing, or all were fetched.
     pub rescue_failed: String,
-    /// Quarantined transactions: kept aside, and no longer in the cluster, as far as known.
+    /// Transactions that are known to have been removed from the cluster and quarantined.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub quarantined: GtidSet,
-    /// What an operator should do now, a sentence each; empty: nothing.
+    /// The operator's remaining tasks.
     pub todo: Vec<String>,
     /// The code of each entry of `todo`. Agents of version 0.1 do not send it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub todo_codes: Vec<TaskCode>,
-    /// This node's events during it, oldest first, bounded.
+    /// This node's events during the failover, oldest first; may be truncated.
     pub events: Vec<Event>,
-    /// What became known after it had ended, a sentence each, oldest first: how the old primary died, and how it came
-    /// back.
+    /// Later information, oldest first, such as how the old primary failed and rejoined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "aftermath")]
     pub follow_up: Vec<String>,
@@ -67,45 +66,45 @@ pub struct Trigger {
     pub leader: Option<NodeId>,
 }
 
-/// The part of a [`Report`] that lists show.
+/// The summary of a report.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReportHead {
     /// Unique in the cluster: letters, digits and dashes only.
     pub id: String,
-    /// The reporting node: the new primary, or a candidate that gave up.
+    /// The reporting node: the new primary, or the node that aborted.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub node: NodeId,
-    /// Its kind.
+    /// The kind of primary change.
     pub kind: ReportKind,
-    /// How it ended.
+    /// The result.
     pub outcome: ReportOutcome,
-    /// The term in which it ended.
+    /// The final term.
     pub term: u64,
-    /// When it began on this node, milliseconds since 1970 by its own clock.
+    /// The start time on this node, in Unix milliseconds.
     pub began_unix_ms: u64,
-    /// How long it took from this node's first event of it to its end, milliseconds.
+    /// The duration on this node, in milliseconds.
     pub took_ms: f64,
     /// The cause, as a sentence.
     pub cause: String,
     /// The same cause for programs. Agents of version 0.1 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
-    /// The primary before it.
+    /// The previous primary.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub old_primary: Option<NodeId>,
-    /// Who asked for it (`user@host`), when somebody did.
+    /// The requesting operator (`user@host`), if any.
     pub by: Option<String>,
-    /// When the old primary was last known to serve, milliseconds since 1970 by this node's clock; `None` = not known.
+    /// The last time that the old primary was known to serve, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_good_unix_ms: Option<u64>,
-    /// The longest that clients can have been without a primary: from then until this one was open, milliseconds.
+    /// An upper bound on the time without a writable primary, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_at_most_ms: Option<f64>,
-    /// In lists: the report about the same outage that has more. This campaign was given up before.
+    /// In lists: the ID of the main report of the same outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_of: Option<String>,
-    /// In lists: why the outage began, where `cause` is only that a leader that was elected meanwhile has never served.
+    /// In lists: the original cause of the outage, if `cause` only names an intermediate leader that never served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_cause: Option<String>,
 }
@@ -130,7 +129,7 @@ pub enum ReportKind {
 pub enum ReportOutcome {
     /// The node serves clients as the primary.
     Promoted,
-    /// This node gave up: another one leads, or the old primary continues.
+    /// This node aborted: another node leads, or the old primary continues.
     GivenUp,
 }
 
@@ -141,26 +140,26 @@ pub struct ReportVote {
     /// The voter.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub node: NodeId,
-    /// In which term.
+    /// The term of the vote.
     pub term: u64,
-    /// It was granted.
+    /// The vote was granted.
     pub granted: bool,
-    /// Why it was denied, or why it counts only together with all the others' votes; empty otherwise.
+    /// The reason why the vote was denied or restricted; otherwise empty.
     pub why: String,
     /// The transactions that the voter had received; `None` = not known.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub received: Option<GtidSet>,
 }
 
-/// One phase.
+/// The timing of one step of a promotion.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReportPhase {
-    /// Its name, as in [`crate::TimingStatus::phases`].
+    /// The phase's name. Its first word is a stable identifier.
     pub name: String,
-    /// When it ended, milliseconds since the report's beginning.
+    /// The end of the phase, in milliseconds since the report's start.
     pub at_ms: f64,
-    /// How long it took, milliseconds.
+    /// The duration, in milliseconds.
     pub took_ms: f64,
 }
 
@@ -188,18 +187,18 @@ pub struct NodeExplanation {
     /// The node.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub node: NodeId,
-    /// It leads.
+    /// The node is the leader.
     pub leads: bool,
-    /// It could win an election now.
+    /// The node could win an election now.
     pub may_lead: bool,
-    /// Why, a sentence each.
+    /// The reasons.
     pub why: Vec<String>,
     /// The line of `why` that restricts the vote after a possible data loss. Only the node itself knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vote_restriction: Option<String>,
-    /// When it was heard last, milliseconds ago; `None` = never, or it is the answering node.
+    /// The milliseconds since the node was last heard; `None` if never, and for the answering node.
     pub heard_ms_ago: Option<u64>,
-    /// What its agent does to repair its data; only the node itself knows.
+    /// The current repair of the node's data. Only the node itself knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
 }

@@ -11,18 +11,18 @@ const STATEMENT_BYTES_MAX: usize = 8192;
 /// Most assignments in one statement.
 const ASSIGNMENTS_MAX: usize = 32;
 
-/// One variable and the value that it is to have.
+/// A global variable and its new value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
-    /// Its name in lower case, without `@@global.`; of letters, digits, `_` and at most one dot.
+    /// The lower-case name without `@@global.`: letters, digits, `_` and at most one dot.
     pub name: String,
     /// The value.
     pub value: Value,
     /// `SET PERSIST`: the server keeps it over a restart.
     #[serde(default)]
     pub persist: bool,
-    /// `SET PERSIST_ONLY`: the server reads it at its next start. An older agent, which leaves this out, is refused by
-    /// its server where that matters.
+    /// `SET PERSIST_ONLY`: takes effect at the next start. An older agent ignores this field, and its server then
+    /// rejects a read-only variable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_start: bool,
 }
@@ -39,7 +39,7 @@ pub enum Value {
     Text(String),
 }
 
-/// Why a text is no such statement, and what to write instead.
+/// A syntax error, with a suggested correction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NotUnderstood(String);
 
@@ -113,7 +113,7 @@ pub fn parse_setting(text: &str) -> Result<Assignment, NotUnderstood> {
     Ok(Assignment { name, value, persist: true, at_start: false })
 }
 
-/// `2G` in bytes, which is how `SET` wants it.
+/// Converts a size such as `2G` to bytes, because `SET` accepts no suffixes.
 fn bytes(size: &str) -> Option<String> {
     let units = [('K', 10), ('M', 20), ('G', 30), ('T', 40)];
     let unit = size.chars().last()?.to_ascii_uppercase();

@@ -23,7 +23,7 @@ pub enum StackTool {
 }
 
 impl StackTool {
-    /// Its name on the command line.
+    /// Returns the name used on the command line.
     pub fn word(self) -> &'static str {
         match self {
             StackTool::Auto => "auto",
@@ -46,8 +46,8 @@ pub struct Stacks {
     pub tool: StackTool,
     /// Why no better tool was used, and what to install or which option to give for that; empty otherwise.
     pub note: String,
-    /// How long reading took, milliseconds. With any tool but `/proc` the server was stopped for a part of it, with
-    /// eu-stack one thread at a time.
+    /// The duration of the dump, in milliseconds. Every tool but `/proc` pauses the server for part of that time;
+    /// eu-stack pauses one thread at a time.
     pub took_ms: u64,
     /// The threads, by their number.
     pub threads: Vec<ThreadStack>,
@@ -59,16 +59,16 @@ pub struct Stacks {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ThreadStack {
-    /// Its thread ID in the system.
+    /// The OS thread ID.
     pub tid: u32,
-    /// Its name in the server (`thread/sql/one_connection`), else in the system.
+    /// The server's thread name (`thread/sql/one_connection`), or else the OS name.
     pub name: String,
-    /// Its state in the system: `S (sleeping)`.
+    /// The OS state, such as `S (sleeping)`.
     pub state: String,
-    /// What it waits for in the kernel; empty when that is not known.
+    /// The kernel wait channel; empty if unknown.
     pub wait: String,
-    /// Its session in the server, never with the text of a statement; empty for threads without one.
+    /// The thread's session, without statement text; empty for background threads.
     pub session: String,
-    /// Its frames, innermost first; empty when they are not known.
+    /// The frames, innermost first; empty if unknown.
     pub frames: Vec<String>,
 }

@@ -17,10 +17,10 @@ pub struct NodeStatus {
     /// The node.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub id: NodeId,
-    /// Its short name, as its own configuration has it.
+    /// The node's configured short name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The short name of the cluster, as this node's configuration has it.
+    /// The cluster's short name in this node's configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
     /// The node's role in elections.
@@ -32,7 +32,7 @@ pub struct NodeStatus {
     /// The cluster's UUID; `None` = member of no cluster.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub cluster: Option<Uuid>,
-    /// The leader that this node hears or is.
+    /// The current leader, which may be this node.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub leader: Option<NodeId>,
     /// The members, this node among them.
@@ -49,7 +49,7 @@ pub struct NodeStatus {
     /// The copy that this node serves as a donor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gives: Option<GivenCopy>,
-    /// On the leader: members whose agents it does not hear, while their servers answer it.
+    /// On the leader: members whose agent is down while their server answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agents_down: Vec<AgentDown>,
     /// On the primary: the expected failover time, and any throttling.
@@ -58,17 +58,17 @@ pub struct NodeStatus {
     /// The scheduled switchover that this node keeps as the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned_switchover: Option<PlannedSwitchover>,
-    /// Members in maintenance, as far as this node has heard; itself among them.
+    /// The members that are known to be in maintenance, including this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub maintenance: Vec<Maintenance>,
     /// Warnings that are not among `troubles` because this node is in maintenance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_back: Vec<String>,
-    /// Why this node has possibly lost transactions that it had acknowledged; `None` when it has not.
+    /// The reason why this node may have lost transactions that it acknowledged, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "doubt")]
     pub possible_loss: Option<String>,
-    /// What the agents do with a node that cannot rejoin with its data.
+    /// The policy for nodes that cannot rejoin with their data.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub rejoin: Rejoin,
@@ -87,7 +87,7 @@ pub struct NodeStatus {
     /// Errant transactions: those that the leader does not have.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub errant: GtidSet,
-    /// What the agent is doing with its mysqld, as sentences.
+    /// Descriptions of the agent's current steps on mysqld.
     pub doing: Vec<String>,
     /// Warnings for the operator.
     #[serde(rename = "troubles")]
@@ -95,22 +95,22 @@ pub struct NodeStatus {
     /// The same warnings with their codes. Agents of version 0.1 send only `troubles`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Warning>,
-    /// What the agent does, or is about to do, to repair the node's data. What that repairs is not among `troubles`.
+    /// The current or pending repair of the node's data. `troubles` omits the warnings that it will resolve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
     /// The reason why a rebuild of this node does not begin or continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair_blocked: Option<BlockedRepair>,
-    /// Its binary logs, and the members that they are kept for.
+    /// The binary logs, and the members that still need them.
     #[serde(default)]
     pub purge: PurgeStatus,
     /// Why no member may purge binary logs for now: this node is being rebuilt, or serves a copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holds_binlogs: Option<String>,
-    /// The addresses that follow the primary, where the agent moves them itself.
+    /// The virtual IP addresses that the agent manages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub service_address: Vec<ServiceAddressStatus>,
-    /// For how long clients cannot write, as far as this node knows; `None` while they can.
+    /// The current write outage, if this node knows of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
     /// The progress of a promotion that waits for this node's applier.
@@ -134,9 +134,9 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// How the warning begins that commits wait for no replica.
+    /// The frozen prefix of the `degraded` warning.
     pub const DEGRADED: &str = "DEGRADED: ";
-    /// How the warning begins that nobody is elected for now.
+    /// The frozen prefix of the `paused` warning.
     pub const PAUSED: &str = "the cluster is paused";
 
     /// Returns whether this node is the elected leader.
@@ -188,22 +188,22 @@ impl AgentDown {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ServiceAddressStatus {
-    /// The address with its prefix, as the config has it.
+    /// The configured address with its prefix length.
     pub address: String,
-    /// The interface that has it, while it is on this node.
+    /// The interface, while the address is on this node.
     #[serde(default)]
     pub interface: Option<String>,
-    /// Where it is.
+    /// The address's location.
     pub state: AddressState,
-    /// Why it could not be moved; empty when it could.
+    /// The error of the last move; empty after a success.
     #[serde(default)]
     pub last_error: String,
-    /// How long the last move took, milliseconds: to take and announce it, or to reset connections and remove it.
+    /// The duration of the last move, in milliseconds, including announcements or connection resets.
     #[serde(default)]
     pub moved_ms: Option<f64>,
 }
 
-/// Where a service address is.
+/// The location of a service address.
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -212,7 +212,7 @@ pub enum AddressState {
     Here,
     /// Not on this node.
     Away,
-    /// Being taken or given up.
+    /// Being added or removed.
     Moving,
     /// Not known: the agent has just started, or a move failed.
     Unknown,
@@ -225,15 +225,15 @@ pub struct MemberStatus {
     /// The member.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub id: NodeId,
-    /// Its standing: voter, learner and so on.
+    /// The kind of membership: `voter`, `joining`, `idle` or `leaving`.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub standing: Standing,
     /// Preference among equally up-to-date nodes; 0 leads only as a last resort.
     pub priority: u32,
-    /// It votes and has no data.
+    /// The member votes and has no data.
     #[serde(default)]
     pub witness: bool,
-    /// Its short name, as the cluster knows it.
+    /// The member's short name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
@@ -242,17 +242,17 @@ pub struct MemberStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MysqldStatus {
-    /// It runs.
+    /// The process is running.
     pub running: bool,
-    /// Its process id.
+    /// The process ID.
     pub pid: Option<u32>,
     /// The agent restarts it when it dies.
     pub monitor: bool,
     /// The error of the last start or exit.
     pub last_error: String,
-    /// Times the agent has started it.
+    /// The number of starts by this agent.
     pub starts: u64,
-    /// Times it has ended or hung as the primary in the last ten minutes, at most 8.
+    /// The number of exits and hangs as the primary in the last ten minutes, capped at 8.
     #[serde(default)]
     pub primary_failures: u32,
 }
@@ -261,9 +261,9 @@ pub struct MysqldStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MysqlStatus {
-    /// It answers.
+    /// The server answers queries.
     pub alive: bool,
-    /// Clients may write: neither `read_only` nor `super_read_only` nor `offline_mode`, and no majority is missing.
+    /// Clients can write: `read_only`, `super_read_only` and `offline_mode` are off, and the node has a quorum.
     pub writable: bool,
     /// Host and port at which clients and replicas reach it.
     pub address: String,
@@ -275,7 +275,7 @@ pub struct MysqlStatus {
     /// `gtid_executed`.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub executed: GtidSet,
-    /// `gtid_purged`: the part of it whose binary log is gone.
+    /// `gtid_purged`.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub purged: GtidSet,
@@ -283,13 +283,13 @@ pub struct MysqlStatus {
     pub marker: u64,
     /// Current binlog file.
     pub binlog_file: String,
-    /// Position in it, bytes.
+    /// The offset in that file, in bytes.
     pub binlog_position: u64,
     /// Replication, on a replica.
     pub replication: Option<ReplicationStatus>,
-    /// Semi-sync source side: on, acknowledgements waited for, replicas that acknowledge.
+    /// Semi-sync as a source: whether it is on, the required acknowledgements, and the acknowledging replicas.
     pub semi_sync_source: Option<(bool, u32, u32)>,
-    /// Semi-sync replica side: on.
+    /// Whether semi-sync is on as a replica.
     pub semi_sync_replica: Option<bool>,
     /// The error of the last observation.
     pub last_error: String,
@@ -314,25 +314,24 @@ pub struct ReplicationStatus {
     pub read_source_log_pos: u64,
     /// `Seconds_Behind_Source`.
     pub seconds_behind: Option<u64>,
-    /// How far it is behind, microseconds: the age of the oldest transaction that was received and is not applied, by
-    /// the clocks of both hosts; 0 when there is none. `None` while receiver or applier does not run.
+    /// The replication lag in microseconds: the age of the oldest received but unapplied transaction, including clock
+    /// skew. 0 if there is none, and `None` while the receiver or applier is stopped.
     #[serde(default)]
     pub lag_us: Option<u64>,
-    /// The filters and skipped errors by which it leaves out applications' data; empty when none. Such a node never
-    /// leads, and serves no copy.
+    /// Replication filters and skipped errors that omit application data. A node with any is never a primary or donor.
     #[serde(default)]
     pub left_out: String,
     /// Last error of receiver or applier.
     pub last_error: String,
 }
 
-/// Backups and rebuilds, in the words of the Go tool.
+/// The job status in the Go tool's format.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupStatus {
     /// `NONE`, `BACKUPING` or `REBUILDING`.
     pub state: String,
-    /// The error of the last one.
+    /// The error of the last job.
     pub last_error: String,
 }
 
@@ -340,13 +339,13 @@ pub struct BackupStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PurgeStatus {
-    /// The agent purges them.
+    /// The agent purges binary logs.
     pub on: bool,
-    /// How many files there are.
+    /// The number of files.
     pub files: u64,
-    /// Their size, bytes.
+    /// The total size.
     pub bytes: u64,
-    /// The oldest of them.
+    /// The name of the oldest file.
     pub oldest: String,
     /// `gtid_purged`: transactions whose binary log is purged. A node that lacks some of them needs a rebuild to
     /// replicate from here.
@@ -355,10 +354,9 @@ pub struct PurgeStatus {
     pub gtid_purged: GtidSet,
     /// Files purged since the agent started.
     pub purged_files: u64,
-    /// Why nothing is purged at all; `None` when files may be purged.
+    /// The reason why purging is suspended, if it is.
     pub waits: Option<String>,
-    /// Files younger than this are kept although no member needs them, seconds: an operator has set
-    /// `binlog_expire_logs_seconds`.
+    /// The minimum retention in seconds, from `binlog_expire_logs_seconds`.
     #[serde(default)]
     pub keeps_younger_s: Option<u64>,
     /// Members for which files are kept.
@@ -372,9 +370,9 @@ pub struct PurgeHold {
     /// The member.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub node: NodeId,
-    /// Why.
+    /// The reason why the member needs the logs.
     pub why: String,
-    /// For how long already, seconds, as far as the answering agent knows.
+    /// The duration of the hold so far, in seconds.
     pub for_s: u64,
 }
 
@@ -394,7 +392,7 @@ pub struct Counters {
     pub leader_gets_votes: u64,
     /// Campaigns begun.
     pub candidate_promotes: u64,
-    /// Campaigns given up.
+    /// Campaigns abandoned.
     pub candidate_degrades: u64,
 }
 
@@ -426,9 +424,9 @@ pub struct TimingStatus {
     /// The code for `cause`. Agents of version 0.1 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause_code: Option<CauseCode>,
-    /// The longest that clients can have been without a primary before it, milliseconds; `None` = not known.
+    /// An upper bound on the preceding time without a primary, in milliseconds, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_ms: Option<f64>,
-    /// Phase by phase, in order: name and milliseconds since the promotion's first event on this node.
+    /// Each phase's name and end, in milliseconds since the promotion began.
     pub phases: Vec<(String, f64)>,
 }

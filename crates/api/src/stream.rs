@@ -13,7 +13,7 @@ pub struct StreamRequest {
     pub version: u32,
     /// The requesting node; the channel's certificate must name it, and only members are answered.
     pub from: NodeId,
-    /// The cluster that it belongs to.
+    /// The requesting node's cluster.
     pub cluster: Uuid,
     /// The stream that is requested.
     pub what: Wanted,
@@ -26,9 +26,9 @@ pub enum Wanted {
     /// W2: the end of a dead mysqld's binary log that the requesting node lacks, as relay log files after a
     /// [`BinlogTailHead`].
     BinlogTail {
-        /// received(n) of the requesting node.
+        /// The transactions that the requesting node has received.
         received: GtidSet,
-        /// The most bytes that it takes.
+        /// The size limit of the stream.
         bytes_max: u64,
     },
     /// W4: a copy of all data, as the donor's backup tool writes it (`--stream=xbstream`).
@@ -41,7 +41,7 @@ pub enum Wanted {
     /// W1: checksums of tables, for a node that compares its own with the leader's: lines of JSON, first a
     /// [`ChecksumsHead`], then a [`TableChecksum`] for each.
     Checksums {
-        /// Schema and name of each.
+        /// The schema and name of each table.
         tables: Vec<(String, String)>,
     },
 }
@@ -51,7 +51,7 @@ pub enum Wanted {
 pub struct BinlogTailHead {
     /// The GTIDs of the transactions.
     pub gtids: GtidSet,
-    /// How many.
+    /// The number of transactions.
     pub transactions: u64,
     /// Length of each relay log file, bytes, in their order.
     pub files: Vec<u64>,
@@ -66,12 +66,12 @@ pub struct ChecksumsHead {
     pub exact: bool,
 }
 
-/// One of the other lines of [`Wanted::Checksums`].
+/// A table's line in [`Wanted::Checksums`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableChecksum {
-    /// As `CHECKSUM TABLE` has it; `None` when there is no such table, or when `why` says that none was made.
+    /// The result of `CHECKSUM TABLE`; `None` if the table does not exist or was skipped.
     pub checksum: Option<u64>,
-    /// Why there is no checksum of the table.
+    /// The reason why the table was skipped.
     pub why: Option<String>,
 }
 

@@ -3,9 +3,8 @@
 use crate::NodeStatus;
 use xenon_gtid::GtidSet;
 
-/// Servers are observed one after the other, so a replica may show transactions that its primary had not written yet
-/// when that was observed. Transactions with the primary's own UUID that a replica has are therefore added to the
-/// primary's.
+/// Adds to the primary's GTID set those of its own transactions that replicas report. A replica that was observed later
+/// would otherwise appear to be ahead.
 pub fn as_of_one_moment<'a>(statuses: impl IntoIterator<Item = &'a mut NodeStatus>) {
     let mut statuses: Vec<_> = statuses.into_iter().collect();
     let Some(primary) = statuses.iter().position(|it| it.leads() && it.mysql.writable) else {

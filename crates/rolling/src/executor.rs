@@ -13,15 +13,15 @@ const OBSERVE_INTERVAL: Duration = Duration::from_millis(300);
 const POLL_ATTEMPTS_MAX: u32 = 4;
 /// The maximum age of the server observation in an agent's status.
 const STATUS_AGE_MAX: Duration = Duration::from_millis(1_200);
-/// A replica has caught up when it needs no longer than this to get what the primary had a moment ago.
+/// A replica has caught up if it reaches a sampled position of the primary within this time.
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(3);
-/// A mysqld that was started so often, and does not answer, will not come up by itself.
+/// The number of failed starts after which the operation aborts.
 const STARTS_MAX: u64 = 3;
 
 /// The progress of a rolling operation.
 pub(super) struct Executor<'a, A> {
     agents: &'a A,
-    /// How long one server may take.
+    /// The timeout per server.
     wait: Duration,
     leader: String,
     unfit: Unfit,

@@ -1,4 +1,4 @@
-//! The wait for a node to become the primary.
+//! Waits for a node to become the primary.
 
 use super::{Agents, CHANGE_TIMEOUT, Failed, Outcome, ask, status};
 use std::time::Duration;
@@ -10,7 +10,7 @@ pub const WRITABLE_TIMEOUT: Duration = Duration::from_secs(15);
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const EVENTS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Whether the node is the leader, and its server the open primary of this very term.
+/// Returns whether the node leads and has completed its promotion in the current term.
 pub fn serves(status: &NodeStatus) -> bool {
     // The last observation of the server may be older than the term.
     let promoted = status.last_promotion.as_ref().is_some_and(|timing| timing.term == status.view_id);

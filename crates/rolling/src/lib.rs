@@ -21,9 +21,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use xenon_api::{NodeStatus, Refusal, Reply, Request, Response};
 
-/// A node that does not answer a question within this counts as down.
+/// The timeout of queries. A slower node counts as down.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
-/// A node answers a request that changes something within this.
+/// The timeout of requests that change something.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay after a temporary refusal.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -143,7 +143,7 @@ async fn request_change(agents: &impl Agents, node: &str, request: Request) -> O
     }
 }
 
-/// The status of the leader, of the newest one while two nodes claim to be it.
+/// Returns the status of the leader with the highest term.
 fn leader(answers: &[Answer]) -> Option<&NodeStatus> {
     let leaders = answers.iter().filter_map(Answer::status).filter(|status| status.leads());
     leaders.max_by_key(|status| status.view_id)

@@ -11,13 +11,12 @@ const STRICTER: [&str; 2] = ["innodb_strict_mode", "sql_require_primary_key"];
 /// One step of a rolling restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
-    /// The server of this node restarts.
+    /// Restarts this node's server.
     Restart(String),
-    /// Another node becomes the primary in place of this one.
+    /// Switches over from this node to another.
     SwitchOver(String),
 }
 
-/// For a dry run.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -47,7 +47,7 @@ pub struct Ended {
     pub ok: bool,
     /// A summary; after a failure, the cause and the progress.
     pub message: String,
-    /// How to go on; empty when all is done.
+    /// Advice for resuming; empty after a success.
     pub hint: String,
     /// Nodes that are done.
     pub done: Vec<String>,
@@ -55,7 +55,7 @@ pub struct Ended {
     pub left: Vec<String>,
 }
 
-/// A variable that all nodes are to have.
+/// A variable to set on all nodes.
 #[derive(Debug)]
 struct Setting {
     assignment: Assignment,
@@ -231,7 +231,7 @@ impl Plan {
 }
 
 impl Setting {
-    /// For a dry run.
+    /// Describes the change for a dry run.
     fn line(&self) -> String {
         let Assignment { name, at_start, .. } = &self.assignment;
         let how = match (at_start, self.primary_first) {

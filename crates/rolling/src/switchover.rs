@@ -1,4 +1,4 @@
-//! A planned switchover, and the wait for what blocks it.
+//! Requests a switchover, and waits for its blockers to clear.
 
 use super::{Agents, CHANGE_TIMEOUT, Failed, Outcome, ask, handover, status};
 use std::time::Duration;
@@ -18,7 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 pub struct SwitchedOver {
     /// The new primary.
     pub target: NodeId,
-    /// How long that took, waiting for blockers included.
+    /// The duration, including the wait for blockers.
     pub took: Duration,
 }
 
@@ -53,7 +53,7 @@ pub async fn switch_over(
     let seen = handover::last_event(agents, leader).await?;
     let begun = Instant::now();
     let until = begun + wait;
-    // A single request must be short, and the operator wants to know what is waited for.
+    // Wait in slices, which keeps requests short and lets the operator see the blockers.
     let mut slice = FIRST_REPORT_DELAY;
     let mut reported = String::new();
     loop {

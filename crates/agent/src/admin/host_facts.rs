@@ -27,7 +27,6 @@ impl Content {
 /// Disk usage of one directory.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
-    /// The directory's purpose: `data`, `binary logs` or `agent's record`.
     pub(super) what: Content,
     pub(super) path: PathBuf,
     /// Bytes available to unprivileged users, and total bytes.

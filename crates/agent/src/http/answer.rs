@@ -13,21 +13,21 @@ use xenon_election::NodeId;
 pub(crate) struct Problem {
     /// The kind of problem, in a few words.
     pub(crate) title: &'static str,
-    /// The status of the answer.
+    /// The HTTP status code.
     pub(crate) status: u16,
-    /// What is wrong, and why.
+    /// The error message.
     pub(crate) detail: String,
-    /// What to try.
+    /// The suggested next step.
     #[serde(rename = "cure")]
     pub(crate) hint: String,
     /// The node to ask instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub(crate) ask: Option<NodeId>,
-    /// Seconds to wait before it is tried again; becomes `Retry-After`.
+    /// The value of the `Retry-After` header, in seconds.
     #[serde(skip)]
     pub(crate) retry_after_s: Option<u64>,
-    /// The way in which a call to another agent failed.
+    /// The kind of connection failure, if a call to another agent failed.
     #[serde(skip)]
     pub(crate) silence: Option<Box<Silence>>,
 }
@@ -76,7 +76,7 @@ impl Problem {
         )
     }
 
-    /// The body did not come in time.
+    /// Reports a timeout while reading the request body.
     pub(crate) fn too_slow() -> Problem {
         Problem::new(
             408,

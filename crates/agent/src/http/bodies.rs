@@ -194,7 +194,7 @@ fn without_value(error: &str) -> String {
     }
 }
 
-/// Nothing to say.
+/// An empty request body.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -205,17 +205,17 @@ pub(crate) struct Nothing {}
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct SwitchoverBody {
-    /// The new primary, `host:port`; without it the best one.
+    /// The new primary, `host:port`. Defaults to the best candidate.
     #[serde(default)]
     pub(crate) target: Option<String>,
-    /// Only say what would be done, and what stands in the way.
+    /// Only returns the plan and its blockers.
     #[serde(default)]
     pub(crate) dry_run: bool,
-    /// How long to wait for what stands in the way, milliseconds, at most 20,000; with "at" 3,600,000.
+    /// The longest wait for blockers to clear, in milliseconds: at most 20,000, or 3,600,000 with `at`.
     #[serde(default)]
     #[cfg_attr(test, schemars(range(max = 3600000)))]
     pub(crate) wait_ms: u64,
-    /// Do it then, at most 30 days from now: a time of RFC 3339. The leader's status shows the scheduled switchover.
+    /// Schedules the switchover for this RFC 3339 time, at most 30 days ahead. The leader's status shows it.
     #[serde(default)]
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub(crate) at: Option<String>,
@@ -226,8 +226,8 @@ pub(crate) struct SwitchoverBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PauseBody {
-    /// When it ends by itself, if a leader serves then: a time of RFC 3339, at most 30 days from now. Without it the
-    /// pause lasts until it is ended.
+    /// The RFC 3339 time at which the leader ends the pause, at most 30 days ahead. By default, or if there is no
+    /// leader then, the pause lasts until it is resumed.
     #[serde(default)]
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub(crate) until: Option<String>,
@@ -249,7 +249,7 @@ pub(crate) struct PriorityBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RejoinBody {
-    /// What agents do by themselves with a node that cannot come back as it is.
+    /// The policy for nodes that cannot rejoin with their data.
     #[cfg_attr(test, schemars(with = "super::openapi::RejoinWord"))]
     pub(crate) rejoin: Rejoin,
 }
@@ -262,7 +262,7 @@ pub(crate) struct MembersBody {
     /// Nodes, each `host:port`.
     #[cfg_attr(test, schemars(length(min = 1, max = 64)))]
     pub(crate) add: Vec<String>,
-    /// As nodes that follow for ever.
+    /// Adds the nodes as non-voting replicas.
     #[serde(default)]
     pub(crate) idle: bool,
     /// When they form a new cluster: the node whose data is kept, `host:port`; the others are rebuilt from it.
@@ -275,19 +275,19 @@ pub(crate) struct MembersBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RebuildBody {
-    /// The node to copy from; without it the best one.
+    /// The donor. Defaults to the best candidate.
     #[serde(default)]
     pub(crate) from: Option<String>,
-    /// How; without it as suits both servers.
+    /// The copy method. Defaults to one that both servers support.
     #[serde(default)]
     pub(crate) method: Option<CopyMethod>,
-    /// Though the node is well.
+    /// Proceeds even if too few other nodes are healthy, or the data disk is not mounted.
     #[serde(default)]
     pub(crate) force: bool,
-    /// At most so many MiB a second, 0 = as fast as it goes; without it as the node's config says.
+    /// The rate limit in MiB/s; 0 is unlimited. Defaults to the configured limit.
     #[serde(default)]
     pub(crate) throttle_mib_s: Option<u32>,
-    /// Only say what would be done.
+    /// Only returns the plan.
     #[serde(default)]
     pub(crate) dry_run: bool,
 }
@@ -297,9 +297,10 @@ pub(crate) struct RebuildBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct BackupBody {
-    /// The folder on the node's own host: absolute; new, empty, or an older backup of this cluster, which is replaced.
+    /// An absolute path on the node's host. It must be new or empty, or hold an older backup of this cluster to
+    /// replace.
     pub(crate) to: String,
-    /// At most so many MiB a second, 0 = as fast as it goes; without it as the node's config says.
+    /// The rate limit in MiB/s; 0 is unlimited. Defaults to the configured limit.
     #[serde(default)]
     pub(crate) throttle_mib_s: Option<u32>,
 }
@@ -309,7 +310,7 @@ pub(crate) struct BackupBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct MonitorBody {
-    /// mysqld is started again whenever it ends.
+    /// The agent restarts mysqld whenever it exits.
     pub(crate) on: bool,
 }
 
@@ -320,7 +321,7 @@ pub(crate) struct MonitorBody {
 pub(crate) struct RestoreBody {
     /// The backup's folder on the node's own host: absolute.
     pub(crate) from: String,
-    /// Though the node has data of its own, which is moved aside and kept.
+    /// Proceeds even if the node has data, which is moved aside and kept.
     #[serde(default)]
     pub(crate) force: bool,
 }

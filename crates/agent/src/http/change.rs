@@ -20,35 +20,32 @@ pub(super) const WAIT_MAX_MS: u64 = 20_000;
 /// Longest wait for the blockers of a scheduled switchover, which has no waiting caller.
 const PLANNED_WAIT_MAX_MS: u64 = 3_600_000;
 
-/// What was done.
+/// The result of a successful change.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Done {
-    /// Always true: a refusal is a problem instead.
+    /// Always true; a refusal returns a problem document instead.
     pub(crate) ok: bool,
-    /// The node that did it.
+    /// The node that made the change.
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) node: NodeId,
-    /// What was done, as a sentence.
+    /// A description of the change.
     pub(crate) message: String,
 }
 
 pub(super) type Answer = Result<Response, Problem>;
 
 impl App {
-    /// Carries a request out at the leader.
     pub(super) async fn lead(&self, request: Request, who: &Who) -> Answer {
         let (node, said) = self.inner.asker.leader(request, &who.0).await?;
         done(node, said)
     }
 
-    /// Carries a request out at one node.
     pub(super) async fn at(&self, node: NodeId, request: Request, who: &Who) -> Answer {
         let said = self.inner.asker.node(&node, request, &who.0, CHANGE_TIMEOUT).await?;
         done(node, said)
     }
 
-    /// Carries a request out at this node.
     pub(super) async fn here(&self, request: Request, who: &Who) -> Answer {
         self.at(self.inner.asker.me().clone(), request, who).await
     }

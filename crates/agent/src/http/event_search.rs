@@ -25,33 +25,33 @@ const WHO: &str = "http";
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct EventsQuery {
-    /// Sequence number of the last one seen; 0 for all that are kept. Not with `all`: each node counts its own.
+    /// The last sequence number seen, or 0 for all events. Not allowed with `all`, because each node has its own
+    /// numbers.
     #[serde(default)]
     pub(crate) after: u64,
-    /// At most so many, and never more than 500.
+    /// The page size, at most 500.
     #[serde(default)]
     #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub(crate) limit: Option<usize>,
-    /// From this time on: `2026-11-28T10:00:00Z`, so long ago (`90s`, `30m`, `1h`, `2d`), or milliseconds since 1970.
+    /// The start time: `2026-11-28T10:00:00Z`, an age (`90s`, `30m`, `1h`, `2d`), or Unix milliseconds.
     #[serde(default)]
     pub(crate) since: Option<String>,
-    /// Only those before this time, written like `since`.
+    /// The exclusive end time, in the same formats as `since`.
     #[serde(default)]
     pub(crate) until: Option<String>,
-    /// Only of these kinds, with commas between them: election, step, mysqld, config, handover, operator, hook, job,
-    /// trouble, agent.
+    /// A comma-separated list of kinds: election, step, mysqld, config, handover, operator, hook, job, trouble, agent.
     #[serde(default)]
     pub(crate) kind: Option<String>,
-    /// Only those with these words, large and small letters alike; at most 200 bytes.
+    /// Text to search for, ignoring case; at most 200 bytes.
     #[serde(default)]
     pub(crate) grep: Option<String>,
-    /// The last ones rather than the first ones; oldest first all the same.
+    /// Selects the newest matches instead of the oldest. The order remains oldest first.
     #[serde(default)]
     pub(crate) newest: bool,
-    /// Those of this member, `host:port`, instead of the answering node's.
+    /// The member to query, `host:port`. Defaults to the answering node.
     #[serde(default)]
     pub(crate) node: Option<String>,
-    /// Those of every member, by time.
+    /// Merges the events of all members by time.
     #[serde(default)]
     pub(crate) all: bool,
 }
@@ -62,11 +62,11 @@ pub(crate) struct EventsQuery {
 pub(crate) struct Events {
     /// Oldest first.
     pub(crate) events: Vec<Event>,
-    /// When the agent that was asked started, milliseconds since 1970.
+    /// The queried agent's start time, in Unix milliseconds.
     pub(crate) agent_started_unix_ms: u64,
-    /// Events were dropped (the log is bounded) between what was asked for and the first one here.
+    /// Some requested events before this page are no longer stored.
     pub(crate) gap: bool,
-    /// With `all`: members that did not answer, so that theirs are missing.
+    /// With `all`: the members that did not answer.
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) unanswered: Vec<NodeId>,
 }

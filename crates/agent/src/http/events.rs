@@ -29,10 +29,10 @@ const STREAM_MAX: Duration = Duration::from_secs(3600);
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct StreamQuery {
-    /// Sequence number of the last one seen; 0 for all that are kept.
+    /// The last sequence number seen, or 0 for all events.
     #[serde(default)]
     pub(crate) after: u64,
-    /// Only of these kinds, with commas between them.
+    /// A comma-separated list of event kinds.
     #[serde(default)]
     pub(crate) kind: Option<String>,
 }

@@ -11,28 +11,28 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use std::time::Instant;
 
-/// What a check tells, whether it is 200 or 503.
+/// The body of a health check's response, for both 200 and 503.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Health {
-    /// It is so.
+    /// The check passed.
     pub(crate) ok: bool,
     /// The node.
     pub(crate) node: String,
-    /// Its state: LEADER, CANDIDATE, FOLLOWER, LEARNER, IDLE, INVALID or STOPPED.
+    /// The node's state: LEADER, CANDIDATE, FOLLOWER, LEARNER, IDLE, INVALID or STOPPED.
     pub(crate) state: &'static str,
-    /// Why it is not so; empty when it is.
+    /// The reason why the check failed; otherwise empty.
     pub(crate) why: &'static str,
-    /// How far a replica is behind, milliseconds, when that is known. Old servers say it in whole seconds.
+    /// The replication lag in milliseconds, if known. Older servers report whole seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lag_ms: Option<u64>,
 }
 
-/// The question of `/replica` and `/read-only`.
+/// The query string of `/replica` and `/read-only`.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LagQuery {
-    /// The most lag: `10s`, `500ms`, `2m`, or a number of seconds.
+    /// The maximum lag: `10s`, `500ms`, `2m`, or a number of seconds.
     #[serde(default)]
     pub(crate) lag: Option<String>,
 }

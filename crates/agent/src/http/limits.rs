@@ -10,7 +10,7 @@ use tokio::time::Instant;
 const RATE_PER_S: f64 = 200.0;
 /// Capacity of the token bucket.
 const BURST: f64 = 400.0;
-/// Wrong logins from one address before further ones are refused for a while.
+/// The number of failed logins that locks an address out.
 const WRONG_MAX: u32 = 10;
 /// The window starts at the first failed login.
 const WRONG_WINDOW: Duration = Duration::from_secs(60);

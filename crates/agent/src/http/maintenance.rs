@@ -25,49 +25,49 @@ const HOPS_MAX: usize = 3;
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct MaintenanceBody {
-    /// When it ends by itself, at most 30 days from now: a time of RFC 3339.
+    /// The RFC 3339 end time, at most 30 days ahead.
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub(crate) until: String,
-    /// How long to wait for what stands in the way of the switchover, if the node leads; milliseconds.
+    /// If the node leads: the longest wait for switchover blockers to clear, in milliseconds.
     #[serde(default)]
     #[cfg_attr(test, schemars(range(max = 20000)))]
     pub(crate) wait_ms: u64,
-    /// Only say who would take over, if the node leads.
+    /// Only returns the switchover plan, if the node leads.
     #[serde(default)]
     pub(crate) dry_run: bool,
 }
 
-/// `POST /api/v1/force-majority`: one of the two.
+/// `POST /api/v1/force-majority`. Set either `dry_run` or `confirm`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct MajorityBody {
-    /// Only say what every node has, and what may be lost.
+    /// Only describes each node's data, and the possible loss.
     #[serde(default)]
     pub(crate) dry_run: bool,
-    /// The node that goes on, `host:port`. Its data is the cluster's from then on.
+    /// The new primary, `host:port`. Its data becomes the cluster's.
     #[serde(default)]
     pub(crate) confirm: Option<String>,
-    /// The nodes that the dry run called lost: if others are by now, nothing is done. Without it those that do not
-    /// answer now.
+    /// The lost nodes from the dry run. The request is refused if that set has changed. Defaults to the nodes that do
+    /// not answer now.
     #[serde(default)]
     #[cfg_attr(test, schemars(length(max = 64)))]
     pub(crate) lost: Vec<String>,
 }
 
-/// What happens when those that are left go on without the others.
+/// The plan for continuing without the lost members.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Majority {
-    /// The node to confirm: none that is left has more.
+    /// The most up-to-date survivor, to be passed as `confirm`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) keep: NodeId,
-    /// Those that do not answer, and would be removed.
+    /// The members that do not answer, and would be removed.
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) lost: Vec<NodeId>,
     /// Every member.
     pub(crate) nodes: Vec<LeftOrLost>,
-    /// What may be lost, a sentence each.
+    /// Descriptions of the data that may be lost.
     pub(crate) losses: Vec<String>,
 }
 

@@ -28,18 +28,18 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use xenon_api::{CheckUp, Diagnosis, Explanation, NodeStatus, Report, Stacks, SwitchoverPlan};
 
-/// What agents do by themselves with a node that cannot come back as it is.
+/// The policy for nodes that cannot rejoin with their data.
 #[derive(JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[allow(dead_code, reason = "only its schema is wanted")]
 pub(crate) enum RejoinWord {
-    /// It is rebuilt from another member, when that loses nothing.
+    /// Rebuild the node from another member, if that loses no data.
     Auto,
-    /// An operator is asked.
+    /// Wait for an operator.
     Ask,
 }
 
-/// A change, or with `dry_run` the plan of it.
+/// The result, or the plan if `dry_run` was set.
 #[derive(JsonSchema)]
 #[serde(untagged)]
 #[allow(dead_code, reason = "only its schema is wanted")]
@@ -48,7 +48,7 @@ enum DoneOrPlan {
     Plan(SwitchoverPlan),
 }
 
-/// Work that has begun, or with `dry_run` the plan of it.
+/// A confirmation of the start, or the plan if `dry_run` was set.
 #[derive(JsonSchema)]
 #[serde(untagged)]
 #[allow(dead_code, reason = "only its schema is wanted")]
@@ -57,7 +57,7 @@ enum DoneOrRollingPlan {
     Plan(RollingPlan),
 }
 
-/// Those that are left go on, or with `dry_run` what that means.
+/// The result, or the plan if `dry_run` was set.
 #[derive(JsonSchema)]
 #[serde(untagged)]
 #[allow(dead_code, reason = "only its schema is wanted")]

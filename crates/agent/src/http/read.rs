@@ -25,23 +25,23 @@ const WHO: &str = "http";
 pub(crate) struct Cluster {
     /// The verdict and the findings that `xenoncli status` shows.
     pub(crate) health: Health,
-    /// One a member, this node first when it is none.
+    /// All members, preceded by the answering node if it is not one.
     pub(crate) nodes: Vec<ClusterNode>,
-    /// For how long clients cannot write, by what all of them know; `null` while they can.
+    /// The current write outage, if any.
     pub(crate) outage: Option<Outage>,
-    /// Work on all nodes in turn that the answering node does, or has done last.
+    /// The current or last rolling operation that the answering node coordinates.
     pub(crate) rolling: Option<RollingWork>,
 }
 
-/// One node as it describes itself.
+/// A node's status, or the error from fetching it.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClusterNode {
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) id: NodeId,
-    /// Why it did not answer; `null` when it did.
+    /// The error, if the node did not answer.
     pub(crate) error: Option<String>,
-    /// What it answered.
+    /// The status, if the node answered.
     pub(crate) status: Option<NodeStatus>,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct Session {
     /// The answering node.
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) node: NodeId,
-    /// Whose login it is.
+    /// The name of the account or token.
     pub(crate) name: String,
     /// `read` or `operate`.
     pub(crate) role: &'static str,
@@ -62,7 +62,7 @@ pub(crate) struct Session {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Members {
-    /// The leader that the answering node hears or is.
+    /// The current leader, according to the answering node.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub(crate) leader: Option<NodeId>,
     pub(crate) members: Vec<MemberStatus>,
@@ -74,7 +74,7 @@ pub(crate) struct Members {
 pub(crate) struct Reports {
     /// Newest first.
     pub(crate) reports: Vec<ReportHead>,
-    /// Members that did not answer, so that theirs are missing.
+    /// The members that did not answer.
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) unanswered: Vec<NodeId>,
 }
@@ -83,14 +83,14 @@ pub(crate) struct Reports {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Histories {
-    /// One a member that has answered.
+    /// The samples of each member that answered.
     pub(crate) nodes: Vec<NodeHistory>,
     /// Members that did not answer.
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) unanswered: Vec<NodeId>,
 }
 
-/// The last hours of one node's server.
+/// Recent load and lag samples of one node.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct NodeHistory {
@@ -104,7 +104,7 @@ pub(crate) struct NodeHistory {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ReportsQuery {
-    /// Those of every node.
+    /// Includes the reports of all members.
     #[serde(default)]
     pub(crate) all: bool,
 }

@@ -16,7 +16,7 @@ use tokio::sync::{Notify, watch};
 use xenon_api::{Refusal, parse_setting};
 use xenon_rolling::{DryRun, Ended, Plan, Work};
 
-/// How long one server may take, seconds, unless the request says otherwise.
+/// The default timeout per server.
 const WAIT_S: u64 = 600;
 const WAIT_MAX_S: u64 = 3600;
 /// Nodes or variables in one request.
@@ -28,14 +28,14 @@ const PROGRESS_LINES_MAX: usize = 200;
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RestartBody {
-    /// Only the servers of these nodes, each `host:port`; without it all.
+    /// The nodes to restart, each `host:port`. Defaults to all.
     #[serde(default)]
     #[cfg_attr(test, schemars(length(max = 64)))]
     pub(crate) nodes: Vec<String>,
-    /// Only say what would be done, and what stands in the way.
+    /// Only returns the plan and its blockers.
     #[serde(default)]
     pub(crate) dry_run: bool,
-    /// How long one server may take until it is back and has caught up, seconds; without it 600.
+    /// The timeout for each server to restart and catch up, in seconds. Defaults to 600.
     #[serde(default)]
     #[cfg_attr(test, schemars(range(min = 1, max = 3600)))]
     pub(crate) wait_s: Option<u64>,
@@ -49,31 +49,31 @@ pub(crate) struct SetBody {
     /// Each variable with its value, as in an option file: `max_connections=500`; `DEFAULT` is the server's own value.
     #[cfg_attr(test, schemars(length(min = 1, max = 64)))]
     pub(crate) settings: Vec<String>,
-    /// The servers may restart, where one reads a variable only then. Without it that is refused.
+    /// Allows restarts for variables that take effect only at startup. Such variables are refused otherwise.
     #[serde(default)]
     pub(crate) restart: bool,
-    /// Only say what would be done, and what stands in the way.
+    /// Only returns the plan and its blockers.
     #[serde(default)]
     pub(crate) dry_run: bool,
-    /// How long one server may take until it is back and has caught up, seconds; without it 600.
+    /// The timeout for each server to restart and catch up, in seconds. Defaults to 600.
     #[serde(default)]
     #[cfg_attr(test, schemars(range(min = 1, max = 3600)))]
     pub(crate) wait_s: Option<u64>,
 }
 
-/// What would be done.
+/// The plan of a rolling operation.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RollingPlan {
-    /// Nothing stands in the way.
+    /// There are no blockers.
     pub(crate) ok: bool,
-    /// In this order, a sentence each.
+    /// The steps, in order.
     pub(crate) steps: Vec<String>,
-    /// What clients will notice; `null`: nothing restarts.
+    /// The effect on clients; `null` if no server restarts.
     pub(crate) consequence: Option<String>,
-    /// What stands in the way now.
+    /// The current blockers.
     pub(crate) hindrances: Vec<String>,
-    /// What an operator should know before.
+    /// Advance notes for the operator.
     pub(crate) notes: Vec<String>,
 }
 
@@ -81,41 +81,41 @@ pub(crate) struct RollingPlan {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Rolling {
-    /// The newest work of this agent since its start; `null`: none.
+    /// The latest rolling operation since this agent started, if any.
     pub(crate) work: Option<RollingWork>,
 }
 
-/// Work on all nodes in turn.
+/// An operation that is applied to one node at a time.
 #[derive(Debug, Clone, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RollingWork {
     /// `rolling restart`, or `rolling set` with the names of the variables.
     pub(crate) what: String,
-    /// Who asked for it.
+    /// The operator who started the operation.
     pub(crate) by: String,
-    /// When it began, milliseconds since 1970.
+    /// The start time, in Unix milliseconds.
     pub(crate) began_unix_ms: u64,
-    /// How far it is, a sentence each, the last one now.
+    /// Progress messages, oldest first.
     pub(crate) said: Vec<String>,
-    /// How it has ended; `null` while it is under way.
+    /// The result; `null` while the operation runs.
     pub(crate) ended: Option<RollingEnd>,
 }
 
-/// How work on all nodes has ended.
+/// The result of a rolling operation.
 #[derive(Debug, Clone, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RollingEnd {
-    /// All is done.
+    /// All steps succeeded.
     pub(crate) ok: bool,
-    /// When, milliseconds since 1970.
+    /// The end time, in Unix milliseconds.
     pub(crate) unix_ms: u64,
-    /// What was done; else what has stopped it, and how far it came.
+    /// A summary; after a failure, the cause and the progress.
     pub(crate) message: String,
-    /// How to go on; empty when all is done.
+    /// Advice for resuming; empty after a success.
     pub(crate) cure: String,
     /// Nodes that are done.
     pub(crate) done: Vec<String>,
-    /// Nodes that are not.
+    /// Nodes that remain to be done.
     pub(crate) left: Vec<String>,
 }
 

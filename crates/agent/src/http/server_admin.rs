@@ -19,10 +19,10 @@ use xenon_election::NodeId;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Accounts {
-    /// Whose server has them.
+    /// The node whose server was queried.
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) node: NodeId,
-    /// By name and host.
+    /// The accounts, sorted by user and host.
     pub(crate) accounts: Vec<Account>,
 }
 
@@ -31,29 +31,28 @@ pub(crate) struct Accounts {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct AccountBody {
-    /// Its name.
+    /// The user name.
     #[cfg_attr(test, schemars(length(min = 1, max = 32)))]
     pub(crate) user: String,
-    /// The hosts that it may come from, as MySQL matches them: `%` for all, `10.0.0.%`, `localhost`.
+    /// The host pattern, such as `%`, `10.0.0.%` or `localhost`.
     #[cfg_attr(test, schemars(length(min = 1, max = 255)))]
     pub(crate) host: String,
-    /// Its password.
+    /// The password.
     #[cfg_attr(test, schemars(with = "String", length(min = 1, max = 256)))]
     pub(crate) password: Password,
-    /// It may come with TLS only.
+    /// The account must connect with TLS.
     #[serde(default)]
     pub(crate) requires_tls: bool,
-    /// It may do everything, and hand it on.
+    /// Grants all privileges, with GRANT OPTION.
     #[serde(default)]
     pub(crate) is_super: bool,
-    /// Or it may do this, in MySQL's words: `SELECT`, `CREATE TEMPORARY TABLES`, `ALL`. Without both it may log in,
-    /// and nothing else.
+    /// Privileges to grant instead, such as `SELECT`, `CREATE TEMPORARY TABLES` or `ALL`. Defaults to none.
     #[serde(default)]
     pub(crate) privileges: Vec<String>,
-    /// The database that `privileges` are for; without it all.
+    /// The database that `privileges` apply to. Defaults to all.
     #[serde(default)]
     pub(crate) database: Option<String>,
-    /// The table of it; without it all.
+    /// The table that `privileges` apply to. Defaults to all.
     #[serde(default)]
     pub(crate) table: Option<String>,
 }
@@ -63,7 +62,7 @@ pub(crate) struct AccountBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PasswordBody {
-    /// The new one.
+    /// The new password.
     #[cfg_attr(test, schemars(with = "String", length(min = 1, max = 256)))]
     pub(crate) password: Password,
 }
@@ -82,10 +81,10 @@ pub(crate) struct VariablesBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct StacksBody {
-    /// The tool that reads the stacks; without it the best that is installed and does no harm there.
+    /// The stack dump tool. Defaults to the best installed one that does not stall clients.
     #[serde(default)]
     pub(crate) tool: StackTool,
-    /// It may stop the server for a moment even if clients wait for it.
+    /// Allows the tool to pause a server that clients depend on.
     #[serde(default)]
     pub(crate) stop: bool,
 }

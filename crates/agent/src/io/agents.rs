@@ -22,9 +22,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a server whose agent is down may take to name its source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Servers asked at once.
 const SERVERS_AT_ONCE: usize = 8;
-/// Agents asked at once.
 const AGENTS_AT_ONCE: usize = 16;
 
 /// Sends a notification and ignores the reply: notifications are either repeated or purely informational.

@@ -19,7 +19,7 @@ const LOGINS_TIMEOUT: Duration = Duration::from_secs(50);
 /// Interval between checks for pending logins. A healthy login is faster than this.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The source for mysqld: the name, or a known address of that host when the name cannot be resolved here now.
+/// Returns the source's host name, or a known IP address if the name cannot be resolved now.
 pub(super) async fn reachable(source: &SourceAddress, known: &[String], context: &Context) -> SourceAddress {
     let Some(address) = known.first() else { return source.clone() };
     let name = (source.host.clone(), source.port);

@@ -1,4 +1,4 @@
-//! The two commands of the config that move the service address (`leader-start-command`, `leader-stop-command`).
+//! Runs `leader-start-command` and `leader-stop-command`, which move the service address.
 
 use super::mha;
 use super::shell::ShellCommand;
@@ -10,18 +10,15 @@ use tokio::task::JoinHandle;
 use xenon_config::Config;
 use xenon_node::HookCommand;
 
-/// A command of the config.
+/// One invocation of the start or stop command.
 pub(crate) struct Hook {
     pub(crate) command: HookCommand,
-    /// The command's environment variables.
     pub(crate) environment: Vec<(&'static str, String)>,
     /// Whether this is the start command.
     pub(crate) up: bool,
-    /// How long it may take.
     pub(crate) bound: Duration,
 }
 
-/// A hook that runs.
 pub(crate) struct Running {
     /// Whether this is the start command.
     up: bool,
@@ -30,19 +27,18 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Waits for the end of this hook. A start command is killed, since its effect is not wanted any more; that is not
-    /// reported.
+    /// Waits for this hook to exit. A start command is obsolete by then, so it is killed without a report.
     pub(crate) async fn make_way(self) {
         if self.up {
-            // One that has ended meanwhile is as good.
+            // The command may have exited already.
             let _ = self.kill.send(());
         }
         let _ = self.task.await;
     }
 }
 
-/// Runs it and reports how it went. `before`: what still runs makes way first, so that a start command does not do
-/// again what the stop command has undone.
+/// Runs a hook and reports the result. The previous hook (`before`) ends first, so that a late start command cannot
+/// undo a stop command.
 pub(crate) fn spawn(
     hook: Hook,
     config: Arc<Config>,
@@ -64,7 +60,7 @@ pub(crate) fn spawn(
         }
         command.environment.extend(environment);
         if let Some(result) = command.run_unless(bound, killed).await {
-            // The loop is gone only when the agent ends.
+            // Sending fails only while the agent exits.
             let _ = inputs.send(xenon_node::Input::Hook { up, result }.into()).await;
         }
     });

@@ -93,7 +93,7 @@ impl ShellCommand {
                 let _ = stdin.write_all(&self.stdin).await;
             }
         };
-        // All at once: a command blocks when a pipe is full.
+        // Serve all pipes concurrently, because a command blocks when one is full.
         let ((), stderr, stdout) = tokio::join!(feed, drain(child.stderr.take()), drain(child.stdout.take()));
         let mut text = String::from_utf8_lossy(&[stderr, stdout].concat()).into_owned();
         if let Some(secret) = self.secret.as_ref().filter(|secret| !secret.is_empty()) {
