@@ -1,6 +1,6 @@
 //! Clients that send statements as fast as they are answered.
 
-use crate::numbers::Numbers;
+use crate::samples::Samples;
 use anyhow::{Context, Result};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
@@ -18,15 +18,15 @@ const ROUND: Duration = Duration::from_secs(1);
 
 /// Throughput and latency, with one sample per round.
 #[derive(Debug, Default)]
-pub(crate) struct Served {
+pub(crate) struct LoadResults {
     /// Statements per second.
-    pub(crate) rate: Numbers,
+    pub(crate) rate: Samples,
     /// The median and the 99th percentile of the latency, in milliseconds.
-    pub(crate) usual_ms: Numbers,
-    pub(crate) slow_ms: Numbers,
+    pub(crate) usual_ms: Samples,
+    pub(crate) slow_ms: Samples,
 }
 
-impl Served {
+impl LoadResults {
     /// Runs and records one round with concurrent clients.
     pub(crate) async fn round(
         &mut self,
@@ -54,7 +54,7 @@ impl Served {
         }
         let took = timeout(ANSWER_TIMEOUT, tasks.join_all()).await?;
         let seconds = begun.elapsed().as_secs_f64();
-        let took = Numbers::new(took.into_iter().collect::<Result<Vec<_>>>()?.concat());
+        let took = Samples::new(took.into_iter().collect::<Result<Vec<_>>>()?.concat());
         let count = took.values().len();
         self.rate.push(count as f64 / seconds);
         self.usual_ms.push(took.median());

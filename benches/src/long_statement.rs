@@ -1,8 +1,8 @@
 //! The outage when the primary crashes while its replicas apply one long statement.
 
 use crate::load::applied;
-use crate::numbers::shown;
-use crate::page::{Page, judged};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::format_ms;
 use crate::saturation::cluster::{ProbedCluster, RECOVERY_TIMEOUT};
 use crate::system::{self, Kind, System};
 use anyhow::Result;
@@ -75,8 +75,8 @@ async fn crash_behind(case: &Case, system: &System) -> Result<[String; 3]> {
     let outage_ms = probed.outage_ms(killed).await?;
     probed.verify().await?;
     Ok([
-        shown(statement_ms),
-        shown(restart_ms),
-        judged(shown(outage_ms), outage_ms <= restart_ms + ALLOWANCE_MS),
+        format_ms(statement_ms),
+        format_ms(restart_ms),
+        bold_if_missed(format_ms(outage_ms), outage_ms <= restart_ms + ALLOWANCE_MS),
     ])
 }

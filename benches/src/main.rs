@@ -2,29 +2,29 @@
 //!
 //! It writes the results to a Markdown file, and a chart into the same directory.
 
-mod cost;
-mod cut_off;
-mod distance;
-mod gaps;
-mod growth;
-mod latency;
+mod chart;
+mod client_port;
+mod commit_cost;
 mod load;
 mod long_statement;
-mod numbers;
+mod network_latency;
+mod outage;
+mod outage_tables;
 mod page;
+mod partition;
 mod phases;
-mod picture;
 mod pressure;
 mod rejoin;
+mod samples;
 mod saturation;
+mod scaling;
+mod status_latency;
 mod sysbench;
 mod system;
-mod through;
-mod waits;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use gaps::Fault;
+use outage::Fault;
 use page::Page;
 use std::path::{Path, PathBuf};
 use xenon_testkit::{Base, Bins, Flavor, Options};
@@ -102,8 +102,12 @@ fn section_of(name: &str) -> &str {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    let known: Vec<&str> =
-        Fault::ALL.map(Fault::name).into_iter().chain([waits::PEER, "saturation"]).chain(SECTIONS).collect();
+    let known: Vec<&str> = Fault::ALL
+        .map(Fault::name)
+        .into_iter()
+        .chain([outage_tables::PEER, "saturation"])
+        .chain(SECTIONS)
+        .collect();
     if arguments.list {
         println!("{}", known.join("\n"));
         return Ok(());
@@ -122,7 +126,7 @@ fn main() -> Result<()> {
     let out = arguments.out.clone().unwrap_or_else(|| usual.into());
     // The clients under measurement have runtimes of their own.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let _busy = pressure::Busy::start(arguments.busy)?;
+    let _busy = pressure::CpuLoad::start(arguments.busy)?;
     let page = runtime.block_on(Box::pin(measure(&arguments, &options, &out)))?;
     let text = page.merge_into(&std::fs::read_to_string(&out).unwrap_or_default(), &stamp(&arguments));
     write(&out, &text)?;
@@ -137,9 +141,9 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
     if arguments.wants("saturation") {
         gaps = saturation::on_mysql(&mut page, arguments, options).await;
     }
-    gaps.extend(waits::on_mysql(&mut page, arguments, options).await?);
+    gaps.extend(outage_tables::on_mysql(&mut page, arguments, options).await?);
     if !gaps.is_empty() {
-        write(&out.with_extension("svg"), &picture::svg(&gaps, &options.base.version))?;
+        write(&out.with_extension("svg"), &chart::svg(&gaps, &options.base.version))?;
     }
     for name in SECTIONS.into_iter().filter(|name| arguments.wants(name)) {
         let done = match name {
@@ -148,13 +152,13 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "flow-targets" => saturation::compare_targets(&mut page, options).await,
             "long-statement" => long_statement::measure(&mut page, options).await,
             "pressure" => pressure::measure(&mut page, arguments, options).await,
-            "mariadb" => waits::on_mariadb(&mut page, arguments, options).await,
-            "cost" => cost::measure(&mut page, options).await,
-            "growth" => growth::measure(&mut page, arguments, options).await,
-            "client-port" => through::measure(&mut page, arguments.runs, options).await,
+            "mariadb" => outage_tables::on_mariadb(&mut page, arguments, options).await,
+            "cost" => commit_cost::measure(&mut page, options).await,
+            "growth" => scaling::measure(&mut page, arguments, options).await,
+            "client-port" => client_port::measure(&mut page, arguments.runs, options).await,
             "sysbench" => sysbench::measure(&mut page, arguments.switchovers, options).await,
             "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
-            _ => latency::measure(&mut page, options).await,
+            _ => status_latency::measure(&mut page, options).await,
         };
         page.keep(name, done);
     }

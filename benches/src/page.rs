@@ -54,7 +54,7 @@ impl Page {
 }
 
 /// Formats a table cell, in bold if it misses its target.
-pub(crate) fn judged(cell: String, is_met: bool) -> String {
+pub(crate) fn bold_if_missed(cell: String, is_met: bool) -> String {
     if is_met { cell } else { format!("**{cell}**") }
 }
 
@@ -68,7 +68,7 @@ mod tests {
         assert_eq!(page.keep::<u8>("peer", Err(anyhow::anyhow!("it hangs\nits log"))), None);
         assert_eq!(page.failed, ["peer (it hangs)"]);
         page.section("A", "method");
-        page.table(&["what", "ms"], &[vec!["ours".to_owned(), judged("9".to_owned(), false)]]);
+        page.table(&["what", "ms"], &[vec!["ours".to_owned(), bold_if_missed("9".to_owned(), false)]]);
         page.section("C", "new");
         assert_eq!(
             page.merge_into("# Title\n\n## A\n\nold\n\n## B\n\nkept\n", "today"),

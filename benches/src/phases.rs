@@ -1,6 +1,6 @@
 //! The duration of each promotion phase, as measured by the new leader.
 
-use crate::numbers::Numbers;
+use crate::samples::Samples;
 
 /// The phases of several promotions, in their order.
 #[derive(Debug, Default)]
@@ -21,11 +21,11 @@ impl Phases {
     }
 
     /// Formats the median duration of each phase in milliseconds.
-    pub(crate) fn told(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let each = self
             .0
             .iter()
-            .map(|(name, values)| format!("{name} {:.1}", Numbers::new(values.clone()).median()));
+            .map(|(name, values)| format!("{name} {:.1}", Samples::new(values.clone()).median()));
         each.collect::<Vec<_>>().join(", ")
     }
 }
@@ -35,10 +35,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn phases_are_told_by_how_long_each_took() {
+    fn reports_the_duration_of_each_phase() {
         let mut phases = Phases::default();
         phases.add(&[("frozen".to_owned(), 2.0), ("elected".to_owned(), 10.0)]);
         phases.add(&[("frozen".to_owned(), 4.0), ("elected".to_owned(), 16.0)]);
-        assert_eq!(phases.told(), "frozen 3.0, elected 10.0");
+        assert_eq!(phases.summary(), "frozen 3.0, elected 10.0");
     }
 }

@@ -1,9 +1,9 @@
 //! Failover under CPU contention, slow disk syncs or network latency.
 
-use crate::gaps::{Gaps, kill_and_heal};
-use crate::page::{Page, judged};
+use crate::outage::{Outages, kill_and_heal};
+use crate::page::{Page, bold_if_missed};
 use crate::system::{Kind, System};
-use crate::{Arguments, distance};
+use crate::{Arguments, network_latency};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -23,7 +23,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     let mut system = System::of(Kind::Agents, options);
     let (mut done, mut planned) = (Vec::new(), None);
     if wants("busy") {
-        done.push(("four CPU-bound threads per core", kills(&system, arguments, || Busy::start(4)).await));
+        done.push(("four CPU-bound threads per core", kills(&system, arguments, || CpuLoad::start(4)).await));
     }
     if wants("slow-disk") {
         let slow = async {
@@ -33,7 +33,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         done.push(("every sync takes 50 ms more", slow.await));
     }
     if wants("distance") {
-        let far = tokio::task::block_in_place(|| distance::measure(arguments, options));
+        let far = tokio::task::block_in_place(|| network_latency::measure(arguments, options));
         planned = far.as_ref().ok().map(|(_, planned)| planned.cell());
         done.push(("20 ms round trip between the hosts", far.map(|(killed, _)| killed)));
     }
@@ -42,7 +42,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         let Some(gaps) = page.keep(what, gaps) else { continue };
         rows.push(vec![
             what.to_owned(),
-            judged(gaps.cell(), gaps.numbers.max() <= TARGET_MS),
+            bold_if_missed(gaps.cell(), gaps.numbers.max() <= TARGET_MS),
             gaps.terms.iter().max().unwrap_or(&0).to_string(),
         ]);
     }
@@ -60,8 +60,8 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
 
 /// Measures crashes under pressure. The guard that `press` returns is held from before the crash until the rows are
 /// checked.
-async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Result<T>) -> Result<Gaps> {
-    let mut gaps = Gaps::default();
+async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Result<T>) -> Result<Outages> {
+    let mut gaps = Outages::default();
     for _ in 0..arguments.runs {
         let cluster = system.start().await?;
         for _ in 0..4 {
@@ -116,16 +116,16 @@ impl SlowDisk {
 }
 
 /// Threads that load the CPU until this value is dropped.
-pub(crate) struct Busy {
+pub(crate) struct CpuLoad {
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl Busy {
-    pub(crate) fn start(each_core: u32) -> Result<Busy> {
+impl CpuLoad {
+    pub(crate) fn start(each_core: u32) -> Result<CpuLoad> {
         let cores = std::thread::available_parallelism().context("the number of cores")?.get();
         let over = Arc::new(AtomicBool::new(false));
-        let mut busy = Busy { over: Arc::clone(&over), threads: Vec::new() };
+        let mut busy = CpuLoad { over: Arc::clone(&over), threads: Vec::new() };
         for _ in 0..cores * each_core as usize {
             let over = Arc::clone(&over);
             let compute = move || while !over.load(Ordering::Relaxed) {};
@@ -135,7 +135,7 @@ impl Busy {
     }
 }
 
-impl Drop for Busy {
+impl Drop for CpuLoad {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {

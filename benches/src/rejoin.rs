@@ -1,7 +1,7 @@
 //! The time until a failed node replicates again, compared with a manual restart or CLONE.
 
-use crate::numbers::{Numbers, shown};
-use crate::page::{Page, judged};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::{Samples, format_ms};
 use anyhow::{Context, Result, bail};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -16,19 +16,19 @@ const COPIES: usize = 3;
 const DOUBLINGS: u32 = 12;
 /// Additional tables of that size for the large copy, which has 2.1 GB in total.
 const MORE_TABLES: u32 = 7;
-const STATEMENT: Duration = Duration::from_secs(10);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of a CLONE or a server shutdown.
-const LONG: Duration = Duration::from_secs(120);
+const CLONE_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
     let mut rows = Vec::new();
-    let mut row = |what: &str, measured: Result<(Numbers, Numbers)>, target: fn(f64) -> f64| {
+    let mut row = |what: &str, measured: Result<(Samples, Samples)>, target: fn(f64) -> f64| {
         let Some((ours, by_hand)) = page.keep(what, measured) else { return };
         let target = target(by_hand.median());
         rows.push(vec![
             what.to_owned(),
-            shown(target),
-            judged(ours.times(), ours.is_within(target)),
+            format_ms(target),
+            bold_if_missed(ours.times(), ours.is_within(target)),
             by_hand.times(),
         ]);
     };
@@ -53,24 +53,24 @@ pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
 
 /// Measures a failover whose preferred candidate lags, while the dead primary has a transaction that no replica
 /// received.
-async fn four_positions() -> Result<(Numbers, Numbers)> {
-    let mut took = Numbers::default();
+async fn four_positions() -> Result<(Samples, Samples)> {
+    let mut took = Samples::default();
     for _ in 0..RUNS {
         let scenario = FourPositions::begin(options(4)?).await?;
         took.push(ms(scenario.took));
         scenario.end()?;
     }
-    Ok((took, Numbers::default()))
+    Ok((took, Samples::default()))
 }
 
 fn ms(took: Duration) -> f64 {
     took.as_secs_f64() * 1e3
 }
 
-async fn crashes() -> Result<(Numbers, Numbers)> {
+async fn crashes() -> Result<(Samples, Samples)> {
     let (story, mut leader) = Story::begin(3).await?;
     let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.t (id INT PRIMARY KEY)", STATEMENT).await?;
+    sql.run("CREATE TABLE app.t (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
     let (mut rewound, mut restarted) = (Vec::new(), Vec::new());
     for run in 0..RUNS {
         let node = (leader + 1) % 3;
@@ -78,7 +78,7 @@ async fn crashes() -> Result<(Numbers, Numbers)> {
         let command = Mysqld::of(&story, node)?;
         let mysqld = story.cluster.mysqld(node)?;
         let killed = strike(mysqld, Signal::KILL)?;
-        if !mysqld.wait_dead(LONG) {
+        if !mysqld.wait_dead(CLONE_TIMEOUT) {
             bail!("a killed server does not end");
         }
         command.start()?;
@@ -94,17 +94,17 @@ async fn crashes() -> Result<(Numbers, Numbers)> {
         leader = story.cluster.wait_all_following(2, HEALS).await?.value;
     }
     story.end(2, Vec::new()).await?;
-    Ok((Numbers::new(rewound), Numbers::new(restarted)))
+    Ok((Samples::new(rewound), Samples::new(restarted)))
 }
 
-async fn copies(more_tables: u32) -> Result<(Numbers, Numbers)> {
+async fn copies(more_tables: u32) -> Result<(Samples, Samples)> {
     let (story, leader) = Story::quiet(3).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
     story.fill(leader, DOUBLINGS).await?;
     story.fill_more(leader, more_tables).await?;
     let (mut rebuilt, mut cloned) = (Vec::new(), Vec::new());
     for _ in 0..COPIES {
-        cloned.push(ms(bare_clone(&story, node, donor).await?));
+        cloned.push(ms(manual_clone(&story, node, donor).await?));
         story.cluster.start_agent(node)?;
         story.cluster.wait_for_agents(HEALS).await?;
         story.cluster.wait_all_following(2, HEALS).await?;
@@ -118,11 +118,11 @@ async fn copies(more_tables: u32) -> Result<(Numbers, Numbers)> {
         story.cluster.wait_all_following(2, REBUILT).await?;
     }
     story.cluster.end()?;
-    Ok((Numbers::new(rebuilt), Numbers::new(cloned)))
+    Ok((Samples::new(rebuilt), Samples::new(cloned)))
 }
 
 /// Measures the manual procedure: CLONE in place, and a restart of the server.
-async fn bare_clone(story: &Story, node: usize, donor: usize) -> Result<Duration> {
+async fn manual_clone(story: &Story, node: usize, donor: usize) -> Result<Duration> {
     let (at, accounts) = (story.cluster.node(donor)?, story.cluster.accounts());
     story.cluster.kill_agent(node)?;
     let (command, mysqld) = (Mysqld::of(story, node)?, story.cluster.mysqld(node)?);
@@ -131,18 +131,18 @@ async fn bare_clone(story: &Story, node: usize, donor: usize) -> Result<Duration
         "SET GLOBAL super_read_only = 0, GLOBAL clone_valid_donor_list = '{}:{}'",
         at.address, at.mysql_port
     );
-    sql.run(&allow, STATEMENT).await?;
+    sql.run(&allow, STATEMENT_TIMEOUT).await?;
     let begun = Instant::now();
     let clone = format!(
         "CLONE INSTANCE FROM '{}'@'{}':{} IDENTIFIED BY '{}'",
         accounts.replication.user, at.address, at.mysql_port, accounts.replication.password
     );
     // Without a supervisor, the server exits after CLONE, and the client receives an error.
-    match sql.run(&clone, LONG).await {
+    match sql.run(&clone, CLONE_TIMEOUT).await {
         Err(error) if !format!("{error:#}").contains("3707") => return Err(error),
         _ => {}
     }
-    if !mysqld.wait_dead(LONG) {
+    if !mysqld.wait_dead(CLONE_TIMEOUT) {
         bail!("the server does not end after CLONE");
     }
     command.start()?;

@@ -4,9 +4,9 @@ pub(crate) mod cluster;
 pub(crate) mod switchover;
 
 use crate::Arguments;
-use crate::numbers::{Numbers, shown};
-use crate::page::{Page, judged};
-use crate::picture::Row;
+use crate::chart::Row;
+use crate::page::{Page, bold_if_missed};
+use crate::samples::{Samples, format_ms};
 use crate::system::{self, Kind, System};
 use anyhow::Result;
 use cluster::{ProbedCluster, WORKLOAD};
@@ -18,9 +18,9 @@ const SHORT_LOAD_S: u64 = 30;
 /// The crashes of one system after loads of one duration.
 #[derive(Debug, Default)]
 struct Crashes {
-    outages_ms: Numbers,
+    outages_ms: Samples,
     /// Transactions per second before the crash.
-    rates: Numbers,
+    rates: Samples,
 }
 
 impl Crashes {
@@ -31,7 +31,7 @@ impl Crashes {
         let killed = cluster.kill_primary().await?;
         drop(load);
         let outage_ms = cluster.outage_ms(killed).await?;
-        eprintln!("{}, {seconds} s at {rate:.0} transactions/s: {}", system.name, shown(outage_ms));
+        eprintln!("{}, {seconds} s at {rate:.0} transactions/s: {}", system.name, format_ms(outage_ms));
         if let Some(leader) = cluster.cluster.leader().await {
             let promotion = cluster.cluster.status(leader).await?.last_promotion;
             eprintln!("  {:.0?}", promotion.map(|timing| timing.phases).unwrap_or_default());
@@ -77,7 +77,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         rate: group.early.rates.median().max(0.9 * unthrottled.early.rates.median()),
     };
     write_table(page, arguments, &systems, &results, &targets);
-    let row = |title, of: fn(&Results) -> &Numbers| Row {
+    let row = |title, of: fn(&Results) -> &Samples| Row {
         title,
         series: [ours, group, fastest].map(|results| of(results).clone()),
     };
@@ -163,7 +163,7 @@ fn write_table(
 ) {
     let (ours, long) = (&results[0], arguments.long_load);
     let row = |title: String, is_met: bool, cell: fn(&Results) -> String| {
-        [title, judged(cell(ours), is_met)].into_iter().chain(results[1..].iter().map(cell)).collect()
+        [title, bold_if_missed(cell(ours), is_met)].into_iter().chain(results[1..].iter().map(cell)).collect()
     };
     let late_target_ms = targets.outage_ms.min(ours.early.outages_ms.max());
     let rows = [

@@ -2,12 +2,12 @@
 
 pub(crate) mod load;
 
-use crate::growth::resident_kib;
+use crate::client_port::{Peer, free_port, start_haproxy};
 use crate::load::{ANSWER_TIMEOUT, applied, connect, server};
-use crate::numbers::Numbers;
-use crate::page::{Page, judged};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::Samples;
+use crate::scaling::resident_kib;
 use crate::system::{COMES_UP, Kind, System};
-use crate::through::{Peer, free_port, start_haproxy};
 use anyhow::{Context, Result, ensure};
 use load::{Load, Workload};
 use mysql_async::prelude::Queryable;
@@ -42,7 +42,7 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
 
     // One agent against one HAProxy process.
     let routes = [cluster.node(primary)?.clients(), haproxy.address.clone()];
-    let (mut rates, mut ratios) = ([Numbers::default(), Numbers::default()], Numbers::default());
+    let (mut rates, mut ratios) = ([Samples::default(), Samples::default()], Samples::default());
     for round in 0..ROUNDS {
         let mut pair = [0.0; 2];
         for route in [round % 2, (round + 1) % 2] {
@@ -66,11 +66,11 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
     let rows = [
         ("transactions a second, client port", "–", rates[0].counts()),
         ("transactions a second, HAProxy", "–", rates[1].counts()),
-        ("their ratio, round by round", "at least 0.95", judged(ratio, ratios.median() >= 0.95)),
+        ("their ratio, round by round", "at least 0.95", bold_if_missed(ratio, ratios.median() >= 0.95)),
         (
             "agent memory per idle connection",
             "under 16 KiB",
-            judged(format!("{idle_kib:.1} KiB"), idle_kib < 16.0),
+            bold_if_missed(format!("{idle_kib:.1} KiB"), idle_kib < 16.0),
         ),
     ];
     page.table(
@@ -141,8 +141,8 @@ struct Switchovers {
     /// Errors by code, without ordinary deadlocks.
     errors: BTreeMap<usize, u64>,
     deadlocks: u64,
-    pauses_ms: Numbers,
-    waits_ms: Numbers,
+    pauses_ms: Samples,
+    waits_ms: Samples,
 }
 
 impl Switchovers {
@@ -201,7 +201,7 @@ impl Switchovers {
         let codes: Vec<_> = self.errors.iter().map(|(code, count)| format!("{count} × {code}")).collect();
         let errors = match self.errors.values().sum::<u64>() {
             0 => "0".to_owned(),
-            sum => judged(format!("{sum} ({})", codes.join(", ")), !has_target),
+            sum => bold_if_missed(format!("{sum} ({})", codes.join(", ")), !has_target),
         };
         vec![
             name.to_owned(),

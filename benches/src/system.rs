@@ -11,7 +11,7 @@ use xenon_testkit::{Base, Flavor, LocalCluster, Options, Sql, wait_until};
 
 /// Time for a cluster to start or recover.
 pub(crate) const COMES_UP: Duration = Duration::from_secs(120);
-pub(crate) const STATEMENT: Duration = Duration::from_secs(60);
+pub(crate) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The group name can be constant, because members contact only their own cluster.
 const GROUP: &str = "5b1f7f0e-6f0a-4b52-9d42-0f3f6c3a9d11";
 
@@ -77,7 +77,7 @@ impl System {
         match self.kind {
             Kind::Agents => drop(cluster.serve(COMES_UP).await?),
             Kind::Group => form_group(&cluster).await?,
-            Kind::Single | Kind::Asynchronous => follow_the_first(&cluster).await?,
+            Kind::Single | Kind::Asynchronous => start_async_replication(&cluster).await?,
         }
         Ok(cluster)
     }
@@ -107,8 +107,8 @@ async fn start_server(cluster: &LocalCluster, index: usize) -> Result<Sql> {
     Ok(wait_until(COMES_UP, "a server answers", async || cluster.admin(index).await.ok()).await?.value)
 }
 
-async fn follow_the_first(cluster: &LocalCluster) -> Result<()> {
-    start_server(cluster, 0).await?.run("SET GLOBAL read_only = 0", STATEMENT).await?;
+async fn start_async_replication(cluster: &LocalCluster) -> Result<()> {
+    start_server(cluster, 0).await?.run("SET GLOBAL read_only = 0", STATEMENT_TIMEOUT).await?;
     let (first, admin) = (cluster.node(0)?, cluster.accounts().admin);
     let follow = format!(
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{}', SOURCE_PORT = {}, SOURCE_USER = '{}', SOURCE_PASSWORD = '{}', \
@@ -116,7 +116,7 @@ async fn follow_the_first(cluster: &LocalCluster) -> Result<()> {
         first.address, first.mysql_port, admin.user, admin.password
     );
     for index in 1..cluster.nodes().len() {
-        start_server(cluster, index).await?.run(&follow, STATEMENT).await?;
+        start_server(cluster, index).await?.run(&follow, STATEMENT_TIMEOUT).await?;
     }
     Ok(())
 }
@@ -143,7 +143,7 @@ async fn form_group(cluster: &LocalCluster) -> Result<()> {
                 admin.user,
                 admin.password
             ),
-            STATEMENT,
+            STATEMENT_TIMEOUT,
         )
         .await?;
         let start = match index {
@@ -160,7 +160,8 @@ async fn form_group(cluster: &LocalCluster) -> Result<()> {
         })?;
         let online =
             "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE member_state = 'ONLINE'";
-        let all = async || (sql.row::<usize>(online, STATEMENT).await.ok()? == index + 1).then_some(());
+        let all =
+            async || (sql.row::<usize>(online, STATEMENT_TIMEOUT).await.ok()? == index + 1).then_some(());
         wait_until(COMES_UP, "the member is online", all).await?;
     }
     Ok(())
@@ -168,7 +169,7 @@ async fn form_group(cluster: &LocalCluster) -> Result<()> {
 
 async fn primary_of_group(cluster: &LocalCluster) -> Result<usize> {
     let asked = "SELECT member_host, member_port FROM performance_schema.replication_group_members WHERE member_role = 'PRIMARY'";
-    let (host, _): (String, u16) = cluster.admin(0).await?.row(asked, STATEMENT).await?;
+    let (host, _): (String, u16) = cluster.admin(0).await?.row(asked, STATEMENT_TIMEOUT).await?;
     let nodes = cluster.nodes();
     nodes
         .iter()

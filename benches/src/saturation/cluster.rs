@@ -1,9 +1,9 @@
 //! A cluster with sysbench's tables and a probe client that measures its outages.
 
-use crate::gaps::{Fault, set_as_primary, strike};
 use crate::load::{applied, server};
+use crate::outage::{Fault, set_as_primary, strike};
 use crate::sysbench::load::{Load, Workload, prepare};
-use crate::system::{Kind, STATEMENT, System};
+use crate::system::{Kind, STATEMENT_TIMEOUT, System};
 use anyhow::{Context, Result};
 use std::time::{Duration, Instant};
 use xenon_api::Request;
@@ -63,10 +63,13 @@ impl ProbedCluster {
         } else {
             let request =
                 Request::Switchover { target: Some(cluster.node(next)?.id()), dry_run: false, wait_ms: 0 };
-            cluster.caller().demand(&cluster.node(self.primary)?.endpoint, request, STATEMENT).await?;
+            cluster
+                .caller()
+                .demand(&cluster.node(self.primary)?.endpoint, request, STATEMENT_TIMEOUT)
+                .await?;
         }
         let moved = async || self.probe.seen(|history| history.takeover(begun));
-        wait_until(STATEMENT, "the target accepts writes", moved).await?;
+        wait_until(STATEMENT_TIMEOUT, "the target accepts writes", moved).await?;
         drop(load);
         self.primary = next;
         self.outage_ms(begun).await

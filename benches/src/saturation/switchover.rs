@@ -1,8 +1,8 @@
 //! The pause of a planned switchover while sysbench saturates the primary.
 
 use super::cluster::ProbedCluster;
-use crate::numbers::Numbers;
-use crate::page::{Page, judged};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::Samples;
 use crate::system::{self, Kind, System};
 use anyhow::Result;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     let rows = [
         vec![
             format!("MySQL {}", options.base.version),
-            judged(ours.times(), ours.is_within(group.median())),
+            bold_if_missed(ours.times(), ours.is_within(group.median())),
             group.times(),
         ],
         vec![format!("MariaDB {}", mariadb.base.version), ours_on_mariadb.times(), "–".to_owned()],
@@ -40,8 +40,8 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     Ok(())
 }
 
-async fn pauses_ms(system: &System) -> Result<Numbers> {
-    let (mut cluster, mut pauses) = (ProbedCluster::start(system).await?, Numbers::default());
+async fn pauses_ms(system: &System) -> Result<Samples> {
+    let (mut cluster, mut pauses) = (ProbedCluster::start(system).await?, Samples::default());
     for _ in 0..SWITCHOVERS {
         let load = cluster.saturate().await?;
         load.throughput(Duration::from_secs(LOAD_S)).await?;

@@ -311,7 +311,7 @@ async fn nightly_server_a_copy_is_told_cancelled_throttled_and_bounded() {
     let error = outcome.unwrap_err();
     println!("{error}; {:?} after the kill", killed.elapsed());
     // The recipient goes on trying: it is the limit that ends it.
-    assert!(matches!(error, CopyError::TooSlow { .. }) || error.is_the_donors(), "{error}");
+    assert!(matches!(error, CopyError::TooSlow { after_ms: 5_000, .. }) || error.is_the_donors(), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

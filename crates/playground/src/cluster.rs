@@ -9,7 +9,7 @@ use crate::installation::{Base, Bins};
 use crate::node::{Account, Node};
 use crate::reaper::Reaper;
 use crate::state::State;
-use crate::template::Template;
+use crate::template::DataTemplate;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -45,7 +45,7 @@ pub struct Cluster {
     bins: Bins,
     settings: Settings,
     addresses: AddressBlock,
-    template: Template,
+    template: DataTemplate,
     caller: Caller,
     state: Mutex<State>,
     agents: Mutex<BTreeMap<usize, Child>>,
@@ -86,13 +86,7 @@ impl Cluster {
         let lock = take_lock(&folder)?;
         clear(&folder)?;
         check_space(&folder)?;
-        let socket = folder.join("node15/mysqld.sock");
-        ensure!(
-            socket.as_os_str().len() < SOCKET_PATH_MAX,
-            "{} is too long for the path of a socket; choose a folder with a shorter path",
-            socket.display()
-        );
-        let template = Template::obtain(&base, addresses.client_subnet, &folder)?;
+        let template = DataTemplate::obtain(&base, addresses.client_subnet, &folder)?;
         let replication = Account { user: "repl".to_owned(), password: random_text(24) };
         let accounts = Accounts {
             admin: template.logins.admin.clone(),
@@ -139,8 +133,14 @@ impl Cluster {
     /// Adds a node, or replaces the node of the same name, and writes its configuration files.
     ///
     /// # Errors
-    /// A file cannot be written.
+    /// The node's socket path is too long, or a file cannot be written.
     pub fn configure_node(&self, node: &Node) -> Result<()> {
+        let socket = node.socket();
+        ensure!(
+            socket.as_os_str().len() < SOCKET_PATH_MAX,
+            "{} is too long for the path of a socket; choose a folder with a shorter path",
+            socket.display()
+        );
         let mut state = lock(&self.state);
         match state.nodes.iter_mut().find(|known| known.name == node.name) {
             Some(known) => known.clone_from(node),

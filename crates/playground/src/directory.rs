@@ -9,7 +9,7 @@ use std::path::Path;
 
 /// Held by the process that owns the cluster.
 pub(crate) const LOCK_FILE: &str = "playground.lock";
-const NEEDED_SPACE: u64 = 1 << 30;
+const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// Creates a directory that only its owner can enter.
 pub(crate) fn create_private_dir(folder: &Path) -> Result<()> {
@@ -68,7 +68,7 @@ pub(crate) fn clear(folder: &Path) -> Result<()> {
 pub(crate) fn check_space(folder: &Path) -> Result<()> {
     let space = statvfs(folder).with_context(|| format!("the space in {} is not known", folder.display()))?;
     let free = space.f_bavail.saturating_mul(space.f_frsize);
-    if free < NEEDED_SPACE {
+    if free < FREE_BYTES_MIN {
         bail!(
             "{} has {} MiB of free space, and a local cluster needs 1024; choose another folder",
             folder.display(),

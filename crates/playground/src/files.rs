@@ -4,9 +4,6 @@ use crate::installation::Base;
 use crate::node::{Account, Node};
 use crate::template::REDO_CAPACITY;
 use anyhow::{Context, Result};
-use std::fs::OpenOptions;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use xenon_dialect::Flavor;
 use xenon_options::option_name;
@@ -172,18 +169,8 @@ fn login(node: &Node, account: &Account) -> String {
 
 /// Atomically replaces a file with one that only its owner can read.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<()> {
-    let context = || format!("cannot write {}", path.display());
-    // Rename a private temporary file, so the change is atomic and the file is never world-readable.
-    let beside = path.with_extension(format!("{}.tmp", rustix::process::getpid().as_raw_nonzero()));
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&beside)
-        .with_context(context)?;
-    file.write_all(text.as_bytes()).with_context(context)?;
-    std::fs::rename(&beside, path).with_context(context)
+    xenon_host::replace_file(path, text.as_bytes(), None)
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 #[cfg(test)]

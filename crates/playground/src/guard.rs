@@ -13,7 +13,7 @@ pub(crate) const SUBCOMMAND: &str = "guard";
 pub(crate) struct Guard {
     child: Child,
     /// Held open, because the guard waits for EOF.
-    _line: Option<ChildStdin>,
+    _stdin: Option<ChildStdin>,
 }
 
 impl Guard {
@@ -28,8 +28,8 @@ impl Guard {
             .process_group(0)
             .spawn()
             .with_context(|| format!("cannot run {}", xenoncli.display()))?;
-        let line = child.stdin.take();
-        Ok(Self { child, _line: line })
+        let stdin = child.stdin.take();
+        Ok(Self { child, _stdin: stdin })
     }
 
     /// Stops the guard after a normal shutdown.

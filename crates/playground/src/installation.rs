@@ -112,11 +112,12 @@ fn version_of(mysqld: &Path) -> Result<(Flavor, String)> {
         .with_context(|| format!("cannot run {}", mysqld.display()))?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let Some((flavor, version)) = version_in(&text) else {
-        let said = if text.is_empty() { String::from_utf8_lossy(&output.stderr).into_owned() } else { text };
+        let output_text =
+            if text.is_empty() { String::from_utf8_lossy(&output.stderr).into_owned() } else { text };
         bail!(
             "{} is neither MySQL 5.7 nor MariaDB 10.6, or later: it says {:?}",
             mysqld.display(),
-            said.lines().next().unwrap_or_default()
+            output_text.lines().next().unwrap_or_default()
         );
     };
     Ok((flavor, version))

@@ -26,6 +26,6 @@ pub use installation::{Base, Bins};
 pub use node::{Account, Node};
 pub use process::{Process, Signal};
 pub use state::{LOG_FILE, STATE_FILE, State};
-pub use template::{Logins, REDO_CAPACITY, Template};
+pub use template::{DataTemplate, Logins, REDO_CAPACITY};
 pub use wait::{Waited, wait_until};
 pub use xenon_dialect::Flavor;

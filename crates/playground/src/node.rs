@@ -65,11 +65,11 @@ impl Node {
         self.address_at_offset(3)
     }
 
-    /// Returns the agent's endpoint with `distance` added to the port.
-    fn address_at_offset(&self, distance: u16) -> String {
+    /// Returns the agent's endpoint with `offset` added to the port.
+    fn address_at_offset(&self, offset: u16) -> String {
         let port =
             self.endpoint.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).unwrap_or_default();
-        format!("{}:{}", self.address, port.saturating_add(distance))
+        format!("{}:{}", self.address, port.saturating_add(offset))
     }
 
     /// The agent's configuration.
@@ -84,20 +84,20 @@ impl Node {
 
     /// The server's data directory.
     pub fn data(&self) -> PathBuf {
-        self.place(Volume::Data)
+        self.volume_path(Volume::Data)
     }
 
     /// The binary log directory, if it is outside the data directory.
     pub fn binlog(&self) -> Option<PathBuf> {
-        self.disks.contains(&Volume::Binlog).then(|| self.place(Volume::Binlog))
+        self.disks.contains(&Volume::Binlog).then(|| self.volume_path(Volume::Binlog))
     }
 
     /// The directory of the agent's election record (`raft.meta-datadir`).
     pub fn meta(&self) -> PathBuf {
-        self.place(Volume::Record)
+        self.volume_path(Volume::Record)
     }
 
-    fn place(&self, volume: Volume) -> PathBuf {
+    fn volume_path(&self, volume: Volume) -> PathBuf {
         if self.disks.contains(&volume) {
             return volume.on_disk(&self.folder);
         }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
 
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A process, identified by PID and start time to guard against PID reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,14 +82,14 @@ impl Process {
         Ok(())
     }
 
-    /// Waits up to `bound`, and returns whether the process has exited.
-    pub fn wait_dead(&self, bound: Duration) -> bool {
-        let until = Instant::now() + bound;
+    /// Waits up to `timeout`, and returns whether the process has exited.
+    pub fn wait_dead(&self, timeout: Duration) -> bool {
+        let until = Instant::now() + timeout;
         while self.is_alive() {
             if Instant::now() >= until {
                 return false;
             }
-            std::thread::sleep(OBSERVE_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         true
     }
@@ -145,7 +145,7 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn a_process_is_found_by_its_argument_ended_and_seen_gone() {
+    fn finds_and_kills_a_process_by_argument() {
         let argument = "86399.25";
         let mut child = Command::new("sleep").arg(argument).spawn().expect("sleep runs");
         let pid = i32::try_from(child.id()).expect("pid");

@@ -22,7 +22,7 @@ use xenon_dialect::Flavor;
 pub const REDO_CAPACITY: &str = "32M";
 
 /// Version of the templates' content, so that an older template is not used.
-const LAYOUT: u32 = 1;
+const LAYOUT_VERSION: u32 = 1;
 const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(180);
 /// An incomplete template of this age was left behind by a dead process.
 const ABANDONED_AGE: Duration = Duration::from_secs(900);
@@ -39,7 +39,7 @@ const SYSTEM_TABLES: [&str; 5] = [
 
 /// A directory with fresh data of one server version.
 #[derive(Debug, Clone)]
-pub struct Template {
+pub struct DataTemplate {
     folder: PathBuf,
     /// The accounts in it.
     pub logins: Logins,
@@ -53,30 +53,30 @@ pub struct Logins {
     pub(crate) app: Account,
 }
 
-impl Template {
-    /// Returns the cached template for this server and the account host `clients`, creating it if needed. Uses `spare`
+impl DataTemplate {
+    /// Returns the cached template for this server and the account host `clients`, creating it if needed. Uses `fallback`
     /// if there is no cache directory.
-    pub fn obtain(base: &Base, clients: &str, spare: &Path) -> Result<Self> {
+    pub fn obtain(base: &Base, clients: &str, fallback: &Path) -> Result<Self> {
         let cache = cache_dir().filter(|cache| create_private_dir(cache).is_ok());
-        let parent = cache.as_deref().unwrap_or(spare);
+        let parent = cache.as_deref().unwrap_or(fallback);
         let from = clients.split('/').next().unwrap_or_default();
         let version = match base.flavor {
             Flavor::MySql => base.version.clone(),
             Flavor::MariaDb => format!("mariadb-{}", base.version),
         };
-        let name = format!("data-{version}-{LAYOUT}-{from}-{}", rustix::process::geteuid().as_raw());
+        let name = format!("data-{version}-{LAYOUT_VERSION}-{from}-{}", rustix::process::geteuid().as_raw());
         let folder = parent.join(&name);
         if let Some(found) = Self::at(&folder) {
             return Ok(found);
         }
         remove_abandoned(parent, &name);
-        let making = tempfile::Builder::new()
+        let staging = tempfile::Builder::new()
             .prefix(&format!("{name}.making-"))
             .tempdir_in(parent)
             .with_context(|| format!("cannot write {}", parent.display()))?;
-        make(base, clients, making.path())?;
+        initialize(base, clients, staging.path())?;
         // Another process may have created an equivalent template in the meantime.
-        let made = making.keep();
+        let made = staging.keep();
         if fs::rename(&made, &folder).is_err() {
             let found = Self::at(&folder);
             if found.is_none() {
@@ -125,7 +125,7 @@ fn remove_abandoned(parent: &Path, name: &str) {
     }
 }
 
-fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
+fn initialize(base: &Base, clients: &str, folder: &Path) -> Result<()> {
     let account = |user: &str| Account { user: user.to_owned(), password: random_text(24) };
     let logins = Logins { admin: account("root"), app: account("app") };
     let (init, data) = (folder.join("init.sql"), folder.join("data"));
@@ -139,7 +139,7 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         .arg("--innodb-buffer-pool-size=64M")
         // An interrupted initialization is repeated, so its commits need not be durable.
         .arg("--innodb-flush-log-at-trx-commit=2");
-    let what = match base.flavor {
+    let mode = match base.flavor {
         Flavor::MySql => {
             write_private(&init, &accounts)?;
             command
@@ -160,11 +160,11 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         command.arg("--user=root");
     }
     let log = folder.join("initialize.log");
-    let said = File::create(&log).with_context(|| format!("cannot write {}", log.display()))?;
+    let output_text = File::create(&log).with_context(|| format!("cannot write {}", log.display()))?;
     let mut child = command
-        .arg(what)
-        .stdout(said.try_clone()?)
-        .stderr(said)
+        .arg(mode)
+        .stdout(output_text.try_clone()?)
+        .stderr(output_text)
         .spawn()
         .with_context(|| format!("cannot run {}", base.mysqld.display()))?;
     let program = base.flavor.program();
@@ -176,15 +176,15 @@ fn make(base: &Base, clients: &str, folder: &Path) -> Result<()> {
         if Instant::now() > until {
             child.kill()?;
             child.wait()?;
-            bail!("{program} {what} did not end within {} s", INITIALIZE_TIMEOUT.as_secs());
+            bail!("{program} {mode} did not end within {} s", INITIALIZE_TIMEOUT.as_secs());
         }
         std::thread::sleep(Duration::from_millis(20));
     };
     if !status.success() {
-        let said = fs::read_to_string(&log).unwrap_or_default();
-        let last: Vec<&str> = said.lines().rev().take(8).collect();
+        let output_text = fs::read_to_string(&log).unwrap_or_default();
+        let last: Vec<&str> = output_text.lines().rev().take(8).collect();
         let last: Vec<&str> = last.into_iter().rev().collect();
-        bail!("{program} {what} failed ({status}); the end of its log:\n{}", last.join("\n"));
+        bail!("{program} {mode} failed ({status}); the end of its log:\n{}", last.join("\n"));
     }
     // Each copy must generate its own server_uuid.
     fs::remove_file(data.join("auto.cnf")).ok();
@@ -224,7 +224,7 @@ fn with_path(option: &str, path: &Path) -> std::ffi::OsString {
 /// Returns the account statements, one per line as an init file requires.
 fn init_statements(flavor: Flavor, logins: &Logins, clients: &str) -> String {
     let Logins { admin, app } = logins;
-    let own = match flavor {
+    let local_root = match flavor {
         Flavor::MySql => format!("ALTER USER 'root'@'localhost' IDENTIFIED BY '{}';\n", admin.password),
         // MariaDB starts with a passwordless root for each host name. Keep only root@localhost, and allow socket
         // authentication as distribution packages do.
@@ -237,7 +237,7 @@ fn init_statements(flavor: Flavor, logins: &Logins, clients: &str) -> String {
         ),
     };
     format!(
-        "{own}\
+        "{local_root}\
          CREATE USER '{admin}'@'{clients}' IDENTIFIED BY '{admin_password}';\n\
          GRANT ALL ON *.* TO '{admin}'@'{clients}' WITH GRANT OPTION;\n\
          CREATE DATABASE app;\n\
@@ -294,7 +294,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_is_equal_holes_included() {
+    fn sparse_copy_has_the_same_content() {
         let folder = tempfile::tempdir().expect("folder");
         let from = folder.path().join("from");
         fs::create_dir_all(from.join("inner")).expect("folder");

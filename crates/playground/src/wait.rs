@@ -28,7 +28,7 @@ pub struct Waited<T> {
 /// # Errors
 /// The timeout expires. The error includes `what`.
 pub async fn wait_until<T>(
-    bound: Duration,
+    timeout: Duration,
     what: &str,
     mut condition: impl AsyncFnMut() -> Option<T>,
 ) -> Result<Waited<T>> {
@@ -37,8 +37,8 @@ pub async fn wait_until<T>(
         if let Some(value) = condition().await {
             return Ok(Waited { value, took: started.elapsed() });
         }
-        if started.elapsed() >= bound {
-            return Err(anyhow!("{what}: not within {} s", bound.as_secs_f64()));
+        if started.elapsed() >= timeout {
+            return Err(anyhow!("{what}: not within {} s", timeout.as_secs_f64()));
         }
         tokio::time::sleep((started.elapsed() / 20).clamp(POLL_INTERVAL, 5 * POLL_INTERVAL)).await;
     }
@@ -51,11 +51,11 @@ impl Cluster {
     /// The timeout expires.
     pub async fn wait_until<T>(
         &self,
-        bound: Duration,
+        timeout: Duration,
         what: &str,
         condition: impl AsyncFnMut() -> Option<T>,
     ) -> Result<Waited<T>> {
-        match wait_until(bound, what, condition).await {
+        match wait_until(timeout, what, condition).await {
             Ok(waited) => Ok(waited),
             Err(error) => Err(anyhow!("{error}\n{}", self.picture().await)),
         }
@@ -65,8 +65,8 @@ impl Cluster {
     ///
     /// # Errors
     /// The timeout expires.
-    pub async fn wait_for_agents(&self, bound: Duration) -> Result<Waited<()>> {
-        self.wait_until(bound, "every agent that was started answers", async || {
+    pub async fn wait_for_agents(&self, timeout: Duration) -> Result<Waited<()>> {
+        self.wait_until(timeout, "every agent that was started answers", async || {
             let started = self.started();
             let statuses = self.statuses().await;
             let answers = |index: &usize| statuses.get(*index).is_some_and(Option::is_some);
@@ -79,8 +79,8 @@ impl Cluster {
     ///
     /// # Errors
     /// The timeout expires.
-    pub async fn wait_for_leader(&self, bound: Duration) -> Result<Waited<usize>> {
-        self.wait_until(bound, "one node leads, and clients may write to it", async || self.leader().await)
+    pub async fn wait_for_leader(&self, timeout: Duration) -> Result<Waited<usize>> {
+        self.wait_until(timeout, "one node leads, and clients may write to it", async || self.leader().await)
             .await
     }
 
@@ -88,18 +88,18 @@ impl Cluster {
     ///
     /// # Errors
     /// The timeout expires.
-    pub async fn wait_all_following(&self, followers: usize, bound: Duration) -> Result<Waited<usize>> {
+    pub async fn wait_all_following(&self, followers: usize, timeout: Duration) -> Result<Waited<usize>> {
         let what = format!("one node leads and {followers} replicate from it");
-        self.wait_until(bound, &what, async || self.followed_by(followers).await).await
+        self.wait_until(timeout, &what, async || self.followed_by(followers).await).await
     }
 
     /// Waits until the leader knows a switchover candidate. It learns replica positions from heartbeats.
     ///
     /// # Errors
     /// The timeout expires.
-    pub async fn wait_for_successor(&self, bound: Duration) -> Result<Waited<()>> {
+    pub async fn wait_for_successor(&self, timeout: Duration) -> Result<Waited<()>> {
         let request = || Request::Switchover { target: None, dry_run: true, wait_ms: 0 };
-        self.wait_until(bound, "a replica could take over", async || {
+        self.wait_until(timeout, "a replica could take over", async || {
             let leader = self.nodes().get(self.leader().await?)?.endpoint.clone();
             let reply = self.caller().call(&leader, request(), REQUEST_TIMEOUT).await.ok()?;
             matches!(reply, Reply::Ok(_)).then_some(())
@@ -110,7 +110,7 @@ impl Cluster {
     /// Returns the leader's index if exactly `followers` nodes replicate from it.
     pub async fn followed_by(&self, followers: usize) -> Option<usize> {
         let statuses = self.statuses().await;
-        let leader = leading(&statuses)?;
+        let leader = writable_leader(&statuses)?;
         let address = &statuses.get(leader)?.as_ref()?.mysql.address;
         let count = statuses.iter().flatten().filter(|status| follows(status, address)).count();
         (count == followers).then_some(leader)
@@ -118,7 +118,7 @@ impl Cluster {
 
     /// Returns the index of the writable leader, if there is exactly one.
     pub async fn leader(&self) -> Option<usize> {
-        leading(&self.statuses().await)
+        writable_leader(&self.statuses().await)
     }
 
     /// Queries all agents concurrently. An agent that does not answer yields `None`.
@@ -163,7 +163,7 @@ impl Cluster {
     }
 }
 
-fn leading(statuses: &[Option<NodeStatus>]) -> Option<usize> {
+fn writable_leader(statuses: &[Option<NodeStatus>]) -> Option<usize> {
     let leads = |status: &NodeStatus| status.state == "LEADER" && status.mysql.alive && status.mysql.writable;
     let mut leaders = statuses
         .iter()

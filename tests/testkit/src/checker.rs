@@ -82,8 +82,8 @@ struct ServerData {
 ///
 /// # Errors
 /// A query fails, or there are violations. The error lists them with examples, statuses and logs.
-pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
-    let bound = what.bound;
+pub async fn check(cluster: &LocalCluster, input: Check<'_>) -> Result<Checked> {
+    let bound = input.bound;
     let primary = cluster.wait_for_leader(bound).await?.value;
     let flavor = cluster.base().flavor;
     let executed: String =
@@ -93,11 +93,11 @@ pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
     let mut others = BTreeMap::new();
     let mut violations = Vec::new();
     for (index, node) in cluster.nodes().iter().enumerate() {
-        if what.without.contains(&index) {
+        if input.without.contains(&index) {
             continue;
         }
         let wanted = (index != primary).then_some(executed.as_str());
-        match table(cluster, index, wanted, until).await {
+        match read_server(cluster, index, wanted, until).await {
             Ok(held) => {
                 tables.insert(index, held.rows);
                 others.insert(index, held.others);
@@ -106,12 +106,13 @@ pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
         }
     }
     let name = |index: usize| format!("node{}", index + 1);
-    violations.extend(compare(&what.histories, &tables, primary, name));
-    violations.extend(different(&others, primary, name));
-    violations.extend(what.histories.iter().flat_map(|history| second_writers(history, &what.delays, name)));
+    violations.extend(compare(&input.histories, &tables, primary, name));
+    violations.extend(differing_tables(&others, primary, name));
+    violations
+        .extend(input.histories.iter().flat_map(|history| second_writers(history, &input.delays, name)));
     let terms = cluster.status(primary).await?.view_id;
-    violations.extend(too_many_turns(&what.histories, terms));
-    violations.extend(sightings(&what.sightings));
+    violations.extend(more_primaries_than_terms(&input.histories, terms));
+    violations.extend(sightings(&input.sightings));
     if !violations.is_empty() {
         let list: Vec<String> = violations.iter().map(|violation| format!("- {violation}")).collect();
         return Err(anyhow!("{}\n{}", list.join("\n"), cluster.picture().await))
@@ -120,7 +121,7 @@ pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
 
     let none = Rows::new();
     let there = tables.get(&primary).unwrap_or(&none);
-    let attempts = || what.histories.iter().flat_map(|h| h.attempts.iter().map(|a| (h.client, a)));
+    let attempts = || input.histories.iter().flat_map(|h| h.attempts.iter().map(|a| (h.client, a)));
     let count = |wanted: fn(&Outcome) -> bool| attempts().filter(|(_, a)| wanted(&a.outcome)).count();
     let unknown = |outcome: &Outcome| matches!(outcome, Outcome::Unknown(_));
     Ok(Checked {
@@ -137,7 +138,7 @@ pub async fn check(cluster: &LocalCluster, what: Check<'_>) -> Result<Checked> {
 
 /// Connects to a server and waits for it to catch up. Retries until `until`, because mysqld may abort and restart, for
 /// example after a full disk.
-async fn caught_up(
+async fn connect_and_catch_up(
     cluster: &LocalCluster,
     index: usize,
     executed: Option<&str>,
@@ -172,13 +173,13 @@ async fn wait_for(
 }
 
 /// The data of a server, once it has executed the primary's transactions.
-async fn table(
+async fn read_server(
     cluster: &LocalCluster,
     index: usize,
     executed: Option<&str>,
     until: Instant,
 ) -> Result<ServerData> {
-    let mut sql = caught_up(cluster, index, executed, until).await?;
+    let mut sql = connect_and_catch_up(cluster, index, executed, until).await?;
     let rows: Vec<(u32, u64, u32)> = sql
         .rows(
             "SELECT client, seq, CAST(COUNT(*) AS UNSIGNED) FROM app.history GROUP BY client, seq",
@@ -199,17 +200,17 @@ async fn other_tables(sql: &mut Sql) -> Result<BTreeMap<String, String>> {
         .await?;
     let mut others = BTreeMap::new();
     for name in names {
-        let (_, shape): (String, String) =
+        let (_, definition): (String, String) =
             sql.row(&format!("SHOW CREATE TABLE app.{name}"), READ_TIMEOUT).await?;
         let (_, sum): (String, Option<u64>) =
             sql.row(&format!("CHECKSUM TABLE app.{name}"), READ_TIMEOUT).await?;
-        others.insert(name, format!("checksum {}, {shape}", sum.unwrap_or_default()));
+        others.insert(name, format!("checksum {}, {definition}", sum.unwrap_or_default()));
     }
     Ok(others)
 }
 
 /// Tables that are not the same as on the primary.
-fn different(
+fn differing_tables(
     others: &BTreeMap<usize, BTreeMap<String, String>>,
     primary: usize,
     name: impl Fn(usize) -> String,
@@ -255,12 +256,12 @@ fn compare(
         }
         let twice =
             rows.iter().filter(|(_, count)| **count > 1).map(|((c, s), n)| format!("{c}/{s} ({n} times)"));
-        violations.extend(found("acknowledged rows are lost on", &name(*index), lost));
-        violations.extend(found("refused rows are on", &name(*index), refused));
-        violations.extend(found("rows are there more than once on", &name(*index), twice.collect()));
+        violations.extend(violation("acknowledged rows are lost on", &name(*index), lost));
+        violations.extend(violation("refused rows are on", &name(*index), refused));
+        violations.extend(violation("rows are there more than once on", &name(*index), twice.collect()));
         if let Some(original) = tables.get(&primary) {
             let more = rows.keys().filter(|key| !original.contains_key(key)).map(|(c, s)| format!("{c}/{s}"));
-            violations.extend(found(
+            violations.extend(violation(
                 "rows that the primary does not have are on",
                 &name(*index),
                 more.collect(),
@@ -270,15 +271,15 @@ fn compare(
     violations
 }
 
-fn found(what: &str, place: &str, mut examples: Vec<String>) -> Option<Violation> {
+fn violation(problem: &str, place: &str, mut examples: Vec<String>) -> Option<Violation> {
     let count = examples.len();
     examples.truncate(EXAMPLES_MAX);
     let more = if count > EXAMPLES_MAX { " …" } else { "" };
-    (count > 0).then(|| Violation(format!("{count} {what} {place}: {}{more}", examples.join(", "))))
+    (count > 0).then(|| Violation(format!("{count} {problem} {place}: {}{more}", examples.join(", "))))
 }
 
 /// Reports more primaries than terms: each change of primary needs a new term.
-fn too_many_turns(histories: &[&History], terms: u64) -> Option<Violation> {
+fn more_primaries_than_terms(histories: &[&History], terms: u64) -> Option<Violation> {
     let turns = turns(histories);
     (turns > terms).then(|| {
         Violation(format!(
@@ -326,7 +327,7 @@ mod tests {
     fn lost_refused_doubled_and_foreign_rows_are_found() {
         let refused = Outcome::Refused("1290: read-only".to_owned());
         let unknown = Outcome::Unknown("broken".to_owned());
-        let told = history(&[
+        let inserts = history(&[
             (1, 0, 0, 1, Outcome::Ok),
             (2, 0, 2, 3, Outcome::Ok),
             (3, 1, 4, 5, refused),
@@ -334,8 +335,8 @@ mod tests {
         ]);
         let compare = |primary: Rows, replica: Rows| {
             let tables = BTreeMap::from([(0, primary), (1, replica)]);
-            let found = compare(&[&told], &tables, 0, name);
-            found.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+            let violation = compare(&[&inserts], &tables, 0, name);
+            violation.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
         };
         assert_eq!(compare(rows(&[(1, 1), (2, 1)]), rows(&[(1, 1), (2, 1)])), "");
         assert_eq!(compare(rows(&[(1, 1), (2, 1), (4, 1)]), rows(&[(1, 1), (2, 1), (4, 1)])), "");

@@ -19,7 +19,7 @@ use xenon_playground::{
 };
 
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Generous, because a late answer fails a test. `statuses` has a short deadline, for agents that may hang.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(20);
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -220,7 +220,7 @@ impl LocalCluster {
             if Instant::now() > until {
                 bail!("the agent of node{} does not end within {} s", index + 1, bound.as_secs_f64());
             }
-            std::thread::sleep(OBSERVE_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }

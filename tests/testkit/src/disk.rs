@@ -49,24 +49,27 @@ impl Disk {
         File::create(&image)?.set_len(size_mib << 20)?;
         // Reserve no blocks for root, which fills the disk here, and skip writing the inode tables.
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-E", "lazy_itable_init=1"]).arg(&image))?;
-        fs::create_dir(self.place())?;
+        fs::create_dir(self.mount_point())?;
         self.mount()
     }
 
     fn mount(&self) -> Result<()> {
-        run(Command::new("mount").args(["-o", "loop,errors=remount-ro"]).arg(self.image()).arg(self.place()))
+        run(Command::new("mount")
+            .args(["-o", "loop,errors=remount-ro"])
+            .arg(self.image())
+            .arg(self.mount_point()))
     }
 
     /// Causes a fault.
     pub(crate) fn damage(&self, damage: Damage) -> Result<()> {
         match damage {
             Damage::Full => self.fill(),
-            Damage::Stalled => run(Command::new("fsfreeze").arg("--freeze").arg(self.place())),
+            Damage::Stalled => run(Command::new("fsfreeze").arg("--freeze").arg(self.mount_point())),
             Damage::ReadOnly => {
-                let place = self.place();
+                let mount_point = self.mount_point();
                 // The node's initial files would be durable before any real fault.
-                rustix::fs::syncfs(File::open(&place)?)?;
-                let device = device(&place)?;
+                rustix::fs::syncfs(File::open(&mount_point)?)?;
+                let device = device(&mount_point)?;
                 let trigger = PathBuf::from("/sys/fs/ext4").join(device).join("trigger_fs_error");
                 fs::write(&trigger, "testkit")
                     .with_context(|| format!("{} cannot be written", trigger.display()))
@@ -77,10 +80,10 @@ impl Disk {
     /// Ends a fault that [`Disk::damage`] caused.
     pub(crate) fn mend(&self, damage: Damage) -> Result<()> {
         match damage {
-            Damage::Full => Ok(fs::remove_file(self.place().join(FILLER))?),
-            Damage::Stalled => run(Command::new("fsfreeze").arg("--unfreeze").arg(self.place())),
+            Damage::Full => Ok(fs::remove_file(self.mount_point().join(FILLER))?),
+            Damage::Stalled => run(Command::new("fsfreeze").arg("--unfreeze").arg(self.mount_point())),
             Damage::ReadOnly => {
-                unmount(&self.place())?;
+                unmount(&self.mount_point())?;
                 // Exit code 1 means that errors were corrected.
                 let status = Command::new("e2fsck").args(["-p", "-f"]).arg(self.image()).output()?.status;
                 if !matches!(status.code(), Some(0 | 1)) {
@@ -93,7 +96,7 @@ impl Disk {
 
     /// Makes everything that was written so far durable.
     pub(crate) fn sync(&self) -> Result<()> {
-        Ok(rustix::fs::syncfs(File::open(self.place())?)?)
+        Ok(rustix::fs::syncfs(File::open(self.mount_point())?)?)
     }
 
     /// Drops all writes that are not durable, and all later ones, until [`Disk::power_up`].
@@ -101,18 +104,18 @@ impl Disk {
         // EXT4_IOC_SHUTDOWN, without writing the journal.
         let shut_down =
             "open(F, '<', $ARGV[0]) or die $!; my $how = pack('L', 2); ioctl(F, 0x8004587D, $how) or die $!";
-        run(Command::new("perl").args(["-e", shut_down]).arg(self.place()))
+        run(Command::new("perl").args(["-e", shut_down]).arg(self.mount_point()))
     }
 
     /// Remounts the disk with only its durable data. No process may be using it.
     pub(crate) fn power_up(&self) -> Result<()> {
-        unmount(&self.place())?;
+        unmount(&self.mount_point())?;
         self.mount()
     }
 
     fn fill(&self) -> Result<()> {
-        let filler = File::create(self.place().join(FILLER))?;
-        let space = statvfs(self.place())?;
+        let filler = File::create(self.mount_point().join(FILLER))?;
+        let space = statvfs(self.mount_point())?;
         let free = space.f_bavail.saturating_mul(space.f_frsize);
         // `fallocate` is instant. Metadata and concurrent writers also take space, so halve the request after each
         // failure until no block is left.
@@ -126,7 +129,7 @@ impl Disk {
         Ok(())
     }
 
-    fn place(&self) -> PathBuf {
+    fn mount_point(&self) -> PathBuf {
         self.volume.mount_point(&self.folder)
     }
 
@@ -149,12 +152,12 @@ pub(crate) fn sweep() {
 }
 
 /// Returns the device name of a mount point.
-fn device(place: &Path) -> Result<String> {
+fn device(mount_point: &Path) -> Result<String> {
     let text = fs::read_to_string("/proc/self/mountinfo")?;
     let line = text
         .lines()
-        .rfind(|line| line.split(' ').nth(4).is_some_and(|point| Path::new(point) == place))
-        .ok_or_else(|| anyhow!("nothing is mounted at {}", place.display()))?;
+        .rfind(|line| line.split(' ').nth(4).is_some_and(|point| Path::new(point) == mount_point))
+        .ok_or_else(|| anyhow!("nothing is mounted at {}", mount_point.display()))?;
     let source = line.split_once(" - ").and_then(|(_, rest)| rest.split(' ').nth(1)).unwrap_or_default();
     Ok(source.trim_start_matches("/dev/").to_owned())
 }
@@ -164,8 +167,8 @@ fn run(command: &mut Command) -> Result<()> {
         .output()
         .with_context(|| format!("{} does not run", command.get_program().to_string_lossy()))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        bail!("{command:?}: {said}");
+        let output_text = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        bail!("{command:?}: {output_text}");
     }
     Ok(())
 }
@@ -195,34 +198,35 @@ mod tests {
         let _out = UnmountGuard(folder.path().to_owned());
         let disk = Disk::of(Volume::Record, folder.path());
         disk.create().expect("a disk");
-        let place = disk.place();
-        assert_eq!(mounts_below(folder.path()), std::slice::from_ref(&place));
+        let mount_point = disk.mount_point();
+        assert_eq!(mounts_below(folder.path()), std::slice::from_ref(&mount_point));
         // A small write could fit into already allocated space.
-        let write = |name: &str| fs::write(place.join(name), vec![7; 100_000]).map_err(|error| error.kind());
+        let write =
+            |name: &str| fs::write(mount_point.join(name), vec![7; 100_000]).map_err(|error| error.kind());
         assert_eq!(write("before"), Ok(()));
         // Unsynced data may be lost in the faults below.
-        File::open(place.join("before")).and_then(|file| file.sync_all()).expect("sync");
+        File::open(mount_point.join("before")).and_then(|file| file.sync_all()).expect("sync");
         disk.damage(Damage::Full).expect("fill");
         assert_eq!(write("full"), Err(ErrorKind::StorageFull));
         disk.mend(Damage::Full).expect("empty");
         assert_eq!(write("after"), Ok(()));
 
-        let mut open = File::create(place.join("open")).expect("open");
+        let mut open = File::create(mount_point.join("open")).expect("open");
         disk.damage(Damage::ReadOnly).expect("break");
         let error = std::io::Write::write(&mut open, b"more").expect_err("no more writes");
         assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem);
         drop(open);
         disk.mend(Damage::ReadOnly).expect("mend");
         assert_eq!(write("mended"), Ok(()));
-        assert_eq!(fs::read(place.join("before")).expect("read").len(), 100_000);
+        assert_eq!(fs::read(mount_point.join("before")).expect("read").len(), 100_000);
 
-        fs::write(place.join("synced"), "x").expect("write");
-        File::open(place.join("synced")).and_then(|file| file.sync_all()).expect("sync");
-        fs::write(place.join("not synced"), "x").expect("write");
+        fs::write(mount_point.join("synced"), "x").expect("write");
+        File::open(mount_point.join("synced")).and_then(|file| file.sync_all()).expect("sync");
+        fs::write(mount_point.join("not synced"), "x").expect("write");
         disk.lose_power().expect("the power is gone");
-        assert!(fs::write(place.join("more"), "x").is_err());
+        assert!(fs::write(mount_point.join("more"), "x").is_err());
         disk.power_up().expect("it is back");
-        assert!(place.join("synced").exists() && !place.join("not synced").exists());
+        assert!(mount_point.join("synced").exists() && !mount_point.join("not synced").exists());
 
         disk.damage(Damage::Stalled).expect("stall");
         thaw_below(folder.path());

@@ -10,18 +10,18 @@ use std::time::Duration;
 
 pub(crate) const PORT: u16 = 53;
 /// Interval between checks for shutdown.
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const DOMAIN: &str = "example.test";
 /// Length of a DNS header in bytes.
-const HEADER: usize = 12;
+const HEADER_BYTES: usize = 12;
 /// The query type A.
-const ADDRESS: [u8; 2] = [0, 1];
+const TYPE_A: [u8; 2] = [0, 1];
 
 /// Mock DNS servers that run until dropped.
 #[derive(Debug, Default)]
 pub struct Names {
-    silent: Arc<AtomicBool>,
-    over: Arc<AtomicBool>,
+    drops_queries: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
     servers: Vec<JoinHandle<()>>,
 }
 
@@ -32,16 +32,16 @@ impl Names {
     }
 
     /// Starts or stops dropping all queries.
-    pub fn drop_queries(&self, silent: bool) {
-        self.silent.store(silent, Ordering::Relaxed);
+    pub fn drop_queries(&self, drops_queries: bool) {
+        self.drops_queries.store(drops_queries, Ordering::Relaxed);
     }
 
     pub(crate) fn serve(&mut self, socket: UdpSocket) -> std::io::Result<()> {
-        socket.set_read_timeout(Some(OBSERVE_INTERVAL))?;
-        let (silent, over) = (Arc::clone(&self.silent), Arc::clone(&self.over));
+        socket.set_read_timeout(Some(POLL_INTERVAL))?;
+        let (drops_queries, stop) = (Arc::clone(&self.drops_queries), Arc::clone(&self.stop));
         let work = move || {
             let mut question = [0_u8; 512];
-            while !over.load(Ordering::Relaxed) {
+            while !stop.load(Ordering::Relaxed) {
                 let (length, from) = match socket.recv_from(&mut question) {
                     Ok(got) => got,
                     Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
@@ -49,8 +49,10 @@ impl Names {
                     }
                     Err(_) => return,
                 };
-                let answer =
-                    question.get(..length).and_then(answer).filter(|_| !silent.load(Ordering::Relaxed));
+                let answer = question
+                    .get(..length)
+                    .and_then(answer)
+                    .filter(|_| !drops_queries.load(Ordering::Relaxed));
                 if let Some(answer) = answer {
                     // The client may be gone.
                     let _ = socket.send_to(&answer, from);
@@ -64,7 +66,7 @@ impl Names {
 
 impl Drop for Names {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
         for server in self.servers.drain(..) {
             let _ = server.join();
         }
@@ -83,7 +85,7 @@ pub(crate) fn name_servers() -> Vec<Ipv4Addr> {
 /// Builds the response, or returns `None` for a malformed query.
 fn answer(message: &[u8]) -> Option<Vec<u8>> {
     let mut labels = Vec::new();
-    let mut at = HEADER;
+    let mut at = HEADER_BYTES;
     loop {
         let length = usize::from(*message.get(at)?);
         at += 1;
@@ -93,12 +95,12 @@ fn answer(message: &[u8]) -> Option<Vec<u8>> {
         labels.push(std::str::from_utf8(message.get(at..at + length)?).ok()?);
         at += length;
     }
-    let question = message.get(HEADER..at + 4)?;
+    let question = message.get(HEADER_BYTES..at + 4)?;
     let kind = message.get(at..at + 2)?;
     let name = labels.join(".").to_ascii_lowercase();
     let node: Option<u8> =
         name.strip_suffix(DOMAIN).and_then(|rest| rest.strip_prefix("db")?.strip_suffix('.')?.parse().ok());
-    let is_answered = node.is_some() && kind == ADDRESS;
+    let is_answered = node.is_some() && kind == TYPE_A;
     // NOERROR for a known name, even without a record of this type. Otherwise NXDOMAIN.
     let outcome = if node.is_some() { 0x80 } else { 0x83 };
     let mut answer = message.get(..2)?.to_vec();
@@ -115,7 +117,7 @@ fn answer(message: &[u8]) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn asked(name: &str, kind: u8) -> Vec<u8> {
+    fn query(name: &str, kind: u8) -> Vec<u8> {
         let mut message = vec![7, 9, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
         for label in name.split('.') {
             message.push(u8::try_from(label.len()).expect("a short label"));
@@ -127,11 +129,11 @@ mod tests {
 
     #[test]
     fn nodes_have_names_and_addresses_have_none() {
-        let found = answer(&asked(&Names::of(1), 1)).expect("an answer");
+        let found = answer(&query(&Names::of(1), 1)).expect("an answer");
         assert!(found.starts_with(&[7, 9]) && found.ends_with(&[10, 77, 0, 2]));
-        let other_kind = answer(&asked(&Names::of(1), 28)).expect("an answer");
+        let other_kind = answer(&query(&Names::of(1), 28)).expect("an answer");
         assert_eq!((other_kind[3], other_kind[7]), (0x80, 0));
-        let unknown = answer(&asked("2.0.77.10.in-addr.arpa", 12)).expect("an answer");
+        let unknown = answer(&query("2.0.77.10.in-addr.arpa", 12)).expect("an answer");
         assert_eq!((unknown[3], unknown[7]), (0x83, 0));
         assert_eq!(answer(&[0; 5]), None);
     }

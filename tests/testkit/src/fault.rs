@@ -79,7 +79,7 @@ impl Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let whom = |whom: &Whom| match whom {
+        let target = |target: &Whom| match target {
             Whom::Mysqld => "mysqld",
             Whom::Agent => "agent",
             Whom::Both => "agent and mysqld",
@@ -97,8 +97,8 @@ impl fmt::Display for Fault {
                 };
                 format!("{way} {reach}")
             }
-            Self::Stop(_, who) => format!("{} stopped", whom(who)),
-            Self::Kill(_, who) => format!("{} killed", whom(who)),
+            Self::Stop(_, who) => format!("{} stopped", target(who)),
+            Self::Kill(_, who) => format!("{} killed", target(who)),
             Self::Disk(_, volume, damage) => {
                 let damage = match damage {
                     Damage::Full => "full",
@@ -150,19 +150,19 @@ impl LocalCluster {
                 self.hosts()?.cut(index, way, reach)?;
                 Held::Nothing
             }
-            Fault::Stop(_, whom) => {
-                let processes = self.processes(&node, whom)?;
+            Fault::Stop(_, target) => {
+                let processes = self.processes(&node, target)?;
                 for process in &processes {
                     process.signal(Signal::STOP)?;
                 }
                 Held::Processes(processes)
             }
-            Fault::Kill(index, whom) => {
-                let processes = self.processes(&node, whom)?;
+            Fault::Kill(index, target) => {
+                let processes = self.processes(&node, target)?;
                 for process in &processes {
                     process.signal(Signal::KILL)?;
                 }
-                if whom != Whom::Mysqld {
+                if target != Whom::Mysqld {
                     self.wait_for_agent_exit(index, KILL_TIMEOUT)?;
                 }
                 Held::Nothing
@@ -203,9 +203,9 @@ impl LocalCluster {
     ///
     /// # Errors
     /// The fault cannot be reverted.
-    pub async fn heal(&self, struck: InjectedFault) -> Result<()> {
-        let node = self.node(struck.fault.node())?;
-        match (struck.fault, struck.held) {
+    pub async fn heal(&self, injected: InjectedFault) -> Result<()> {
+        let node = self.node(injected.fault.node())?;
+        match (injected.fault, injected.held) {
             (Fault::Cut(index, way, reach), _) => self.hosts()?.mend(index, way, reach),
             (Fault::Stop(..), Held::Processes(processes)) => {
                 for process in processes {
@@ -228,7 +228,7 @@ impl LocalCluster {
                 std::fs::rename(&away, node.data())?;
                 self.start_agent(index)
             }
-            (Fault::DataDeleted(index), _) => self.give_fresh_data(index),
+            (Fault::DataDeleted(index), _) => self.reinitialize(index),
             (Fault::Connections(_) | Fault::Behind(_), Held::Connections(held)) => {
                 // Closing the connections releases their slots and locks.
                 drop(held);
@@ -292,7 +292,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// A process does not exit, or files cannot be written.
-    fn give_fresh_data(&self, index: usize) -> Result<()> {
+    fn reinitialize(&self, index: usize) -> Result<()> {
         self.switch_off(index)?;
         let node = self.node(index)?;
         remove_dir_if_exists(&node.data())?;
@@ -308,11 +308,11 @@ impl LocalCluster {
         self.network().ok_or_else(|| anyhow!("the nodes of this cluster do not run in network namespaces"))
     }
 
-    fn processes(&self, node: &Node, whom: Whom) -> Result<Vec<Process>> {
+    fn processes(&self, node: &Node, target: Whom) -> Result<Vec<Process>> {
         let agent = || node.agent().ok_or_else(|| anyhow!("the agent of {} does not run", node.name));
         let mysqld = || node.mysqld().ok_or_else(|| anyhow!("the mysqld of {} does not run", node.name));
         // Find both before signalling either: a lookup takes milliseconds, in which the other would react.
-        Ok(match whom {
+        Ok(match target {
             Whom::Mysqld => vec![mysqld()?],
             Whom::Agent => vec![agent()?],
             Whom::Both => vec![agent()?, mysqld()?],

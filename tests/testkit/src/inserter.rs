@@ -176,13 +176,13 @@ impl Drop for Inserter {
 }
 
 /// The handle of one node's connection worker.
-struct Lane {
+struct WorkerHandle {
     jobs: mpsc::Sender<u64>,
     ready: Arc<AtomicBool>,
 }
 
-impl Lane {
-    /// Sends a row, unless the lane has no connection or is busy.
+impl WorkerHandle {
+    /// Sends a row, unless the worker has no connection or is busy.
     fn send(&self, seq: &mut u64) -> bool {
         if !self.ready.load(Ordering::Relaxed) || self.jobs.try_send(*seq).is_err() {
             return false;
@@ -204,7 +204,7 @@ async fn run(
 ) {
     let (answers, mut answered) = mpsc::unbounded_channel::<Attempt>();
     let mut tasks = Vec::new();
-    let lanes: Vec<Lane> = nodes
+    let workers: Vec<WorkerHandle> = nodes
         .into_iter()
         .enumerate()
         .map(|(index, node)| {
@@ -221,7 +221,7 @@ async fn run(
                 answers: answers.clone(),
             };
             tasks.push(tokio::spawn(worker.run(inbox)));
-            Lane { jobs, ready }
+            WorkerHandle { jobs, ready }
         })
         .collect();
     drop(answers);
@@ -254,27 +254,27 @@ async fn run(
                     shared.acknowledged.fetch_add(1, Ordering::Relaxed);
                 } else if current == Some(node) {
                     current = None;
-                    outstanding += send_to_others(&lanes, node, &mut seq);
+                    outstanding += send_to_others(&workers, node, &mut seq);
                 }
                 shared.history.lock().unwrap_or_else(PoisonError::into_inner).attempts.push(attempt);
             }
             _ = tick.tick() => {
-                let sent = current.and_then(|index| lanes.get(index)).is_some_and(|lane| lane.send(&mut seq));
+                let sent = current.and_then(|index| workers.get(index)).is_some_and(|worker| worker.send(&mut seq));
                 if sent {
                     outstanding += 1;
                 } else {
                     // The node is busy or disconnected, so another node may be the primary.
                     let silent = current.take();
-                    outstanding += send_to_others(&lanes, silent.unwrap_or(usize::MAX), &mut seq);
+                    outstanding += send_to_others(&workers, silent.unwrap_or(usize::MAX), &mut seq);
                 }
             }
             _ = probe.tick(), if options.probes_replicas && current.is_some() => {
-                outstanding += send_to_others(&lanes, current.unwrap_or(usize::MAX), &mut seq);
+                outstanding += send_to_others(&workers, current.unwrap_or(usize::MAX), &mut seq);
             }
-            () = search => outstanding += send_to_others(&lanes, usize::MAX, &mut seq),
+            () = search => outstanding += send_to_others(&workers, usize::MAX, &mut seq),
         }
     }
-    drop(lanes);
+    drop(workers);
     while outstanding > 0 {
         let Ok(Some(attempt)) = timeout(options.patience, answered.recv()).await else { break };
         outstanding -= 1;
@@ -283,8 +283,8 @@ async fn run(
     tasks.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
-fn send_to_others(lanes: &[Lane], but: usize, seq: &mut u64) -> usize {
-    lanes.iter().enumerate().filter(|(index, lane)| *index != but && lane.send(seq)).count()
+fn send_to_others(workers: &[WorkerHandle], except: usize, seq: &mut u64) -> usize {
+    workers.iter().enumerate().filter(|(index, worker)| *index != except && worker.send(seq)).count()
 }
 
 struct Worker {

@@ -29,8 +29,8 @@ impl Namespace {
             .stderr(Stdio::piped())
             .spawn()
             .context("unshare does not run (scripts/setup installs it)")?;
-        let mut said = [0_u8; 5];
-        let made = child.stdout.take().is_some_and(|mut out| out.read_exact(&mut said).is_ok());
+        let mut output_text = [0_u8; 5];
+        let made = child.stdout.take().is_some_and(|mut out| out.read_exact(&mut output_text).is_ok());
         let file = File::open(format!("/proc/{}/ns/net", child.id()));
         drop(child.stdin.take());
         let output = child.wait_with_output()?;

@@ -55,8 +55,8 @@ pub struct Network {
 #[derive(Debug, Default)]
 struct Hosts {
     namespaces: BTreeMap<usize, Namespace>,
-    cuts: BTreeSet<(usize, Way, Reach)>,
-    walls: BTreeSet<FirewallRule>,
+    partitions: BTreeSet<(usize, Way, Reach)>,
+    firewall: BTreeSet<FirewallRule>,
     is_relayed: bool,
 }
 
@@ -101,11 +101,11 @@ impl Network {
     /// Connects a host to the bridge with a veth pair.
     fn connect(&self, port: &str, host: &Namespace, octet: u8) -> Result<()> {
         let path = host.path();
-        let cable = format!(
+        let veth = format!(
             "link add {port} type veth peer name eth0 netns {}\nlink set {port} master br0\nlink set {port} up\n",
             path.display()
         );
-        self.bridge.run("ip", &["-batch", "-"], &cable)?;
+        self.bridge.run("ip", &["-batch", "-"], &veth)?;
         let address = Ipv4Addr::new(10, 77, 0, octet);
         // A host reaches its own address through loopback. The IPv6 address is unique, so skip duplicate address
         // detection, which takes a second.
@@ -162,7 +162,7 @@ impl Network {
     /// The rules cannot be set.
     pub fn cut(&self, host: usize, way: Way, reach: Reach) -> Result<()> {
         self.change(|hosts| {
-            hosts.cuts.insert((host, way, reach));
+            hosts.partitions.insert((host, way, reach));
         })
     }
 
@@ -172,7 +172,7 @@ impl Network {
     /// The rules cannot be set.
     pub fn mend(&self, host: usize, way: Way, reach: Reach) -> Result<()> {
         self.change(|hosts| {
-            hosts.cuts.remove(&(host, way, reach));
+            hosts.partitions.remove(&(host, way, reach));
         })
     }
 
@@ -180,8 +180,8 @@ impl Network {
     ///
     /// # Errors
     /// The rules cannot be set.
-    pub fn wall(&self, walls: &[FirewallRule]) -> Result<()> {
-        self.change(|hosts| hosts.walls = walls.iter().copied().collect())
+    pub fn wall(&self, firewall: &[FirewallRule]) -> Result<()> {
+        self.change(|hosts| hosts.firewall = firewall.iter().copied().collect())
     }
 
     /// Starts a relay program with the nodes' bridge ports as arguments. The relay then carries traffic between nodes,
@@ -234,14 +234,14 @@ fn rules(hosts: &Hosts) -> String {
     if hosts.is_relayed {
         text.push_str("add rule bridge faults cuts iifname != \"clients\" oifname != \"clients\" drop\n");
     }
-    for FirewallRule { from, to, port: number } in &hosts.walls {
+    for FirewallRule { from, to, port: number } in &hosts.firewall {
         let (from, to) = (port(*from), port(*to));
         let _ = writeln!(
             text,
             "add rule bridge faults cuts iifname \"{from}\" oifname \"{to}\" tcp dport {number} drop"
         );
     }
-    for (host, way, reach) in &hosts.cuts {
+    for (host, way, reach) in &hosts.partitions {
         let port = port(*host);
         let (from_clients, to_clients) = match reach {
             Reach::Nodes => (" iifname != \"clients\"", " oifname != \"clients\""),
@@ -266,10 +266,10 @@ mod tests {
 
     #[test]
     fn generates_drop_rules() {
-        let cuts = BTreeSet::from([(0, Way::Both, Reach::Everybody), (1, Way::Outgoing, Reach::Nodes)]);
-        let walls = BTreeSet::from([FirewallRule { from: 0, to: 2, port: 3306 }]);
+        let partitions = BTreeSet::from([(0, Way::Both, Reach::Everybody), (1, Way::Outgoing, Reach::Nodes)]);
+        let firewall = BTreeSet::from([FirewallRule { from: 0, to: 2, port: 3306 }]);
         assert_eq!(
-            rules(&Hosts { cuts, walls, ..Hosts::default() }),
+            rules(&Hosts { partitions, firewall, ..Hosts::default() }),
             "flush chain bridge faults cuts\n\
              add rule bridge faults cuts iifname \"node1\" oifname \"node3\" tcp dport 3306 drop\n\
              add rule bridge faults cuts oifname \"node1\" drop\n\
@@ -279,36 +279,38 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_reached_cut_off_and_reached_again() {
+    fn partitions_and_reconnects_a_host() {
         if let Some(obstacle) = Network::obstacle() {
             xenon_skip::unsupported(obstacle);
             return;
         }
         let network = Network::create().expect("a network");
         network.add_host(0).expect("a host");
-        // Any response to a connection attempt proves that the host is reachable.
-        let reached = |network: &Network| {
-            network.run_client(async || {
-                let connected =
-                    tokio::time::timeout(Duration::from_millis(300), TcpStream::connect("10.77.0.1:7"));
-                // Nobody listens, so a host that is reached refuses.
-                Ok(connected.await.is_ok())
-            })
+        // Nothing listens on this port, so a reachable host refuses the connection.
+        let responds = |timeout: Duration| {
+            let connect = async || {
+                Ok(tokio::time::timeout(timeout, TcpStream::connect("10.77.0.1:7")).await.is_ok_and(
+                    |result| result.is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused),
+                ))
+            };
+            network.run_client(connect).expect("a client")
         };
-        assert!(reached(&network).expect("ask"));
+        let (short, generous) = (Duration::from_millis(300), Duration::from_secs(30));
+        assert!(responds(generous));
         network.cut(0, Way::Both, Reach::Nodes).expect("cut");
-        assert!(reached(&network).expect("ask"), "clients still reach it");
+        assert!(responds(generous), "clients still reach the host");
         for way in [Way::Both, Way::Incoming, Way::Outgoing] {
             network.cut(0, way, Reach::Everybody).expect("cut");
-            assert!(!reached(&network).expect("ask"), "{way:?}");
-            network.mend(0, way, Reach::Everybody).expect("mend");
-            assert!(reached(&network).expect("ask"), "{way:?} is mended");
+            assert!(!responds(short), "{way:?}");
+            network.mend(0, way, Reach::Everybody).expect("heal");
+            assert!(responds(generous), "{way:?} is healed");
         }
     }
 
     #[test]
-    fn two_networks_have_the_same_addresses_and_nothing_in_common() {
-        if Network::obstacle().is_some() {
+    fn networks_with_equal_addresses_are_isolated() {
+        if let Some(obstacle) = Network::obstacle() {
+            xenon_skip::unsupported(obstacle);
             return;
         }
         let networks = [Network::create().expect("one"), Network::create().expect("another")];

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use xenon_playground::{AddressBlock, REDO_CAPACITY, Template, own_tmpdir};
+use xenon_playground::{AddressBlock, DataTemplate, REDO_CAPACITY, own_tmpdir};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -34,7 +34,7 @@ impl PlainServer {
         let (directory, block) =
             (tempfile::Builder::new().prefix("xenon-plain-").tempdir()?, AddressBlock::on_loopback()?);
         let path = directory.path();
-        let template = Template::obtain(base, block.client_subnet, path)?;
+        let template = DataTemplate::obtain(base, block.client_subnet, path)?;
         template.copy_to(&path.join("data"))?;
         let (address, log) =
             (SocketAddr::from((block.address(0)?, block.mysql_port)), path.join("error.log"));

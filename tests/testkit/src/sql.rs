@@ -93,7 +93,7 @@ impl Sql {
         deadline: Duration,
     ) -> mysql_async::Result<Vec<T>> {
         // Take the connection out of `self`, so that a cancelled query closes it.
-        let Some(mut conn) = self.conn.take().map(|conn| Hangup(Some(conn))) else {
+        let Some(mut conn) = self.conn.take().map(|conn| CloseOnDrop(Some(conn))) else {
             return Err(mysql_async::DriverError::ConnectionClosed.into());
         };
         let Some(open) = conn.0.as_mut() else {
@@ -121,15 +121,15 @@ impl Sql {
 
 impl Drop for Sql {
     fn drop(&mut self) {
-        drop(Hangup(self.conn.take()));
+        drop(CloseOnDrop(self.conn.take()));
     }
 }
 
 /// Drops a connection on a thread outside the runtime, which just closes the socket. Inside the runtime, a task would
 /// first drain the result, and never finish if the server hangs.
-struct Hangup(Option<Conn>);
+struct CloseOnDrop(Option<Conn>);
 
-impl Drop for Hangup {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         if let Some(conn) = self.0.take() {
             // If no thread can be made, it is dropped here after all.

@@ -111,16 +111,16 @@ impl Probe {
 async fn watch(mut probes: Vec<Probe>, stop: &AtomicBool, seen: &Mutex<Vec<Sighting>>) {
     let began = Instant::now();
     while !stop.load(Ordering::Relaxed) {
-        let writable = all(&mut probes).await;
+        let writable = writable_servers(&mut probes).await;
         if writable.len() > 1 {
             // The primary may change between queries. An overlap counts only if one server is writable both before and
             // after the other is seen writable.
             let indices: Vec<usize> = writable.into_iter().collect();
             for pair in indices.windows(2) {
                 let [one, two] = pair else { continue };
-                if ask(&mut probes, *one).await
-                    && ask(&mut probes, *two).await
-                    && ask(&mut probes, *one).await
+                if is_writable(&mut probes, *one).await
+                    && is_writable(&mut probes, *two).await
+                    && is_writable(&mut probes, *one).await
                 {
                     let name = |index: usize| {
                         probes.get(index).map_or(String::new(), |probe| probe.node.name.clone())
@@ -137,7 +137,7 @@ async fn watch(mut probes: Vec<Probe>, stop: &AtomicBool, seen: &Mutex<Vec<Sight
     }
 }
 
-async fn ask(probes: &mut [Probe], index: usize) -> bool {
+async fn is_writable(probes: &mut [Probe], index: usize) -> bool {
     match probes.get_mut(index) {
         Some(probe) => probe.is_writable().await,
         None => false,
@@ -145,7 +145,7 @@ async fn ask(probes: &mut [Probe], index: usize) -> bool {
 }
 
 /// Returns the writable servers. Queries run concurrently, so a hung server costs only its own timeout.
-async fn all(probes: &mut Vec<Probe>) -> BTreeSet<usize> {
+async fn writable_servers(probes: &mut Vec<Probe>) -> BTreeSet<usize> {
     let asked: Vec<_> = std::mem::take(probes)
         .into_iter()
         .map(|mut probe| {

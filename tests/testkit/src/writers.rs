@@ -146,22 +146,22 @@ mod tests {
 
     #[test]
     fn delayed_ok_is_not_a_second_writer() {
-        let told = history(&[
+        let inserts = history(&[
             (1, 0, 0, 1, Outcome::Ok),
             (3, 1, 50, 51, Outcome::Ok),
             (2, 0, 10, 200, Outcome::Ok),
             (4, 1, 210, 211, Outcome::Ok),
         ]);
-        let zero = told.attempts[0].start;
+        let zero = inserts.attempts[0].start;
         let delay = |node: usize, from: u64, until: u64| Delay {
             node,
             from: zero + Duration::from_millis(from),
             until: zero + Duration::from_millis(until),
         };
-        assert_eq!(second_writers(&told, &[delay(0, 11, 190)], name), []);
+        assert_eq!(second_writers(&inserts, &[delay(0, 11, 190)], name), []);
         // A fault does not explain an insert sent after it began, answered before it ended, or on another node.
         for other in [delay(0, 9, 190), delay(0, 11, 210), delay(1, 11, 190)] {
-            assert_eq!(second_writers(&told, &[other], name).len(), 1);
+            assert_eq!(second_writers(&inserts, &[other], name).len(), 1);
         }
     }
 

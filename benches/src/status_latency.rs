@@ -1,7 +1,7 @@
 //! The latency of `xenoncli cluster status` and of a load balancer's health check.
 
-use crate::numbers::{Numbers, shown};
-use crate::page::{Page, judged};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::{Samples, format_ms};
 use crate::system::COMES_UP;
 use anyhow::{Result, bail};
 use std::process::{Command, Stdio};
@@ -29,8 +29,8 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     let one_down = runs(&cluster)?;
     let check = checks(&cluster).await?;
     cluster.end()?;
-    let row = |(what, numbers, target): (&str, Numbers, f64)| {
-        vec![what.to_owned(), shown(target), judged(numbers.times(), numbers.max() <= target)]
+    let row = |(what, numbers, target): (&str, Samples, f64)| {
+        vec![what.to_owned(), format_ms(target), bold_if_missed(numbers.times(), numbers.max() <= target)]
     };
     let rows = [
         ("`xenoncli cluster status`", up, 100.0),
@@ -43,7 +43,7 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     Ok(())
 }
 
-fn runs(cluster: &LocalCluster) -> Result<Numbers> {
+fn runs(cluster: &LocalCluster) -> Result<Samples> {
     let config = cluster.node(0)?.config();
     let mut values = Vec::new();
     for _ in 0..RUNS {
@@ -56,10 +56,10 @@ fn runs(cluster: &LocalCluster) -> Result<Numbers> {
             bail!("xenoncli cluster status: {}", String::from_utf8_lossy(&output.stderr));
         }
     }
-    Ok(Numbers::new(values))
+    Ok(Samples::new(values))
 }
 
-async fn checks(cluster: &LocalCluster) -> Result<Numbers> {
+async fn checks(cluster: &LocalCluster) -> Result<Samples> {
     let node = cluster.node(0)?;
     cluster.mysqld(0)?.signal(Signal::STOP)?;
     let mut values = Vec::new();
@@ -68,5 +68,5 @@ async fn checks(cluster: &LocalCluster) -> Result<Numbers> {
         values.push(got.took.as_secs_f64() * 1e3);
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    Ok(Numbers::new(values))
+    Ok(Samples::new(values))
 }

@@ -1,10 +1,10 @@
 //! The client port: its overhead compared with HAProxy and MySQL Router, and pauses and errors when the primary
 //! changes.
 
-use crate::gaps::heal;
-use crate::load::{ANSWER_TIMEOUT, INSERT, Served, TABLE, applied, connect, server};
-use crate::numbers::Numbers;
-use crate::page::{Page, judged};
+use crate::load::{ANSWER_TIMEOUT, INSERT, LoadResults, TABLE, applied, connect, server};
+use crate::outage::heal;
+use crate::page::{Page, bold_if_missed};
+use crate::samples::Samples;
 use crate::system::{COMES_UP, Kind, System};
 use anyhow::{Context, Result, bail};
 use mysql_async::prelude::Queryable;
@@ -27,35 +27,35 @@ const FILL: &str = "INSERT INTO app.notes (text) SELECT 'one' FROM information_s
 /// The numbers of switchovers and crashes are these multiples of `--runs`.
 const SWITCHOVERS: u32 = 20;
 const KILLS: u32 = 4;
-const OURS: &str = "client port";
+const CLIENT_PORT: &str = "client port";
 
 /// A client's longest wait in each change of primary, in milliseconds, and its errors.
 #[derive(Debug, Default)]
-struct Met {
-    waits: Numbers,
+struct ClientImpact {
+    waits: Samples,
     errors: usize,
 }
 
 pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Result<()> {
     let system = System::of(Kind::Agents, &Options { has_client_ports: true, ..options.clone() });
-    let (mut switchovers, mut kills) = (Met::default(), Met::default());
+    let (mut switchovers, mut kills) = (ClientImpact::default(), ClientImpact::default());
     for run in 0..runs {
         let cluster = system.start().await?;
         let leader = system.primary(&cluster).await?;
         cluster.admin(leader).await?.run(&format!("{TABLE}; {FILL}"), ANSWER_TIMEOUT).await?;
         if run == 0 {
-            ways(page, &cluster, leader).await?;
+            routes(page, &cluster, leader).await?;
         }
         for _ in 0..SWITCHOVERS {
-            switchovers.during(&cluster, system.primary(&cluster).await?, hand_over).await?;
+            switchovers.insert_during(&cluster, system.primary(&cluster).await?, hand_over).await?;
         }
         for _ in 0..KILLS {
             let leader = system.primary(&cluster).await?;
-            kills.during(&cluster, leader, kill).await?;
+            kills.insert_during(&cluster, leader, kill).await?;
             heal(&cluster, leader).await?;
         }
     }
-    let row = |(what, met): (&str, Met)| {
+    let row = |(what, met): (&str, ClientImpact)| {
         vec![what.to_owned(), met.waits.values().len().to_string(), met.errors.to_string(), met.waits.times()]
     };
     page.paragraph(
@@ -68,13 +68,13 @@ pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Re
 }
 
 /// A proxy process, which runs until this value is dropped.
-pub(crate) struct Peer {
+pub(crate) struct Proxy {
     name: &'static str,
     pub(crate) address: String,
     process: Child,
 }
 
-impl Drop for Peer {
+impl Drop for Proxy {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -93,7 +93,7 @@ fn start(
     config: &Path,
     text: &str,
     port: u16,
-) -> Result<Option<Peer>> {
+) -> Result<Option<Proxy>> {
     if !program.exists() {
         eprintln!("{name}: not measured: {} is not there", program.display());
         return Ok(None);
@@ -110,10 +110,10 @@ fn start(
         .stderr(log)
         .spawn()
         .context(name)?;
-    Ok(Some(Peer { name, address: format!("127.0.0.1:{port}"), process }))
+    Ok(Some(Proxy { name, address: format!("127.0.0.1:{port}"), process }))
 }
 
-fn haproxy(folder: &Path, server: &str) -> Result<Option<Peer>> {
+fn haproxy(folder: &Path, server: &str) -> Result<Option<Proxy>> {
     let port = free_port()?;
     let text = format!(
         "defaults\n  mode tcp\n  timeout connect 5s\n  timeout client 1h\n  timeout server 1h\n\
@@ -122,7 +122,7 @@ fn haproxy(folder: &Path, server: &str) -> Result<Option<Peer>> {
     start_haproxy(folder, &text, port)
 }
 
-pub(crate) fn start_haproxy(folder: &Path, config: &str, port: u16) -> Result<Option<Peer>> {
+pub(crate) fn start_haproxy(folder: &Path, config: &str, port: u16) -> Result<Option<Proxy>> {
     start(
         "HAProxy",
         Path::new("/usr/sbin/haproxy"),
@@ -133,7 +133,7 @@ pub(crate) fn start_haproxy(folder: &Path, config: &str, port: u16) -> Result<Op
     )
 }
 
-fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Peer>> {
+fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Proxy>> {
     let port = free_port()?;
     let own = folder.join("router");
     std::fs::create_dir_all(&own)?;
@@ -155,17 +155,17 @@ fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Peer>> {
     )
 }
 
-async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<()> {
+async fn routes(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<()> {
     let direct = server(cluster, leader)?;
     let peers = [haproxy(cluster.folder(), &direct)?, router(cluster.folder(), cluster.base(), &direct)?];
-    let mut addresses = vec![("direct", direct), (OURS, cluster.node(leader)?.clients())];
+    let mut addresses = vec![("direct", direct), (CLIENT_PORT, cluster.node(leader)?.clients())];
     for peer in peers.iter().flatten() {
         let ready =
             wait_until(ANSWER_TIMEOUT, "it listens", async || connect(cluster, &peer.address).await.ok())
                 .await;
         addresses.extend(page.keep(peer.name, ready).map(|_| (peer.name, peer.address.clone())));
     }
-    let mut served: Vec<_> = addresses.iter().map(|_| LOADS.map(|_| Served::default())).collect();
+    let mut served: Vec<_> = addresses.iter().map(|_| LOADS.map(|_| LoadResults::default())).collect();
     for (column, (clients, statement)) in LOADS.into_iter().enumerate() {
         for _ in 0..ROUNDS {
             for ((name, address), served) in addresses.iter().zip(&mut served) {
@@ -178,10 +178,10 @@ async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<
     let mut rows = Vec::new();
     for ((name, _), [one, many @ ..]) in addresses.iter().zip(&served) {
         let [direct, directs @ ..] = &served[0];
-        let (ms, is_peer) = (one.usual_ms.median(), *name != OURS);
+        let (ms, is_peer) = (one.usual_ms.median(), *name != CLIENT_PORT);
         let mut row = vec![
             (*name).to_owned(),
-            judged(format!("{:.0} µs", ms * 1e3), is_peer || ms < direct.usual_ms.median() + 0.1),
+            bold_if_missed(format!("{:.0} µs", ms * 1e3), is_peer || ms < direct.usual_ms.median() + 0.1),
         ];
         row.extend(many.iter().zip(directs).map(|(this, direct)| {
             let share = this.rate.median() / direct.rate.median() * 100.0;
@@ -199,9 +199,9 @@ async fn ways(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<
     Ok(())
 }
 
-impl Met {
+impl ClientImpact {
     /// Inserts continuously until well after the primary has changed, reconnecting after each error.
-    async fn during(
+    async fn insert_during(
         &mut self,
         cluster: &LocalCluster,
         leader: usize,

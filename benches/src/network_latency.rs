@@ -1,7 +1,7 @@
 //! Outages with network latency between the nodes, as in three data centres. Network namespaces need root.
 
 use crate::Arguments;
-use crate::gaps::{Fault, Gaps, kill_and_heal, once};
+use crate::outage::{Fault, Outages, kill_and_heal, once};
 use crate::pressure::compile;
 use crate::system::{Kind, System};
 use anyhow::{Context, Result, bail, ensure};
@@ -15,7 +15,7 @@ use xenon_testkit::{Network, Options};
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 
 /// Returns the outages of crashes, and of the same number of switchovers.
-pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Gaps, Gaps)> {
+pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Outages, Outages)> {
     if let Some(obstacle) = Network::obstacle() {
         bail!("{obstacle}");
     }
@@ -23,7 +23,7 @@ pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Gaps,
     let relay = folder.path().join("slow_cables");
     let delay = format!("-DDELAY_MS={}", ROUND_TRIP.as_millis() / 2);
     compile("slow_cables.c", &["-D_GNU_SOURCE", "-O", &delay], &relay)?;
-    let (mut killed, mut planned) = (Gaps::default(), Gaps::default());
+    let (mut killed, mut planned) = (Outages::default(), Outages::default());
     for _ in 0..arguments.runs {
         let network = Arc::new(Network::create().context("hosts of their own")?);
         let system = System::of(Kind::Agents, &Options { network: Some(network.clone()), ..options.clone() });

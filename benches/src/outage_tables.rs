@@ -1,10 +1,10 @@
 //! The outage tables for MySQL, with Group Replication as a comparison, and for MariaDB.
 
 use crate::Arguments;
-use crate::gaps::{Fault, Gaps, in_turns};
-use crate::numbers::{Numbers, shown};
-use crate::page::{Page, judged};
-use crate::picture::Row;
+use crate::chart::Row;
+use crate::outage::{Fault, Outages, measure_alternately};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::{Samples, format_ms};
 use crate::system::{Kind, System};
 use anyhow::{Context, Result};
 use xenon_testkit::{Base, Flavor, Options};
@@ -31,7 +31,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
     for fault in Fault::ALL.into_iter().filter(|fault| arguments.wants(fault.name())) {
         let previous = previous.iter().filter(|_| fault == Fault::Killed);
         let compared: Vec<_> = systems.iter().chain(previous).cloned().collect();
-        let mut gaps = in_turns(page, fault, fault.runs(arguments), arguments, &compared).await;
+        let mut gaps = measure_alternately(page, fault, fault.runs(arguments), arguments, &compared).await;
         let previous = gaps.split_off(systems.len()).pop();
         let peer = gaps
             .get(1)
@@ -44,19 +44,19 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
                 format!("version 0.1.0: {}", previous.cell()),
                 ours.numbers.is_within(previous.numbers.median()),
             ),
-            (None, Some(ms)) => (shown(ms), ours.numbers.is_within(ms)),
+            (None, Some(ms)) => (format_ms(ms), ours.numbers.is_within(ms)),
             (None, None) => ("–".to_owned(), true),
         };
-        let mut row = vec![fault.title().to_owned(), target, judged(ours.cell(), is_met)];
-        row.extend(gaps[1..].iter().map(Gaps::cell));
+        let mut row = vec![fault.title().to_owned(), target, bold_if_missed(ours.cell(), is_met)];
+        row.extend(gaps[1..].iter().map(Outages::cell));
         rows.push(row);
         if matches!(fault, Fault::Switchover | Fault::Killed) {
-            phases += &format!("\n- {}: {}", fault.title(), ours.phases.told());
+            phases += &format!("\n- {}: {}", fault.title(), ours.phases.summary());
         }
         acknowledged += ours.acknowledged;
         if matches!(fault, Fault::Switchover | Fault::Killed | Fault::Hung | Fault::HostLost) {
             let title = format!("light load: {}", fault.title());
-            picture.push(Row { title, series: [ours.numbers.clone(), peer, Numbers::default()] });
+            picture.push(Row { title, series: [ours.numbers.clone(), peer, Samples::default()] });
         }
     }
     if rows.is_empty() {
@@ -92,9 +92,9 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
     for (fault, target_ms) in
         [(Fault::Switchover, 50.0), (Fault::Killed, 250.0), (Fault::Hung, 2_500.0), (Fault::CutOff, 2_200.0)]
     {
-        let gaps = in_turns(page, fault, arguments.runs, arguments, &systems).await;
-        let cells = gaps.iter().map(|gaps| judged(gaps.cell(), gaps.numbers.is_within(target_ms)));
-        rows.push([fault.title().to_owned(), shown(target_ms)].into_iter().chain(cells).collect());
+        let gaps = measure_alternately(page, fault, arguments.runs, arguments, &systems).await;
+        let cells = gaps.iter().map(|gaps| bold_if_missed(gaps.cell(), gaps.numbers.is_within(target_ms)));
+        rows.push([fault.title().to_owned(), format_ms(target_ms)].into_iter().chain(cells).collect());
     }
     page.section(
         "MariaDB at light load",

@@ -1,6 +1,6 @@
 //! Commit throughput and latency of a single server, asynchronous replication, Xenon and Group Replication.
 
-use crate::load::{ANSWER_TIMEOUT, Served, TABLE};
+use crate::load::{ANSWER_TIMEOUT, LoadResults, TABLE};
 use crate::page::Page;
 use crate::system::{Kind, System};
 use anyhow::Result;
@@ -17,7 +17,7 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
             let cluster = system.start().await?;
             let primary = system.primary(&cluster).await?;
             cluster.admin(primary).await?.run(TABLE, ANSWER_TIMEOUT).await?;
-            Ok((system.name.clone(), cluster, primary, CLIENTS.map(|_| Served::default())))
+            Ok((system.name.clone(), cluster, primary, CLIENTS.map(|_| LoadResults::default())))
         };
         running.extend(page.keep(&system.name, started.await));
     }
@@ -30,7 +30,7 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
             }
         }
     }
-    let cell = |served: &Served| {
+    let cell = |served: &LoadResults| {
         format!(
             "{}; {:.1}, {:.1} ms",
             served.rate.counts(),

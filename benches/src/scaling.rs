@@ -1,19 +1,19 @@
 //! The resource use of idle agents, and scaling with the number of nodes and clusters.
 
 use crate::Arguments;
-use crate::gaps::{Fault, Gaps, kill_and_heal, once};
-use crate::load::{ANSWER_TIMEOUT, Served, TABLE, connect};
-use crate::numbers::Numbers;
-use crate::page::{Page, judged};
+use crate::load::{ANSWER_TIMEOUT, LoadResults, TABLE, connect};
+use crate::outage::{Fault, Outages, kill_and_heal, once};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::Samples;
 use crate::system::{Kind, System};
 use anyhow::{Context, Result};
 use rustix::param::clock_ticks_per_second;
 use std::time::Duration;
 use xenon_testkit::{LocalCluster, Options, Process};
 
-const WATCHED: Duration = Duration::from_secs(20);
+const SAMPLE_TIME: Duration = Duration::from_secs(20);
 /// Time for startup work to finish before sampling begins.
-const SETTLES: Duration = Duration::from_secs(3);
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// The target for one agent of a three-node cluster: percent of a core, and MB.
 const TARGET: (f64, f64) = (1.0, 30.0);
 const ROUNDS: usize = 3;
@@ -41,7 +41,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         "`kill -9`",
     ];
     page.table(&head, &rows);
-    let rarer = with_rarer_timers(options).await;
+    let rarer = with_longer_intervals(options).await;
     if let Some([leader, follower]) = page.keep("idle with rarer timers", rarer).as_deref() {
         page.paragraph(&format!(
             "With `raft.heartbeat-timeout` and `mysql.ping-timeout` of 1000, as the Go tool has them, the leader of three takes {leader}\n\
@@ -49,7 +49,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         ));
     }
     let fleet = xenon_sim::fleet(GROUPS);
-    let waits = Numbers::new(fleet.failovers_ms.iter().map(|ms| *ms as f64).collect());
+    let waits = Samples::new(fleet.failovers_ms.iter().map(|ms| *ms as f64).collect());
     page.paragraph(&format!(
         "Clusters share nothing. In the simulator {GROUPS} clusters of three send {} messages a second in all. When each loses its\n\
          primary's host at the same moment, {} take writes again, after {}; {} lose a row or violate another invariant.",
@@ -67,8 +67,8 @@ async fn row(system: &System, arguments: &Arguments) -> Result<Vec<String>> {
     let mut row = vec![system.options.nodes.to_string()];
     row.extend(idle(&cluster, leader).await?);
     cluster.admin(leader).await?.run(TABLE, ANSWER_TIMEOUT).await?;
-    let (mut one, mut many) = (Served::default(), Served::default());
-    let (mut planned, mut killed) = (Gaps::default(), Gaps::default());
+    let (mut one, mut many) = (LoadResults::default(), LoadResults::default());
+    let (mut planned, mut killed) = (Outages::default(), Outages::default());
     for _ in 0..ROUNDS {
         let leader = system.primary(&cluster).await?;
         one.commits(&cluster, leader, 1).await?;
@@ -80,7 +80,7 @@ async fn row(system: &System, arguments: &Arguments) -> Result<Vec<String>> {
     Ok(row)
 }
 
-async fn with_rarer_timers(options: &Options) -> Result<Vec<String>> {
+async fn with_longer_intervals(options: &Options) -> Result<Vec<String>> {
     let mut options = Options { has_client_ports: true, ..options.clone() };
     for (section, key) in [("raft", "heartbeat-timeout"), ("mysql", "ping-timeout")] {
         options.agent_keys.push((section.to_owned(), key.to_owned(), 1_000.into()));
@@ -98,14 +98,14 @@ async fn idle(cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
         agents.push(node.agent().context("an agent")?);
         clients.push(connect(cluster, &node.clients()).await?);
     }
-    tokio::time::sleep(SETTLES).await;
+    tokio::time::sleep(SETTLE_TIME).await;
     let before = agents.iter().map(ticks).collect::<Result<Vec<_>>>()?;
-    tokio::time::sleep(WATCHED).await;
+    tokio::time::sleep(SAMPLE_TIME).await;
     let cell = |(agent, before): (&Process, f64)| {
         let percent =
-            (ticks(agent)? - before) * 100.0 / clock_ticks_per_second() as f64 / WATCHED.as_secs_f64();
+            (ticks(agent)? - before) * 100.0 / clock_ticks_per_second() as f64 / SAMPLE_TIME.as_secs_f64();
         let mb = resident_kib(agent)? * 1024.0 / 1e6;
-        let of = |cell, is_met| judged(cell, is_met || nodes.len() > 3);
+        let of = |cell, is_met| bold_if_missed(cell, is_met || nodes.len() > 3);
         Ok(format!(
             "{}, {}",
             of(format!("{percent:.2} %"), percent <= TARGET.0),

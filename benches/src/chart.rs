@@ -1,6 +1,6 @@
 //! Draws the outages: one bar per fault and system on a logarithmic scale, with a dot for every run.
 
-use crate::numbers::{Numbers, shown};
+use crate::samples::{Samples, format_ms};
 
 const WIDTH: f64 = 960.0;
 /// The margins around the plot. The left one holds the titles.
@@ -10,19 +10,19 @@ const TOP: f64 = 84.0;
 const ROW: f64 = 56.0;
 const BAR: f64 = 14.0;
 /// The labels of the logarithmic axis.
-const MARKS: [&str; 6] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s", "100 s"];
+const AXIS_LABELS: [&str; 6] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s", "100 s"];
 
-const INK: &str = "#1b2733";
-const FAINT: &str = "#6b7885";
-const OURS: &str = "#1f9d8b";
-const PEER: &str = "#e08a1e";
-const FASTEST_PEER: &str = "#8a5a9e";
+const TEXT_COLOR: &str = "#1b2733";
+const MUTED_COLOR: &str = "#6b7885";
+const XENON_COLOR: &str = "#1f9d8b";
+const GROUP_COLOR: &str = "#e08a1e";
+const FASTEST_GROUP_COLOR: &str = "#8a5a9e";
 
 /// The outages of one fault in milliseconds.
 pub(crate) struct Row {
     pub(crate) title: String,
     /// Xenon, default Group Replication, and the fastest Group Replication. A series that was not measured is empty.
-    pub(crate) series: [Numbers; 3],
+    pub(crate) series: [Samples; 3],
 }
 
 /// Renders the chart as SVG.
@@ -30,15 +30,15 @@ pub(crate) fn svg(rows: &[Row], version: &str) -> String {
     let foot = TOP + ROW * rows.len() as f64;
     let height = foot + 36.0;
     let mut lines = vec![format!(
-        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" font-family="system-ui, Helvetica, Arial, sans-serif" font-size="12" fill="{INK}" role="img" aria-label="How long clients wait">
+        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" font-family="system-ui, Helvetica, Arial, sans-serif" font-size="12" fill="{TEXT_COLOR}" role="img" aria-label="How long clients wait">
 <rect width="{WIDTH}" height="{height}" rx="10" fill="#ffffff"/>
-<text x="28" y="38" font-size="20" font-weight="600">How long clients wait: <tspan fill="{OURS}">Xenon</tspan>, <tspan fill="{PEER}">Group Replication</tspan>, <tspan fill="{FASTEST_PEER}">its fastest detection</tspan></text>
-<text x="28" y="60" font-size="13" fill="{FAINT}">MySQL {version} on one machine. Bars are medians, dots are runs; the scale is logarithmic.</text>"##
+<text x="28" y="38" font-size="20" font-weight="600">How long clients wait: <tspan fill="{XENON_COLOR}">Xenon</tspan>, <tspan fill="{GROUP_COLOR}">Group Replication</tspan>, <tspan fill="{FASTEST_GROUP_COLOR}">its fastest detection</tspan></text>
+<text x="28" y="60" font-size="13" fill="{MUTED_COLOR}">MySQL {version} on one machine. Bars are medians, dots are runs; the scale is logarithmic.</text>"##
     )];
     for (power, label) in (0..).zip(MARKS) {
         let (x, y) = (x(10_f64.powi(power)), foot + 18.0);
         lines.push(format!(
-            r##"<path d="M{x:.1} {TOP}V{foot}" stroke="#e3e8ed"/><text x="{x:.1}" y="{y}" fill="{FAINT}" text-anchor="middle">{label}</text>"##
+            r##"<path d="M{x:.1} {TOP}V{foot}" stroke="#e3e8ed"/><text x="{x:.1}" y="{y}" fill="{MUTED_COLOR}" text-anchor="middle">{label}</text>"##
         ));
     }
     for (place, Row { title, series }) in rows.iter().enumerate() {

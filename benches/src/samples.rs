@@ -2,9 +2,9 @@
 
 /// Measured values, sorted.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Numbers(Vec<f64>);
+pub(crate) struct Samples(Vec<f64>);
 
-impl Numbers {
+impl Samples {
     pub(crate) fn new(mut values: Vec<f64>) -> Self {
         values.sort_by(f64::total_cmp);
         Self(values)
@@ -22,12 +22,12 @@ impl Numbers {
     /// Formats milliseconds as a table cell: median, minimum and maximum in a common unit.
     pub(crate) fn times(&self) -> String {
         let (by, digits) = match self.median() {
-            ms if self.0.len() < 2 => return shown(ms),
+            ms if self.0.len() < 2 => return format_ms(ms),
             1_000.0.. => (1e3, 2),
             100.0.. => (1.0, 0),
             _ => (1.0, 1),
         };
-        format!("{} ({:.digits$}–{:.digits$})", shown(self.median()), self.min() / by, self.max() / by)
+        format!("{} ({:.digits$}–{:.digits$})", format_ms(self.median()), self.min() / by, self.max() / by)
     }
 
     /// Formats the median, minimum and maximum as integers.
@@ -63,7 +63,7 @@ impl Numbers {
 }
 
 /// Formats milliseconds with three significant digits, switching to seconds at 1,000 ms.
-pub(crate) fn shown(ms: f64) -> String {
+pub(crate) fn format_ms(ms: f64) -> String {
     match ms {
         ms if ms.is_nan() => "–".to_owned(),
         ms if ms >= 1_000.0 => format!("{:.2} s", ms / 1e3),
@@ -78,13 +78,13 @@ mod tests {
 
     #[test]
     fn medians_and_spreads() {
-        let numbers = Numbers::new(vec![3.0, 1.0, 2.0, 10.0]);
+        let numbers = Samples::new(vec![3.0, 1.0, 2.0, 10.0]);
         assert_eq!((numbers.min(), numbers.median(), numbers.max()), (1.0, 2.5, 10.0));
-        assert_eq!(Numbers::new(vec![3.0, 1.0, 2.0]).median(), 2.0);
-        let mut pushed = Numbers::default();
+        assert_eq!(Samples::new(vec![3.0, 1.0, 2.0]).median(), 2.0);
+        let mut pushed = Samples::default();
         [1_500.0, 900.0, 1_200.0].into_iter().for_each(|value| pushed.push(value));
         assert_eq!(pushed.times(), "1.20 s (0.90–1.50)");
-        assert!(Numbers::default().median().is_nan());
-        assert_eq!([shown(1.26), shown(123.4), shown(1_234.0)], ["1.3 ms", "123 ms", "1.23 s"]);
+        assert!(Samples::default().median().is_nan());
+        assert_eq!([format_ms(1.26), format_ms(123.4), format_ms(1_234.0)], ["1.3 ms", "123 ms", "1.23 s"]);
     }
 }

@@ -1,6 +1,6 @@
 //! The outage when the primary is partitioned from the other nodes but not from clients. Network namespaces need root.
 
-use crate::gaps::Gaps;
+use crate::outage::Outages;
 use crate::system::COMES_UP;
 use anyhow::{Context, Result};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use xenon_testkit::{Fault, Network, Options, Reach, Way};
 use xenon_tests::{HEALS, Story};
 
 /// Measures one partition on a new cluster.
-pub(crate) fn once(mut options: Options, gaps: &mut Gaps) -> Result<()> {
+pub(crate) fn once(mut options: Options, gaps: &mut Outages) -> Result<()> {
     let network = Arc::new(Network::create().context("hosts of their own")?);
     network.clone().run_client(async || {
         options.network = Some(network);

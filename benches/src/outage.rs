@@ -1,10 +1,10 @@
 //! Measures the write outage that a client sees during a failover or switchover.
 
-use crate::numbers::{Numbers, shown};
 use crate::page::Page;
 use crate::phases::Phases;
-use crate::system::{COMES_UP, Kind, STATEMENT, System};
-use crate::{Arguments, cut_off};
+use crate::samples::{Samples, format_ms};
+use crate::system::{COMES_UP, Kind, STATEMENT_TIMEOUT, System};
+use crate::{Arguments, partition};
 use anyhow::{Context, Result, bail};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -12,13 +12,13 @@ use xenon_api::{Request, TimingStatus};
 use xenon_testkit::{Check, History, Inserter, InserterOptions, LocalCluster, Signal, check, wait_until};
 
 /// Idle time before a fault, in which the previous change of primary completes.
-const SETTLES: Duration = Duration::from_millis(1_200);
+const SETTLE_TIME: Duration = Duration::from_millis(1_200);
 /// The number of background clients in addition to the measured one.
-const CROWD: usize = 64;
+const BACKGROUND_CLIENTS: usize = 64;
 /// Time for a switchover target to catch up under the background load.
-const CATCHES_UP: Duration = Duration::from_secs(20);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 /// A longer outage fails the run.
-const SERVED: Duration = Duration::from_secs(60);
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The failure or operation that replaces the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl Fault {
 
     /// Returns whether the fault is measured on this kind of system. Group Replication detects a hung server or a lost
     /// host in the same way as a crash, and each run takes 30 s.
-    fn strikes(self, kind: Kind) -> bool {
+    fn applies_to(self, kind: Kind) -> bool {
         kind == Kind::Agents || self.is_planned() || matches!(self, Fault::Killed | Fault::ShutDown)
     }
 
@@ -112,9 +112,9 @@ impl Fault {
 
 /// The results of all runs of one fault on one system.
 #[derive(Debug, Default)]
-pub(crate) struct Gaps {
+pub(crate) struct Outages {
     /// The outages in milliseconds.
-    pub(crate) numbers: Numbers,
+    pub(crate) numbers: Samples,
     /// Rows that were acknowledged to clients, and that the survivors have.
     pub(crate) acknowledged: usize,
     /// The promotion phases that the agents reported.
@@ -124,26 +124,26 @@ pub(crate) struct Gaps {
     has_failed: bool,
 }
 
-impl Gaps {
+impl Outages {
     pub(crate) fn cell(&self) -> String {
         if self.has_failed { "failed".to_owned() } else { self.numbers.times() }
     }
 }
 
 /// Repeats a fault, alternating between the systems so that other load on the machine affects them equally.
-pub(crate) async fn in_turns(
+pub(crate) async fn measure_alternately(
     page: &mut Page,
     fault: Fault,
     runs: u32,
     arguments: &Arguments,
     systems: &[System],
-) -> Vec<Gaps> {
-    let mut all: Vec<(Gaps, Option<LocalCluster>)> = systems.iter().map(|_| Default::default()).collect();
+) -> Vec<Outages> {
+    let mut all: Vec<(Outages, Option<LocalCluster>)> = systems.iter().map(|_| Default::default()).collect();
     let obstacle = xenon_testkit::Network::obstacle().filter(|_| fault == Fault::CutOff);
     obstacle.iter().for_each(|why| eprintln!("{}: not measured: {why}", fault.title()));
     for _ in (0..runs).filter(|_| obstacle.is_none()) {
         for (system, (gaps, kept)) in systems.iter().zip(&mut all) {
-            if fault.strikes(system.kind) && !gaps.has_failed {
+            if fault.applies_to(system.kind) && !gaps.has_failed {
                 let done = turn(fault, system.clone(), kept, arguments, gaps).await;
                 gaps.has_failed = page.keep(&format!("{}, {}", system.name, fault.title()), done).is_none();
             }
@@ -158,10 +158,10 @@ async fn turn(
     mut system: System,
     kept: &mut Option<LocalCluster>,
     arguments: &Arguments,
-    gaps: &mut Gaps,
+    gaps: &mut Outages,
 ) -> Result<()> {
     match fault {
-        Fault::CutOff => return tokio::task::block_in_place(|| cut_off::once(system.options, gaps)),
+        Fault::CutOff => return tokio::task::block_in_place(|| partition::once(system.options, gaps)),
         Fault::KilledOfFive => system.options.nodes = 5,
         _ => {}
     }
@@ -180,14 +180,14 @@ pub(crate) async fn once(
     system: &System,
     cluster: &LocalCluster,
     arguments: &Arguments,
-    gaps: &mut Gaps,
+    gaps: &mut Outages,
 ) -> Result<()> {
     let leader = system.primary(cluster).await?;
     let term = if system.kind == Kind::Agents { cluster.status(leader).await?.view_id } else { 0 };
     let options = InserterOptions { every: fault.every(), ..InserterOptions::default() };
     let client = Inserter::start_at(cluster, leader, options).await?;
     let mut crowd = Vec::new();
-    for _ in (0..CROWD).filter(|_| fault == Fault::SwitchoverMany) {
+    for _ in (0..BACKGROUND_CLIENTS).filter(|_| fault == Fault::SwitchoverMany) {
         let every = Duration::from_millis(arguments.crowd_pause);
         crowd.push(
             Inserter::start_at(cluster, leader, InserterOptions { every, ..InserterOptions::one_of_many() })
@@ -195,7 +195,7 @@ pub(crate) async fn once(
         );
     }
     // Vary the fault's timing relative to inserts, heartbeats and probes.
-    tokio::time::sleep(SETTLES + Duration::from_micros(rand::random_range(0..250_000))).await;
+    tokio::time::sleep(SETTLE_TIME + Duration::from_micros(rand::random_range(0..250_000))).await;
 
     let begun = match system.kind {
         Kind::Group if fault.is_planned() => set_as_primary(cluster, leader, None).await?,
@@ -203,10 +203,11 @@ pub(crate) async fn once(
     };
     let taken_over = async || client.seen(|history| history.takeover(begun));
     let gap_ms =
-        wait_until(SERVED, "another node serves the client", taken_over).await?.value.as_secs_f64() * 1e3;
-    eprintln!("{}, {}: {}", system.name, fault.title(), shown(gap_ms));
+        wait_until(OUTAGE_TIMEOUT, "another node serves the client", taken_over).await?.value.as_secs_f64()
+            * 1e3;
+    eprintln!("{}, {}: {}", system.name, fault.title(), format_ms(gap_ms));
     gaps.numbers.push(gap_ms);
-    client.wait_acknowledged(5, SERVED).await?;
+    client.wait_acknowledged(5, OUTAGE_TIMEOUT).await?;
     if system.kind != Kind::Agents {
         return Ok(());
     }
@@ -239,7 +240,7 @@ pub(crate) async fn kill_and_heal(
     system: &System,
     cluster: &LocalCluster,
     arguments: &Arguments,
-    gaps: &mut Gaps,
+    gaps: &mut Outages,
     meanwhile: impl Sized,
 ) -> Result<()> {
     let killed = system.primary(cluster).await?;
@@ -251,7 +252,7 @@ pub(crate) async fn kill_and_heal(
 /// Waits until a killed server follows again, and its vote counts.
 pub(crate) async fn heal(cluster: &LocalCluster, killed: usize) -> Result<()> {
     // The agent backs off after repeated crashes, so request the restart explicitly.
-    cluster.caller().call(&cluster.node(killed)?.endpoint, Request::MysqlStart, STATEMENT).await?;
+    cluster.caller().call(&cluster.node(killed)?.endpoint, Request::MysqlStart, STATEMENT_TIMEOUT).await?;
     cluster.wait_all_following(cluster.nodes().len() - 1, COMES_UP).await?;
     let is_trusted = async || cluster.status(killed).await.ok()?.possible_loss.is_none().then_some(());
     cluster.wait_until(COMES_UP, "its vote counts", is_trusted).await.map(drop)
@@ -265,7 +266,7 @@ pub(crate) async fn set_as_primary(
 ) -> Result<Instant> {
     let timeout = timeout_s.map(|seconds| format!(", {seconds}")).unwrap_or_default();
     let next = (primary + 1) % cluster.nodes().len();
-    let uuid: String = cluster.admin(next).await?.row("SELECT @@server_uuid", STATEMENT).await?;
+    let uuid: String = cluster.admin(next).await?.row("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
     let mut sql = cluster.admin(primary).await?;
     let begun = Instant::now();
     sql.run(&format!("SELECT group_replication_set_as_primary('{uuid}'{timeout})"), COMES_UP).await?;
@@ -288,12 +289,12 @@ pub(crate) async fn strike(fault: Fault, cluster: &LocalCluster, leader: usize) 
             // The target may lag under load. Wait for it while writes continue, as `--wait` does.
             let request = match fault {
                 Fault::SwitchoverMany => {
-                    let wait_ms = CATCHES_UP.as_millis() as u64;
+                    let wait_ms = CATCH_UP_TIMEOUT.as_millis() as u64;
                     Request::Switchover { target: Some(target), dry_run: false, wait_ms }
                 }
                 _ => Request::HandOver { target: Some(target) },
             };
-            cluster.caller().demand(&endpoint, request, CATCHES_UP + Duration::from_secs(10)).await?;
+            cluster.caller().demand(&endpoint, request, CATCH_UP_TIMEOUT + Duration::from_secs(10)).await?;
             Ok(begun)
         }
         Fault::Killed | Fault::KilledOfFive => signalled(Signal::KILL),
