@@ -263,6 +263,7 @@ fn server_state(state: &State, node: &Node) -> ServerState {
         gtid_domain: 0,
         waits_for_one: false,
         unacknowledged_commits: 0,
+        dump_thread_stuck: false,
         unacknowledged_marker: None,
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },
         unlogged: String::new(),

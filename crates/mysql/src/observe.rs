@@ -139,6 +139,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         gtid_domain: 0,
         waits_for_one: false,
         unacknowledged_commits: 0,
+        dump_thread_stuck: false,
         unacknowledged_marker: None,
         unlogged,
         undecided_xa: Default::default(),

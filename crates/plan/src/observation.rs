@@ -58,6 +58,8 @@ pub struct ServerState {
     /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).
     #[serde(default)]
     pub unacknowledged_commits: u64,
+    /// MariaDB: no semi-sync replica is connected, and one cannot reconnect because its old dump thread never exits.
+    pub dump_thread_stuck: bool,
     /// The term of a written marker that is not known to be acknowledged. MariaDB already shows it as executed.
     #[serde(default)]
     pub unacknowledged_marker: Option<u64>,

@@ -72,6 +72,19 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         }
         return;
     }
+    if server.dump_thread_stuck {
+        // Disabling semi-sync frees the thread, but also releases waiting commits, which only C5 allows.
+        let step = if wait.only_while_connected && server.is_writable() {
+            Step::StopWaiting
+        } else {
+            Step::KillMysqld
+        };
+        plan.push(
+            step,
+            "the replica cannot reconnect, because its previous binlog dump thread hangs (a MariaDB bug)",
+        );
+        return;
+    }
     let marked = has_marker(server, term, markers);
     // T1: everything is applied and nothing more can arrive. Stopping replication is slower than all other steps
     // together, so it follows the opening.

@@ -142,7 +142,17 @@ impl Cluster {
     /// Returns all statuses and log tails, for failure messages.
     pub async fn picture(&self) -> String {
         let mut text = String::new();
-        for (node, status) in self.nodes().iter().zip(self.statuses().await) {
+        let statuses = self.statuses().await;
+        // A summary comes first, because CI systems truncate long output.
+        for (node, status) in self.nodes().iter().zip(&statuses) {
+            let state = status.as_ref().map(|status| (&status.state, &status.warnings));
+            let _ = writeln!(text, "{}: {state:?}", node.name);
+            let log = tail(&node.agent_log());
+            for line in log.lines().skip(log.lines().count().saturating_sub(7)) {
+                let _ = writeln!(text, "  {line}");
+            }
+        }
+        for (node, status) in self.nodes().iter().zip(statuses) {
             let _ = writeln!(text, "---- {} {}", node.name, node.endpoint);
             let agent = node.agent().map_or("no agent".to_owned(), |agent| format!("agent {}", agent.pid));
             let mysqld =

@@ -36,6 +36,14 @@ const STATEMENTS: &str = "SHOW SLAVE STATUS FOR CHANNEL ''; \
      'Rpl_semi_sync_master_status', 'Rpl_semi_sync_slave_status', 'Threads_connected', 'Binlog_snapshot_file', \
      'Binlog_snapshot_position', 'Rpl_semi_sync_master_no_tx')";
 
+/// Returns a row if a replica waits for its previous dump thread to exit.
+///
+/// If the only semi-sync replica connects and disconnects before the acknowledgement receiver wakes up, that thread goes
+/// back to sleep, and the dump thread waits for it indefinitely (seen on 10.11).
+const STUCK_DUMP_THREAD: &str = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE TIME >= 3 \
+     HAVING SUM(COMMAND = 'Killed' AND STATE = 'Waiting to finalize termination') > 0 \
+     AND SUM(COMMAND = 'Binlog Dump' AND STATE = 'starting') > 0";
+
 /// How many acknowledgements a commit waits for; there is no variable for it.
 const ACKNOWLEDGEMENTS: &str = "1";
 
@@ -89,6 +97,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         relay_logs_end_with_source: true,
         takes_in_order: true,
         waits_for_one: true,
+        dump_thread_stuck: false,
         unacknowledged_commits: status
             .get("rpl_semi_sync_source_no_tx")
             .and_then(|count| count.parse().ok())
@@ -141,6 +150,10 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     state.unchecked_xa = XaRecovery::unchecked(link, until).await?;
     if !short {
         XaRecovery::on_observation(link, &state.binlog_file, state.binlog_position, until).await?;
+    }
+    if !short && state.semi_sync_source.is_some_and(|source| source.enabled && source.clients == 0) {
+        state.dump_thread_stuck =
+            link.ask(WHAT, STUCK_DUMP_THREAD, until).await?.iter().any(|rows| !rows.is_empty());
     }
     lag::measure(link, &mut state, true, until).await?;
     let waits = state.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0);

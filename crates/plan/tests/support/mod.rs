@@ -74,6 +74,7 @@ pub(crate) fn fresh_server() -> ServerState {
         gtid_domain: 0,
         waits_for_one: false,
         unacknowledged_commits: 0,
+        dump_thread_stuck: false,
         unacknowledged_marker: None,
         relay_log_recovery: false,
         synced: true,
