@@ -239,7 +239,7 @@ impl Driver {
                 let message = match tokio::time::timeout(NOTE_TIMEOUT, written).await {
                     Ok(Ok(())) => message,
                     Ok(Err(_)) | Err(_) => {
-                        format!("{message}. But it could not be saved in raft.meta-datadir: {if_not}")
+                        format!("{message}. However, it could not be saved in raft.meta-datadir: {if_not}")
                     }
                 };
                 let reply = Reply::Ok(Response::Done { message });

@@ -136,7 +136,7 @@ pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<S
         return Err("no privilege is named".to_owned());
     }
     if privileges.len() > 1 && privileges.iter().any(|name| name == "ALL") {
-        return Err("ALL stands alone: it includes all the others".to_owned());
+        return Err("ALL stands alone because it includes every other privilege".to_owned());
     }
     Ok(privileges)
 }

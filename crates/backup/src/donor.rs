@@ -39,7 +39,7 @@ pub async fn physical_copy_obstacle(
             left_out_by_clone(client, deadline).await?,
             "that are not InnoDB, whose rows CLONE does not copy",
         ),
-        _ => (left_out_by_stream(client, deadline).await?, "whose rows no tool copies"),
+        _ => (left_out_by_stream(client, deadline).await?, "whose rows no backup tool copies"),
     };
     Ok((count > 0).then(|| format!("it has {count} table(s) {which}: {}", names.join(", "))))
 }

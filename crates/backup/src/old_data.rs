@@ -53,7 +53,11 @@ pub async fn keep_dropped(
     let (tail, wanted) =
         errant_tail(old.swap.old(), files, old.known.clone(), wanted, limits).await.map_err(in_words)?;
     let Some(tail) = tail else {
-        return if wanted.is_empty() { Ok(None) } else { Err("its binary log has none of it".to_owned()) };
+        return if wanted.is_empty() {
+            Ok(None)
+        } else {
+            Err("its binary log contains none of them".to_owned())
+        };
     };
     // A MariaDB GTID implies all earlier GTIDs of the same server.
     let mut found = tail.gtids.clone();

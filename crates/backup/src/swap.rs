@@ -98,7 +98,7 @@ impl Swap {
         }
         if device(&new)? != device(layout.beside())? {
             let why = format!(
-                "{} and {} are on different file systems, so the one cannot be renamed to the other",
+                "{} and {} are on different file systems, so one cannot be renamed to the other",
                 new.display(),
                 layout.data.display()
             );

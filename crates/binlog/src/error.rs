@@ -125,7 +125,9 @@ impl fmt::Display for Damage {
             Self::NoFormat { kind } => {
                 write!(f, "the first event is {kind}, where Format_description was expected")
             }
-            Self::UnknownFormat => f.write_str("the format is none that MySQL 8.0 to 9.7 or MariaDB writes"),
+            Self::UnknownFormat => {
+                f.write_str("the format is not one that a supported MySQL or MariaDB writes")
+            }
             Self::OutOfPlace { kind } => write!(f, "unexpected {kind} event at this position"),
             Self::TransactionLength { stated_bytes, seen_bytes } => {
                 write!(f, "the transaction has {seen_bytes} bytes, and {stated_bytes} by its Gtid event")

@@ -134,7 +134,7 @@ impl Body for StreamBody {
             }
             Some(Chunk::End(mark)) => frames::end(&mark),
             Some(Chunk::Failed(reason)) => frames::failed(&reason),
-            None => frames::failed("its source ended without a reason"),
+            None => frames::failed("its source ended unexpectedly"),
         };
         self.ended = true;
         Poll::Ready(Some(Ok(Frame::data(frame))))

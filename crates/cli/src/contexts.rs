@@ -71,7 +71,7 @@ impl Context {
     pub(crate) fn read(path: &Path) -> Outcome<Self> {
         let name = path.display();
         let text = text(path)?;
-        let again = "make it again: xenoncli context add, or on a node: xenoncli context export";
+        let again = "recreate it: xenoncli context add, or on a node: xenoncli context export";
         let damaged = |why: String| Failure::new(format!("{name} is not a valid context: {why}")).hint(again);
         if let Ok(Versioned { version }) = serde_json::from_str(&text)
             && version > VERSION

@@ -117,7 +117,7 @@ impl Cluster<'_> {
                  can repair. Bring back the old primary, or correct the \
                      cause on one node, with sql_log_bin=0, and do not skip the transaction (docs/stopped-applier.md)"
             }
-            false => "no primary: no node may lead; see below why, and what to do",
+            false => "no primary: no node may lead; the reasons and remedies are below",
         }))
     }
 

@@ -137,7 +137,7 @@ impl Election {
         why.push(match behind <= ROUNDS_IN_FLIGHT_MAX {
             true => "a majority answers its heartbeats, so its lease is valid".to_owned(),
             false => {
-                format!("no majority has answered its last {behind} heartbeats: its lease runs out")
+                format!("no majority has answered its last {behind} heartbeats: its lease is about to expire")
             }
         });
         if let Some(handover) = &leader.handover {
@@ -198,7 +198,7 @@ impl Election {
         }
         if report.failures > 0 {
             why.push(format!(
-                "its mysqld failed {} time(s) as the primary lately, so others are preferred",
+                "its mysqld failed {} time(s) as the primary recently, so others are preferred",
                 report.failures
             ));
         }
@@ -307,8 +307,8 @@ impl Election {
     fn no_voter(&self, config: &GroupConfig, id: &NodeId) -> Option<String> {
         let joins = config.standing(id) == Some(Standing::Joining) && !config.is_witness(id);
         if joins && !self.can_wait_for(config, id) {
-            let why = "it is a learner: commits wait for one replica only here, so no more than three members vote; it \
-                       takes over a vote that becomes free";
+            let why = "it is a learner: this server type waits for one acknowledgement only, so no more than three \
+                 members vote; it takes over a vote that becomes free";
             return Some(why.to_owned());
         }
         no_voter(config, id)

@@ -109,7 +109,7 @@ impl Election {
             && server.synced
         {
             self.clear_possible_loss(
-                "its server syncs every transaction, so that a restart of the host lost nothing",
+                "its server syncs every transaction, so the restart of the host lost nothing",
                 out,
             );
         }

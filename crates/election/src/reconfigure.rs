@@ -397,7 +397,7 @@ impl Election {
                 }
                 Standing::Joining | Standing::Voter if self.wishes_to_be_idle(leader, id) => {
                     next.members.insert(id.clone(), Member { standing: Standing::Idle, ..member.clone() });
-                    return Some((next, format!("{id} becomes idle, as its config says"), Vec::new()));
+                    return Some((next, format!("{id} becomes idle, as configured"), Vec::new()));
                 }
                 Standing::Joining | Standing::Voter if self.witness_wish(leader, id) != member.witness => {
                     // C5: a node that becomes or stops being a witness rejoins, so that no vote relies on data it
@@ -406,7 +406,7 @@ impl Election {
                     let changed = Member { standing: Standing::Joining, witness, ..member.clone() };
                     next.members.insert(id.clone(), changed);
                     let what = if witness { "a witness" } else { "a node with data" };
-                    return Some((next, format!("{id} becomes {what}, as its config says"), Vec::new()));
+                    return Some((next, format!("{id} becomes {what}, as configured"), Vec::new()));
                 }
                 // A second voting witness would allow majorities without data.
                 Standing::Joining
@@ -473,7 +473,7 @@ impl Election {
                 member.name.clone_from(&wish.name);
                 told.push(match &member.name {
                     Some(name) => format!("{id} is named {name}"),
-                    None => format!("{id} has no name any more"),
+                    None => format!("{id} no longer has a name"),
                 });
             }
         }

@@ -162,7 +162,7 @@ pub async fn rights_at(
 ) -> Result<Vec<String>, SqlError> {
     let until = until(deadline);
     let mut link = log_in(host, port, user, password, tls, until).await?;
-    let sets = link.ask("asking for the account's rights", "SHOW GRANTS", until).await?;
+    let sets = link.ask("reading the account's privileges", "SHOW GRANTS", until).await?;
     Ok(grants_of(sets.first()))
 }
 

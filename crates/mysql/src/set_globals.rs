@@ -57,7 +57,8 @@ const OURS_TOO: [(&str, &str); 13] = [
     ("binlog_format", "only rows can be compared and rescued after a crash"),
     (
         "binlog_expire_logs_auto_purge",
-        "the agent purges what every member has; for the server's own expiry: raft.purge-binlog-disabled",
+        "the agent purges binary logs that every member has executed; to use the server's expiry instead, set \
+         raft.purge-binlog-disabled",
     ),
     ("sql_log_bin", "a write that is not in the binlog is on one node only"),
     // Of MariaDB.
@@ -82,8 +83,8 @@ const FIXED: [(&str, &str); 6] = [
     ),
     (
         "disabled_storage_engines",
-        "a replica that has it before the primary could not apply what is written there; put it into the option files, \
-         and restart the primary first",
+        "a replica with this setting could not apply the writes of a primary without it; put it into the option \
+         files, and restart the primary first",
     ),
 ];
 

@@ -91,7 +91,7 @@ pub enum RewindError {
     Disk(#[from] DiskError),
     /// Somebody else has changed the files since: most likely a mysqld was started there.
     #[error(
-        "{path}: {what}; a mysqld was started there meanwhile, so the tail is committed and is not cut off any more"
+        "{path}: {what}; a mysqld was started there meanwhile, so the tail is committed and can no longer be removed"
     )]
     Changed {
         /// The file.

@@ -153,8 +153,8 @@ pub fn take_over(former: &Duties, here: &ServerActivity) -> Succession {
     }
     if here.scheduler == "DISABLED" && former.scheduler {
         by_hand.push(
-            "scheduled events ran on the former primary, and none runs here: take event_scheduler=DISABLED out of the \
-             option file and restart mysqld"
+            "scheduled events ran on the former primary, and none runs here: remove event_scheduler=DISABLED from \
+             the option file and restart mysqld"
                 .to_owned(),
         );
     }

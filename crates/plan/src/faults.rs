@@ -160,7 +160,7 @@ impl Faults {
         }
         match &self.locked_out {
             Some(LockedOut::Full) => warnings.push(Code::AgentLockedOut.warning("mysqld has no free connection, not even for this agent: raise max_connections, give it an \
-                 admin_address, or take SUPER and CONNECTION_ADMIN from the clients' accounts").about("connections")),
+                 admin_address, or revoke SUPER and CONNECTION_ADMIN from the clients' accounts").about("connections")),
             Some(LockedOut::Refused(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
                 "mysqld does not let this agent in, so the agent cannot monitor or manage it: {why}. Reset the \
                  password of the mysql.admin account to mysql.passwd (ALTER USER), or correct xenon.json and \

@@ -40,8 +40,8 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
         Some(replication) if lost_relay_log_position(replication) && server.unapplied().is_empty() => {
             plan.push(
                 Step::ForgetSource,
-                "the server has lost its position in its relay logs (it was killed while it removed them), and starts \
-                 no replication before that is reset",
+                "the server has lost its position in its relay logs (it was killed while it removed them), and \
+                 cannot replicate until that position is reset",
             );
             reset_source(source, None, server, seen, plan)
         }

@@ -251,7 +251,10 @@ fn semi_sync(wait: Wait, server: &ServerState, plan: &mut Plan) {
             );
         }
         Some(source) if source.enabled => {
-            plan.push(Step::SemiSyncSourceOff, "a cluster of one voter with data has nobody to wait for");
+            plan.push(
+                Step::SemiSyncSourceOff,
+                "a cluster with only one data-bearing voter has no replica to wait for",
+            );
         }
         // Off, with W = 0 and settings that only matter when it is on.
         Some(_) => {}

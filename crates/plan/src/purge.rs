@@ -180,8 +180,8 @@ impl MemberProgress {
         let is_held = waits == self.hold_ms && self.silent_ms < waits;
         let (stage, text) = if waits > limit_ms && is_held {
             let text = format!(
-                "{what} for {}, longer than raft.purge-binlog-wait ({}): only what it has not executed is kept from \
-                 now on",
+                "{what} for {}, longer than raft.purge-binlog-wait ({}): only binlogs that it has not executed are \
+                 kept from now on",
                 duration(waits),
                 duration(limit_ms)
             );
@@ -350,7 +350,7 @@ impl PurgeWatch {
                         (false, _) => format!("it is gone, and has not executed {}", brief(&lacks)),
                     }
                 }
-                Holds::Everything(_) => "it is gone, and what it has executed is not known".to_owned(),
+                Holds::Everything(_) => "it is gone, and its GTID set is unknown".to_owned(),
             };
             let since = *self.holding.entry(id.clone()).or_insert(now_ms);
             holders.push(PurgeHolder { node: id.clone(), why, for_ms: now_ms.saturating_sub(since) });

@@ -275,8 +275,8 @@ pub fn decide(facts: &Facts) -> Decision {
     }
     if let Some(named) = &tail.in_earlier_file {
         return refuse(format!(
-            "{named} is in a binlog file before the last one, and mysqld begins a new file only when all before is \
-             committed"
+            "{named} is in a binlog file before the last one, and mysqld begins a new file only when all earlier \
+             transactions are committed"
         ));
     }
     if let Some(named) = &tail.not_undone {
@@ -301,7 +301,7 @@ pub fn decide(facts: &Facts) -> Decision {
     let unsure =
         unsure.then(|| "the host was restarted, and mysqld did not sync with every transaction".to_owned());
     if let Some(why) = lost_rows(history, facts.boot.as_deref()).or(unsure) {
-        return refuse(format!("{why}: its tables may lack what its binlog has"));
+        return refuse(format!("{why}: its tables may lack transactions that are in its binlog"));
     }
     Decision::Rewind {
         why: format!(

@@ -235,7 +235,7 @@ impl Setting {
     fn line(&self) -> String {
         let Assignment { name, at_start, .. } = &self.assignment;
         let how = match (at_start, self.primary_first) {
-            (true, _) => "for the next start: the server reads it only then",
+            (true, _) => "for the next start, because the server reads it only at startup",
             (false, true) => "the primary first, since replicas must be able to apply its writes",
             (false, false) => "the replicas first",
         };

@@ -119,7 +119,7 @@ fn protected(config: &Config, what: Change, user: &str, host: &str) -> Option<Re
     let lacks_name = user.is_empty() && what != Change::Drop;
     if lacks_name || host.is_empty() || too_long || user.chars().chain(host.chars()).any(char::is_control) {
         return Some(Reply::refused(
-            "an account has a name of 1 to 32 characters and a host of 1 to 255, without control characters",
+            "an account needs a name of 1 to 32 characters and a host of 1 to 255, without control characters",
             "use '%' for all hosts",
         ));
     }
@@ -161,7 +161,10 @@ fn valid_password(password: &Password) -> Option<Secret> {
 }
 
 fn bad_password() -> Reply {
-    Reply::refused("a password has 1 to 256 bytes, without control characters", "choose another password")
+    Reply::refused(
+        "a password must have 1 to 256 bytes, without control characters",
+        "choose another password",
+    )
 }
 
 #[cfg(test)]

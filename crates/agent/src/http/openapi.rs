@@ -119,10 +119,10 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
             of("200 when /primary or /replica is 200", query, None, schema!(Health))
         }
         "GET /health" | "OPTIONS /health" => {
-            of("200 when the agent lives and its mysqld answers", None, None, schema!(Health))
+            of("200 when the agent runs and its mysqld answers", None, None, schema!(Health))
         }
         "GET /ready" | "OPTIONS /ready" => {
-            of("200 when the node does what it is there for", None, None, schema!(Health))
+            of("200 when the node is ready in its current role", None, None, schema!(Health))
         }
         "GET /headroom" | "OPTIONS /headroom" => {
             of("200 when the replicas keep up, so that batch jobs may write", None, None, schema!(Health))
@@ -132,7 +132,7 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         "GET /ui/{*path}" => other("The dashboard's files", None, "*/*"),
         "GET /api/v1/openapi.json" => other("This document", None, JSON),
         "GET /api/v1/session" => {
-            of("Who asks, what that login may do, and which node answers", None, None, schema!(Session))
+            of("The caller's login and role, and the responding node", None, None, schema!(Session))
         }
         "GET /api/v1/status" => of("This node's whole status", None, None, schema!(NodeStatus)),
         "GET /api/v1/nodes/{id}/status" => of("One member's whole status", None, None, schema!(NodeStatus)),
@@ -151,12 +151,12 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         }
         "GET /api/v1/events" => {
             let query = inline!(EventsQuery);
-            of("What happened on a node or on all, oldest first", query, None, schema!(Events))
+            of("Events of one node or all nodes, oldest first", query, None, schema!(Events))
         }
         "GET /api/v1/events/stream" => {
             let query = inline!(StreamQuery);
             other(
-                "What happens on this node, as server-sent events; honours Last-Event-ID",
+                "Stream this node's events as server-sent events; honours Last-Event-ID",
                 query,
                 "text/event-stream",
             )
@@ -169,22 +169,21 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         ),
         "POST /api/v1/doctor" => {
             let body = Some(schema!(DoctorBody));
-            of("The same, with nodes that are no members yet", None, body, schema!(Diagnosis))
+            of("Run the doctor checks on all members and on additional nodes", None, body, schema!(Diagnosis))
         }
-        "GET /api/v1/nodes/{id}/doctor" => of("The same checks at one member", None, None, schema!(CheckUp)),
+        "GET /api/v1/nodes/{id}/doctor" => {
+            of("Run the doctor checks on one member", None, None, schema!(CheckUp))
+        }
         "GET /api/v1/reports" => {
             let query = inline!(ReportsQuery);
             of("Failovers and handovers, newest first", query, None, schema!(Reports))
         }
         "GET /api/v1/reports/{id}" => {
-            of("One of them, whole, from whichever node has it", None, None, schema!(Report))
+            of("One complete report, from whichever node stores it", None, None, schema!(Report))
         }
-        "GET /api/v1/rolling" => of(
-            "How far work on all nodes in turn is, of which this node sees to the order",
-            None,
-            None,
-            schema!(Rolling),
-        ),
+        "GET /api/v1/rolling" => {
+            of("Progress of the rolling operation that this node coordinates", None, None, schema!(Rolling))
+        }
         "POST /api/v1/rolling/restart" => {
             let body = Some(schema!(RestartBody));
             of(
@@ -204,12 +203,12 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
             )
         }
         "DELETE /api/v1/rolling" => {
-            of("Stop it; a restart that has begun is finished", None, None, schema!(Done))
+            of("Stop the rolling operation after the current restart", None, None, schema!(Done))
         }
         "POST /api/v1/force-majority" => {
             let body = Some(schema!(MajorityBody));
             of(
-                "When a majority is gone for good: go on with the nodes that are left",
+                "Continue with the surviving nodes after a permanent loss of quorum",
                 None,
                 body,
                 schema!(DoneOrMajority),
@@ -217,7 +216,12 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         }
         "POST /api/v1/nodes/{id}/maintenance" => {
             let body = Some(schema!(MaintenanceBody));
-            of("Take a node out until a time; a leader hands over first", None, body, schema!(DoneOrPlan))
+            of(
+                "Start a node's maintenance window; a leader hands over first",
+                None,
+                body,
+                schema!(DoneOrPlan),
+            )
         }
         "DELETE /api/v1/nodes/{id}/maintenance" => of("End a node's maintenance", None, None, schema!(Done)),
         "POST /api/v1/switchover" => {
@@ -245,7 +249,7 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         }
         "POST /api/v1/rejoin" => {
             let body = Some(schema!(RejoinBody));
-            of("Whether agents rebuild a node that cannot come back as it is", None, body, schema!(Done))
+            of("Set whether nodes that cannot rejoin are rebuilt automatically", None, body, schema!(Done))
         }
         "POST /api/v1/members" => {
             let body = Some(schema!(MembersBody));
@@ -282,11 +286,11 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         }
         "POST /api/v1/nodes/{id}/elections" => {
             let body = Some(schema!(ElectionsBody));
-            of("Whether a node takes part in elections", None, body, schema!(Done))
+            of("Enable or disable a node's part in elections", None, body, schema!(Done))
         }
         "POST /api/v1/nodes/{id}/purge" => {
             let body = Some(schema!(PurgeBody));
-            of("Whether a node's agent purges binary logs", None, body, schema!(Done))
+            of("Enable or disable binary log purging on a node", None, body, schema!(Done))
         }
         "POST /api/v1/nodes/{id}/variables" => {
             let body = Some(schema!(VariablesBody));
@@ -354,12 +358,12 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
             schema!(Done),
         ),
         "PUT /v1/raft/enablechecksemisync" => {
-            of("Accepted beside its counterpart, there is nothing to switch on", None, None, schema!(Done))
+            of("Has no effect: the agent always manages semi-sync", None, None, schema!(Done))
         }
         "PUT /v1/raft/disablechecksemisync" => {
-            of("As the Go tool: accepted, there is nothing to switch off", None, None, schema!(Done))
+            of("Go tool route without effect: the agent always manages semi-sync", None, None, schema!(Done))
         }
-        "GET /v1/xenon/ping" => of("As the Go tool: is anybody there?", None, None, schema!(Pong)),
+        "GET /v1/xenon/ping" => of("As the Go tool: check that the agent answers", None, None, schema!(Pong)),
         other => panic!("{other} is not described"),
     }
 }
@@ -386,10 +390,10 @@ fn problems(route: &Route, route_doc: &RouteDoc) -> Vec<(&'static str, &'static 
         list.push(("504", "The agent did not answer in time"));
     }
     if route.access == Access::Operate {
-        list.push(("403", "The login may only read, or a page of another site asks"));
+        list.push(("403", "The login is read-only, or the request is cross-site"));
         let code = if route.path.starts_with("/v1/") { "500" } else { "409" };
         list.push((code, "Refused: what, why, and what to try"));
-        list.push(("502", "The node that it is for does not answer"));
+        list.push(("502", "The target node does not answer"));
     }
     if route_doc.query.is_some() || route_doc.body.is_some() || route.path.contains('{') {
         list.push(("400", "The request cannot be understood"));
@@ -406,7 +410,7 @@ fn problems(route: &Route, route_doc: &RouteDoc) -> Vec<(&'static str, &'static 
         || route.path.contains("/reports/{id}")
         || route.path.contains("{*path}")
     {
-        list.push(("404", "There is no such thing"));
+        list.push(("404", "Not found"));
     }
     if !is_change && asks_others(route) {
         list.push(("502", "That node does not answer"));
@@ -427,8 +431,7 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
         None => json!({route_doc.kind: {"schema": {"type": "string"}}}),
     };
     let mut responses = Map::new();
-    responses
-        .insert("200".to_owned(), json!({"description": "Done, or what was asked for", "content": content}));
+    responses.insert("200".to_owned(), json!({"description": "Success", "content": content}));
     let problem = if is_old && route.method != "GET" {
         make.subschema_for::<OldProblem>()
     } else {
@@ -452,7 +455,7 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
         let health = make.subschema_for::<Health>();
         responses.insert(
             "503".to_owned(),
-            json!({"description": "Not so; `why` says why", "content": {JSON: {"schema": health}}}),
+            json!({"description": "The check failed; `why` gives the reason", "content": {JSON: {"schema": health}}}),
         );
     }
     let parameters = parameters::of(route, route_doc.query.as_ref());

@@ -351,7 +351,7 @@ async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), String> {
     match applied.await {
         Ok(Applied::Applied) => Ok(()),
         Ok(Applied::TimedOut) => Err(format!(
-            "it has not applied everything within {} ms: wait until it lags less",
+            "it has not applied everything within {} ms: wait for its lag to decrease",
             CATCH_UP_TIMEOUT.as_millis()
         )),
         Err(error) => Err(error.to_string()),

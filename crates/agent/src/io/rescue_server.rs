@@ -81,7 +81,7 @@ async fn send_files(
             TailSource::Replica { .. } => "repair the applier here, or remove its delay",
         };
         return Err(format!(
-            "{transactions} transactions of {bytes} bytes are lacking, and {} are taken at most: {hint}",
+            "{transactions} transactions of {bytes} bytes are missing, and {} are taken at most: {hint}",
             order.bytes_max
         ));
     }

@@ -43,7 +43,7 @@ pub(crate) enum StoreError {
     #[error(
         "{path} is damaged ({detail}). The agent must not start as if it had never voted: restore the file, or, if \
          this node is to join again, remove it from the cluster first (xenoncli cluster remove), then move the file \
-         away (and peers.json, if the Go tool has left one)"
+         away (and peers.json, if the Go tool left one)"
     )]
     Damaged { path: PathBuf, detail: String },
     /// Written by a newer agent.

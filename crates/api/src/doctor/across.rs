@@ -105,8 +105,8 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
         "lower_case_table_names",
         &|facts| facts.lower_case_table_names.map(|value| value.to_string()),
         Level::Error,
-        "it cannot be changed afterwards: initialize the data folder with the right value, and let the node be \
-         rebuilt",
+        "this setting is fixed at initialization: initialize the data folder with the right value, and let the node \
+         be rebuilt",
     );
     equal(
         "time-zones",

@@ -34,7 +34,7 @@ pub(super) fn list(data: &Path) -> Result<Vec<(PathBuf, u64)>, CopyError> {
         } else if !meta.is_dir() {
             return Err(CopyError::incomplete(
                 path,
-                "it is neither a file nor a folder: a backup cannot have it",
+                "it is neither a file nor a folder: a backup cannot include it",
             ));
         }
         Ok(())

@@ -19,7 +19,7 @@ pub(super) fn replaceable(folder: &Path) -> Result<BackupOrigin, CopyError> {
         let name = entry.map_err(|error| CopyError::io("cannot read", folder, error))?.file_name();
         if ![DATA, MANIFEST, MANIFEST_SUM, MARK].iter().any(|ours| name == *ours) {
             let why = format!(
-                "{} is a backup already, and {} lies beside it, which would be lost; name another folder",
+                "{} is a backup already, and {} exists beside it and would be lost; name another folder",
                 folder.display(),
                 name.display()
             );
@@ -62,7 +62,7 @@ pub(super) fn replace(made: &Path, room: &BackupDestination) -> Result<(), CopyE
     if let Some(old) = WorkFolder::find(&room.parent, name)
         && let Err(error) = old.remove()
     {
-        tracing::warn!(%error, "the new backup is in its place, and the old one was not removed");
+        tracing::warn!(%error, "the new backup is complete, but the old one could not be removed");
     }
     Ok(())
 }

@@ -85,7 +85,7 @@ impl Manifest {
         }
         let Some(backup) = ServerVersion::parse(&self.server_version) else {
             return Err(format!(
-                "the backup is of version '{}', which is not understood",
+                "the backup is of version '{}', which cannot be parsed",
                 self.server_version
             ));
         };

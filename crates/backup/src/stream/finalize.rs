@@ -109,7 +109,7 @@ async fn settle(scratch: &Scratch, copy: &Path, position: &GtidSet) -> Result<Se
     if lacks.is_empty() {
         return Ok(facts);
     }
-    let why = format!("it does not accept the position that the tool has noted; it lacks {lacks}");
+    let why = format!("it does not accept the position that the backup tool recorded; it lacks {lacks}");
     Err(CopyError::incomplete(copy, why).into())
 }
 

@@ -134,7 +134,7 @@ async fn plan(
                 .iter()
                 .find(|member| nodes.contains(&member.id) && member.standing == Standing::Voter)
         {
-            return Err(Failure::new(format!("{} is not idle: it votes", voter.id))
+            return Err(Failure::new(format!("{} is not an idle node: it votes", voter.id))
                 .hint(format!("to remove it anyway: xenoncli cluster remove {}", voter.id)));
         }
         return Ok(Some(Plan { ask: leader, request: nodes.clone(), must_know: nodes }));
@@ -380,7 +380,8 @@ fn future_voters(joining: &str, count: usize, leader: &NodeStatus) -> String {
         Some(dialect) if !dialect.has_semi_sync_wait_count() => MARIADB_VOTERS_MAX,
         _ => usize::MAX,
     };
-    let why = "at most three members of a MariaDB cluster vote; others follow, and take over a vote";
+    let why = "at most three members of a MariaDB cluster vote; the others replicate, and take over a vote when one \
+         becomes free";
     match limit.saturating_sub(voters) {
         free if count <= free => format!("{joining} will vote once caught up"),
         0 => format!("{joining} will follow without a vote ({why})"),

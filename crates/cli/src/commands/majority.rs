@@ -48,7 +48,7 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
     }
     wait_until_writable(&session, node.as_str()).await?;
     let message = format!(
-        "{node} is the primary, after {} ms; removed: {}. What was decided: xenoncli failover show. To add nodes: \
+        "{node} is the primary, after {} ms; removed: {}. For the report: xenoncli failover show. To add nodes: \
          xenoncli cluster add NODE,NODE",
         begun.elapsed().as_millis(),
         if lost.is_empty() { "none".to_owned() } else { names(&lost) }

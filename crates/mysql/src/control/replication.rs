@@ -180,7 +180,7 @@ impl Control {
         if self.dialect()?.is_mysql57() {
             return Err(SqlError::unsupported(
                 what,
-                "MySQL 5.7 does not show what its applier is in the middle of",
+                "MySQL 5.7 does not show which transaction its applier is in the middle of",
             ));
         }
         let until = until(deadline);

@@ -78,8 +78,8 @@ pub enum StartError {
     },
     /// The agent is root and nothing says as whom mysqld is to run.
     #[error(
-        "mysqld does not run as root by itself; put user=mysql into [mysqld] of {path}, or name a datadir there that \
-         its user owns"
+        "mysqld refuses to run as root; put user=mysql into [mysqld] of {path}, or name a datadir there that its \
+         user owns"
     )]
     NoUser {
         /// The option file.

@@ -125,7 +125,8 @@ impl ServiceAddress {
                 match self.start_command.warning() {
                     Some(warning) => (EventKind::Warning, warning),
                     None => {
-                        let text = format!("leader-start-command found its address here already: {failure}");
+                        let text =
+                            format!("leader-start-command found the address already assigned: {failure}");
                         (EventKind::Hook, text)
                     }
                 }

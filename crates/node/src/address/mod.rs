@@ -241,7 +241,7 @@ impl ServiceAddress {
                         format!("service address removed, {reset} connection(s) to it reset [{ms:.1} ms]");
                     out.log(EventKind::Hook, text);
                 }
-                self.run_hook(cx, out, false, "the service address is not here any more");
+                self.run_hook(cx, out, false, "the service address is no longer on this host");
             }
             AddressEvent::Lapsed => {
                 if self.wanted {

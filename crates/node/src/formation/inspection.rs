@@ -158,7 +158,7 @@ impl<H: Host> Inspection<'_, H> {
             let own = asked.names.get(id).unwrap_or(id);
             if !asked.seen.iter().any(|node| node.status.id == *own) {
                 return Err(Refusal::new(
-                    format!("{id} belongs to the cluster that is to be formed again, and does not answer"),
+                    format!("{id} belongs to the cluster that is being re-formed, and does not answer"),
                     "start its agent, name it in the command, and repeat it",
                 ));
             }
@@ -171,7 +171,7 @@ impl<H: Host> Inspection<'_, H> {
                 Err(error) => error.to_string(),
             };
             return Err(Refusal::new(
-                format!("{id} does not leave the cluster that is to be formed again: {why}"),
+                format!("{id} does not leave the cluster that is being re-formed: {why}"),
                 "see xenoncli status, and repeat the command",
             ));
         }
@@ -209,7 +209,7 @@ impl<H: Host> Inspection<'_, H> {
                     format!(
                         "the agent at {named} is named {id}, and cannot be reached from here by that name: {error}"
                     ),
-                    "let every host resolve the name in its server.endpoint, or give it another one there",
+                    "make the name in its server.endpoint resolvable on every host, or change that setting",
                 ));
             }
         }

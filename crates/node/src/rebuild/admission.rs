@@ -83,7 +83,7 @@ fn check_space(space: &DiskSpace, donor: &str, facts: &DonorFacts) -> Result<u64
     let needed = space_needed(facts.data_bytes);
     if space.free_bytes < needed {
         let detail = format!(
-            "{} are needed beside {} (the data of {} and a little more), and {} are free: the old data is kept until \
+            "{} are needed beside {} (the data of {} plus a margin), and {} are free: the old data is kept until \
              the new data is verified",
             bytes(needed),
             space.data.display(),

@@ -24,10 +24,10 @@ impl Rebuild {
             return Err("the donor is making a backup; wait for it".to_owned());
         }
         if !cx.server.is_serving() {
-            return Err("mysqld of the donor does not serve".to_owned());
+            return Err("the donor's mysqld is unavailable".to_owned());
         }
         if std::mem::replace(&mut self.serves_copy, true) {
-            return Err("the donor serves a copy to another node; one at a time".to_owned());
+            return Err("the donor is already serving a copy to another node".to_owned());
         }
         let text = format!("serving a copy of the data to {to}, by {}", method.word());
         out.log(EventKind::Job, text);

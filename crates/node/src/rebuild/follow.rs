@@ -66,7 +66,7 @@ impl Rebuild {
         let old = self.job.as_ref().and_then(|job| job.old_data.as_ref());
         match old {
             Some(old) => format!(
-                "the copy stays in its place, and the old data is kept in {}: remove it when nobody needs it",
+                "the copy stays in its place, and the old data is kept in {}: remove it when you no longer need it",
                 old.display()
             ),
             None => "the copy stays in its place; there was no old data".to_owned(),

@@ -142,7 +142,7 @@ impl Gaps {
             Some(found) => self.note(found),
             None => {
                 self.silent += 1;
-                let why = "one of the two servers did not name its databases".to_owned();
+                let why = "one of the two servers did not list its databases".to_owned();
                 (self.silent >= UNANSWERED_MAX).then_some(Some(why))
             }
         };

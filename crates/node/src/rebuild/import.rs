@@ -39,7 +39,7 @@ async fn data_of(host: &impl Host, node: &NodeId) -> Option<(DataNames, Option<S
         (Some(_), _) => None,
         (None, true) => Some(format!("{node} has more than {} tables", DataSummary::TABLES_MAX)),
         (None, false) => {
-            Some(format!("{node} did not name its tables: it took too long, or its agent is older"))
+            Some(format!("{node} did not list its tables: it took too long, or its agent is older"))
         }
     };
     let tables = holds.tables.map(|names| names.into_iter().collect());

@@ -55,7 +55,8 @@ impl Recovery {
             out.log(
                 EventKind::Warning,
                 format!(
-                    "the quarantine holds {} MiB in {folders} folders: review it, and remove what nobody needs ({})",
+                    "the quarantine holds {} MiB in {folders} folders: review it, and delete what you no longer \
+                     need ({})",
                     bytes >> 20,
                     rewind.quarantine.parent().unwrap_or(&rewind.quarantine).display()
                 ),

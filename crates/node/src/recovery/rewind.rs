@@ -190,9 +190,8 @@ impl Recovery {
         if let Some(why) = why {
             out.log(EventKind::Mysqld, format!("starting mysqld without a rewind: {why}"));
             // Keep the reason in case the node becomes INVALID.
-            self.crash.refused = Some(format!(
-                "the crashed primary is not rewound: mysqld had to start before: {why}. {HINT}"
-            ));
+            self.crash.refused =
+                Some(format!("the crashed primary is not rewound: mysqld had to start first: {why}. {HINT}"));
         }
     }
 

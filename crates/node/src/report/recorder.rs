@@ -333,7 +333,8 @@ impl Reports {
         }
         if !report.rescue_failed.is_empty() {
             report.add_task(TaskCode::Other, format!(
-                "the old primary may have transactions that nobody else has ({}): look there before removing its data",
+                "the old primary may have transactions that nobody else has ({}): check its binary log before \
+                 removing its data",
                 report.rescue_failed
             ));
         }
@@ -368,7 +369,7 @@ impl Reports {
         let old_primary = self.trace_context.primary.clone().or_else(|| trace.primary_by_others.clone());
         let mut todo = Vec::new();
         if cx.core.leader().is_none() {
-            todo.push("nobody leads: xenoncli status and xenoncli explain say what is missing".to_owned());
+            todo.push("nobody leads: xenoncli status and xenoncli explain show the cause".to_owned());
         }
         let last_good_unix_ms = self.last_good(cx, old_primary.as_ref());
         let term = cx.core.record().term;

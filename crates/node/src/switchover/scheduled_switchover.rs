@@ -206,7 +206,8 @@ impl Switchover {
             return;
         }
         let note = self.clear_scheduled_switchover(out);
-        let if_not = "restart no agent here before that time, or remove switchover.planned in that folder";
+        let if_not =
+            "do not restart this agent before that time, or remove switchover.planned from that folder";
         out.act(Action::Note(note.answering(reply, format!("cancelled: {planned}"), if_not)));
     }
 

@@ -159,8 +159,8 @@ pub enum Denial {
     },
     /// This node may be the only replica that has an acknowledged transaction.
     #[error(
-        "only {healthy} other voter(s) with data are healthy, {needed} are needed, so that this node's old data cannot \
-         be the last copy of anything"
+        "only {healthy} other voter(s) with data are healthy, {needed} are needed, so that this node's old data \
+         cannot be the last copy of any transaction"
     )]
     TooFewCopies {
         /// The number of healthy other voters.

@@ -225,7 +225,7 @@ async fn sum(
     let time_left = until.saturating_duration_since(Instant::now()).min(LEADER_TABLE_TIMEOUT);
     match bytes_left.checked_sub(bytes) {
         Some(rest) if !time_left.is_zero() => *bytes_left = rest,
-        _ => return left_out("the limit of this comparison is reached".to_owned()),
+        _ => return left_out("the comparison's size limit is reached".to_owned()),
     }
     Ok(TableChecksum { checksum: snapshot.checksum(table, time_left).await?, why: None })
 }

@@ -43,7 +43,7 @@ pub(super) fn fill(
     let host = arguments.address.as_deref().and_then(super::default_node_name);
     let proposed = arguments.name.or(host).map_or("-".to_owned(), |name| name.to_string());
     arguments.name =
-        prompt.ask("Short name of this node, to type and to read (- for none)", &proposed, name)?;
+        prompt.ask("Short name of this node, for commands and output (- for none)", &proposed, name)?;
     let proposed = arguments.cluster_name.map_or("-".to_owned(), |name| name.to_string());
     arguments.cluster_name =
         prompt.ask("Short name of the cluster, the same on every node (- for none)", &proposed, name)?;
@@ -66,7 +66,7 @@ pub(super) fn fill(
     }
     let proposed = server.datadir.as_ref().map(|path| path.display().to_string());
     arguments.datadir = prompt.ask(
-        "Its data folder (-: the agent asks the server)",
+        "MySQL data folder (-: the agent asks the server)",
         proposed.as_deref().unwrap_or("-"),
         |answer| match answer {
             "-" => Ok(None),

@@ -61,7 +61,7 @@ fn missing_lines(options: &InitOptions, present: &Defaults, template: Template) 
 
 fn comment(name: &str) -> &'static str {
     match name {
-        "server_id" => " # another number on every node",
+        "server_id" => " # unique on every node",
         "log_bin" => " # a server that has a binary log keeps its name",
         "skip_name_resolve" => " # unless accounts contain host names",
         _ => "",

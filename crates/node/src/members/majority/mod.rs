@@ -158,7 +158,7 @@ impl Members {
         let since =
             missing.iter().map(silent).min().filter(|_| voters - missing.len() < config.majority())?;
         Some(format!(
-            "nobody can be elected: {} of {voters} voters are needed, and {} have not been heard for {}. Start their \
+            "nobody can be elected: {} of {voters} voters are needed, and {} have not answered for {}. Start their \
              agents, or repair the network. Only if they are gone for good: xenoncli cluster force-majority",
             config.majority(),
             names(&missing),

@@ -274,7 +274,7 @@ impl<'a> Left<'a> {
         if self.facts.contains_key(node) {
             losses.push(format!(
                 "nothing, unless the lost nodes have elected another primary since: {node} was the primary, and has \
-                 all that was acknowledged"
+                 every acknowledged transaction"
             ));
             return losses;
         }
