@@ -1,6 +1,6 @@
 //! The core's timers on the monotonic clock (protocol.md section 11).
 
-use crate::rng::Chance;
+use crate::rng::Rng;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 use xenon_config::Timers;
@@ -30,7 +30,7 @@ impl Clock {
         Duration::from_millis(self.times.election_ms)
     }
 
-    pub(crate) fn arm(&mut self, now: Instant, chance: &mut Chance, timer: Timer, delay: Delay, term: Term) {
+    pub(crate) fn arm(&mut self, now: Instant, rng: &mut Rng, timer: Timer, delay: Delay, term: Term) {
         let ms = Duration::from_millis;
         let at = match delay {
             Delay::Now => now,
@@ -38,7 +38,7 @@ impl Clock {
             Delay::ElectionBase => now + self.election(),
             Delay::ClientsFirst => now + CLIENTS_FIRST_DELAY.min(ms(self.times.heartbeat_ms)),
             Delay::HandOver => now + HANDOVER_TIMEOUT,
-            Delay::Election { rank } => now + self.election_timeout(chance, rank),
+            Delay::Election { rank } => now + self.election_timeout(rng, rank),
             // L1: the lease counts from when the heartbeat was sent. If that time is no longer known, it expires now.
             Delay::LeaseFrom { round } => self
                 .rounds
@@ -50,11 +50,11 @@ impl Clock {
     }
 
     /// V1: in [T, 2T). V8: the first in the order of succession draws from the first third.
-    fn election_timeout(&self, chance: &mut Chance, rank: u8) -> Duration {
+    fn election_timeout(&self, rng: &mut Rng, rank: u8) -> Duration {
         let t = self.times.election_ms as f64;
         let third = t / 3.0;
         let (from, to) = if rank == 0 { (0.0, third) } else { (third, t) };
-        let extra = chance.between(from..to);
+        let extra = rng.between(from..to);
         Duration::from_secs_f64((t + extra) / 1000.0)
     }
 
@@ -117,10 +117,9 @@ mod tests {
 
     #[test]
     fn v1_election_timeouts_lie_between_t_and_2t_and_the_first_in_line_is_first() {
-        let (clock, mut chance) = (clock(), Chance::new(7));
+        let (clock, mut rng) = (clock(), Rng::new(7));
         for _ in 0..1000 {
-            let (first, other) =
-                (clock.election_timeout(&mut chance, 0), clock.election_timeout(&mut chance, 1));
+            let (first, other) = (clock.election_timeout(&mut rng, 0), clock.election_timeout(&mut rng, 1));
             assert!(first >= Duration::from_millis(1000) && first < Duration::from_millis(1334));
             assert!(other >= Duration::from_millis(1333) && other < Duration::from_millis(2000));
         }
@@ -128,16 +127,16 @@ mod tests {
 
     #[test]
     fn l1_the_lease_counts_from_the_sending() {
-        let (mut clock, mut chance, begin) = (clock(), Chance::new(7), Instant::now());
+        let (mut clock, mut rng, begin) = (clock(), Rng::new(7), Instant::now());
         clock.round_sent(begin, 3, 1);
         let now = begin + Duration::from_millis(500);
         clock.round_sent(now, 3, 2);
-        clock.arm(now, &mut chance, Timer::Lease, Delay::LeaseFrom { round: 1 }, 3);
+        clock.arm(now, &mut rng, Timer::Lease, Delay::LeaseFrom { round: 1 }, 3);
         assert_eq!(clock.next().unwrap() - now, Duration::from_millis(300));
-        clock.arm(now, &mut chance, Timer::Lease, Delay::LeaseFrom { round: 2 }, 3);
+        clock.arm(now, &mut rng, Timer::Lease, Delay::LeaseFrom { round: 2 }, 3);
         assert_eq!(clock.next().unwrap() - now, Duration::from_millis(800));
         // A round from another term does not extend the lease.
-        clock.arm(now, &mut chance, Timer::Lease, Delay::LeaseFrom { round: 2 }, 4);
+        clock.arm(now, &mut rng, Timer::Lease, Delay::LeaseFrom { round: 2 }, 4);
         assert_eq!(clock.pop(now), Some(Timer::Lease));
     }
 }

@@ -130,7 +130,7 @@ pub(crate) struct ServerContext<'a> {
     /// W1: a dead mysqld may be started.
     pub(crate) is_recovered: bool,
     /// W1: the server's files are being changed, and nobody may read them.
-    pub(crate) is_cutting: bool,
+    pub(crate) is_truncating: bool,
 }
 
 impl ServerContext<'_> {
@@ -159,7 +159,7 @@ macro_rules! server_context {
             is_stopping: $node.switchover.is_stopping(),
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
             rebuild_holds_role: $node.rebuild.holds_role(),
-            served_copy_bytes: $node.rebuild.gives($node.now).map(|copy| copy.bytes_done),
+            served_copy_bytes: $node.rebuild.served_copy($node.now).map(|copy| copy.bytes_done),
             replicas_without_agent: $node
                 .members
                 .absent
@@ -168,7 +168,7 @@ macro_rules! server_context {
                 .filter(|it| it.replicating)
                 .count(),
             is_recovered: $node.recovery.is_cleared(),
-            is_cutting: $node.recovery.is_cutting(),
+            is_truncating: $node.recovery.is_truncating(),
         }
     };
 }

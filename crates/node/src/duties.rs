@@ -44,9 +44,9 @@ pub(crate) struct DutiesWatch {
 
 impl DutiesWatch {
     /// Loads the saved duties.
-    pub(crate) fn new(now: Instant, noted: Option<Vec<u8>>) -> DutiesWatch {
+    pub(crate) fn new(now: Instant, saved: Option<Vec<u8>>) -> DutiesWatch {
         DutiesWatch {
-            known: noted.and_then(|text| serde_json::from_slice(&text).ok()),
+            known: saved.and_then(|text| serde_json::from_slice(&text).ok()),
             next: now,
             running: false,
             led: false,
@@ -127,44 +127,45 @@ impl DutiesWatch {
         cx: &Context,
         out: &mut Out,
         away: Option<&NodeId>,
-        mut news: DutiesOutcome,
+        mut outcome: DutiesOutcome,
     ) {
         self.running = false;
         self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
         let now_ms = cx.now_ms();
         let was_reported = self.xa.warning().is_some();
         // Branches that a crash left undecided need other advice, because their end must not be logged.
-        news.prepared_xa
+        outcome
+            .prepared_xa
             .retain(|xid| cx.server.observed().is_none_or(|server| !server.undecided_xa.contains(xid)));
-        self.xa.observe(news.prepared_xa);
+        self.xa.observe(outcome.prepared_xa);
         if let Some(warning) = self.xa.warning().filter(|_| self.led && !was_reported) {
             out.log(EventKind::Warning, warning.to_string());
         }
-        for text in news.done {
+        for text in outcome.done {
             out.log(EventKind::Mysqld, text);
         }
-        if let Some(former) = news.taken_up {
+        if let Some(former) = outcome.taken_up {
             self.readers.take_over(&former.duties.readers, now_ms);
-            let told: Vec<String> = self.by_hand.iter().chain(&self.failed).cloned().collect();
-            let left = news.by_hand.iter().chain(&news.failed).filter(|text| !told.contains(text));
+            let logged: Vec<String> = self.by_hand.iter().chain(&self.failed).cloned().collect();
+            let left = outcome.by_hand.iter().chain(&outcome.failed).filter(|text| !logged.contains(text));
             for text in left.clone() {
                 out.log(EventKind::Warning, text.clone());
             }
             for what in left.cloned().chain(failover_note(&former.duties.readers)) {
                 out.act(FollowUp { what, ..FollowUp::default() }.amend(&former.of, away));
             }
-            (self.by_hand, self.failed) = (news.by_hand, news.failed);
+            (self.by_hand, self.failed) = (outcome.by_hand, outcome.failed);
             self.former = Some(former.duties);
-        } else if let (Some(former), Some(here)) = (&self.former, &news.here) {
+        } else if let (Some(former), Some(here)) = (&self.former, &outcome.here) {
             // An operator may have done it since.
             let left = take_over(former, here);
             self.by_hand.retain(|text| left.by_hand.contains(text));
             self.failed.retain(|_| !left.enable.is_empty() || left.scheduler.is_some());
         }
-        if let Some(known) = news.known.as_mut().filter(|_| !self.led && news.here.is_some()) {
+        if let Some(known) = outcome.known.as_mut().filter(|_| !self.led && outcome.here.is_some()) {
             // Only a leader can distinguish members from external readers.
             known.duties.readers = self.answer().readers;
-        } else if let (Some(known), Some(here)) = (news.known.as_mut(), &news.here) {
+        } else if let (Some(known), Some(here)) = (outcome.known.as_mut(), &outcome.here) {
             let (known_servers, unknown) = cx.core.member_servers();
             let members = MemberServers {
                 known: known_servers,
@@ -173,7 +174,7 @@ impl DutiesWatch {
             };
             known.duties.readers = self.readers.on_observation(&here.log_sessions, &members);
         }
-        let Some(known) = news.known.filter(|known| self.known.as_ref() != Some(known)) else {
+        let Some(known) = outcome.known.filter(|known| self.known.as_ref() != Some(known)) else {
             return;
         };
         // Without the note a successor whose agent was restarted enables no events, and does not mention channels.

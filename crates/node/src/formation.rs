@@ -5,10 +5,10 @@
 
 pub(crate) mod inspection;
 mod messages;
-mod seen;
+mod node_report;
 
-use crate::rng::Chance;
-use crate::{Action, Asker, Caller, Context, CoreRequest, Entry, KnownCluster, Newcomers, Out};
+use crate::rng::Rng;
+use crate::{Action, Caller, Context, CoreRequest, Entry, KnownCluster, Newcomers, Out, ReplyTo};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::{NodeId, Request as Ask};
@@ -35,7 +35,7 @@ pub(crate) struct Formation {
 impl Formation {
     /// Re-forms a cluster that has never elected a leader, as `cluster add` would, unless an operator must decide. A
     /// cluster formed with absent nodes or by an older agent may have diverged histories, which block every election.
-    pub(crate) fn mend(&mut self, cx: &Context, out: &mut Out) {
+    pub(crate) fn reform_if_leaderless(&mut self, cx: &Context, out: &mut Out) {
         if !cx.core.has_never_had_a_leader() || cx.core.is_paused() {
             *self = Formation::default();
             out.take_answer(Caller::FORMATION);
@@ -97,7 +97,7 @@ pub(crate) fn inspect_newcomers(cx: &Context, out: &mut Out, newcomers: Newcomer
 pub(crate) fn on_newcomers(
     cx: &Context,
     out: &mut Out,
-    chance: &mut Chance,
+    rng: &mut Rng,
     newcomers: Newcomers,
     entry: Entry,
 ) -> Option<CoreRequest> {
@@ -108,7 +108,7 @@ pub(crate) fn on_newcomers(
     let after = match &entry {
         Entry::Join => {
             let Some(refused) = cx.must_lead() else {
-                return Some((Ask::Add { nodes, idle }, Asker::Caller(reply)));
+                return Some((Ask::Add { nodes, idle }, ReplyTo::Caller(reply)));
             };
             out.answer(reply, refused);
             return None;
@@ -129,9 +129,9 @@ pub(crate) fn on_newcomers(
         // node, last in the list, keeps its vote. The leader promotes the others later if it can (C3).
         joining.extend(voters.drain(SINGLE_ACK_VOTERS_MAX - 1..voters.len() - 1));
     }
-    let form = Ask::Form { cluster: chance.uuid(), voters, joining, idle: idle_nodes, after };
+    let form = Ask::Form { cluster: rng.uuid(), voters, joining, idle: idle_nodes, after };
     let what = if let Entry::Around { what, .. } = entry { Some(what) } else { None };
-    Some((form, Asker::Form { caller: reply, what }))
+    Some((form, ReplyTo::Form { caller: reply, what }))
 }
 
 /// The core's answer to the formation.

@@ -8,9 +8,9 @@
 //! steps to run on the server.
 
 mod address;
-mod asker;
 mod clock;
 mod context;
+mod core_request;
 mod duties;
 mod fencing;
 mod flow;
@@ -30,8 +30,8 @@ mod server;
 mod start;
 mod switchover;
 
-pub(crate) use asker::{Asker, CoreRequest};
 pub(crate) use context::{Context, ServerContext};
+pub(crate) use core_request::{CoreRequest, ReplyTo};
 pub use formation::inspection::inspect;
 pub use host::{CallError, CallResult, DiskSpace, Host};
 pub use node::calls::printable;

@@ -6,7 +6,7 @@
 //! survive and the cluster can still elect a primary.
 
 use crate::out::done;
-use crate::{Action, Asker, Caller, Context, CoreRequest, NoteFile, Out};
+use crate::{Action, Caller, Context, CoreRequest, Note, NoteFile, Out, ReplyTo};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ const HANDOVER_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The persisted maintenance state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Note {
+struct SavedMaintenance {
     until_unix_ms: u64,
     #[serde(default)]
     by: String,
@@ -33,19 +33,19 @@ struct Note {
 /// This node's own maintenance, and what other members have said of theirs.
 #[derive(Default)]
 pub(crate) struct MaintenanceWatch {
-    note: Option<Note>,
+    note: Option<SavedMaintenance>,
     others: BTreeMap<NodeId, Maintenance>,
     next_notification: Option<Instant>,
     next_handover: Option<Instant>,
     /// The last view for the election core declined leadership.
-    gives_way: bool,
+    declines_leadership: bool,
 }
 
 impl MaintenanceWatch {
     /// Loads the saved state.
-    pub(crate) fn new(noted: Option<Vec<u8>>) -> MaintenanceWatch {
+    pub(crate) fn new(saved: Option<Vec<u8>>) -> MaintenanceWatch {
         MaintenanceWatch {
-            note: noted.and_then(|text| serde_json::from_slice(&text).ok()),
+            note: saved.and_then(|text| serde_json::from_slice(&text).ok()),
             ..Self::default()
         }
     }
@@ -69,7 +69,7 @@ pub(crate) fn until(now: Instant, unix_ms: u64, at_unix_ms: u64) -> Option<Insta
 /// The node's follow-up to a change in maintenance.
 pub(crate) enum Change {
     /// Update the election core's view of this node's eligibility.
-    GivesWay,
+    Eligibility,
     /// Maintenance has ended: update the view, and start mysqld if it was left down.
     Over { starts_mysqld: bool },
 }
@@ -92,7 +92,7 @@ impl MaintenanceWatch {
     }
 
     /// Returns the reason to decline leadership, but only while another node leads.
-    pub(crate) fn lets_others_lead(&self, cx: &Context) -> Option<String> {
+    pub(crate) fn unfit_reason(&self, cx: &Context) -> Option<String> {
         cx.core.followed()?;
         let maintenance = self.own(cx)?;
         let id = cx.core.id();
@@ -114,10 +114,10 @@ impl MaintenanceWatch {
         by: String,
         caller: Caller,
     ) {
-        if let Some(refused) = cannot_be_maintained(cx, until_unix_ms, rebuild) {
+        if let Some(refused) = refuse_maintenance(cx, until_unix_ms, rebuild) {
             return out.answer(caller, refused);
         }
-        let note = Note { until_unix_ms, by, stays_down: is_left_down(cx) };
+        let note = SavedMaintenance { until_unix_ms, by, stays_down: is_left_down(cx) };
         self.next_notification = None;
         let mut message = format!(
             "in maintenance until {}: other nodes lead, and its warnings are suppressed; to end it early: xenoncli \
@@ -128,16 +128,16 @@ impl MaintenanceWatch {
         if note.stays_down {
             message = format!("{message}. mysqld stays down until then, or until: xenoncli mysql start");
         }
-        let note = self.set_note(note);
+        let note = self.store(note);
         let if_not = "it will end if this agent restarts";
         out.act(Action::Note(note.answering(caller, message, if_not)));
     }
 
     /// Stores the state and returns the file to write.
-    fn set_note(&mut self, note: Note) -> crate::Note {
+    fn store(&mut self, note: SavedMaintenance) -> Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.note = Some(note);
-        crate::Note::new(NoteFile::Maintenance, text)
+        Note::new(NoteFile::Maintenance, text)
     }
 
     /// Ends maintenance. Returns `None` if it was not active.
@@ -145,7 +145,7 @@ impl MaintenanceWatch {
     pub(crate) fn end(&mut self, cx: &Context, out: &mut Out, why: &str) -> Option<Change> {
         let note = self.note.take()?;
         out.set_in_maintenance(false);
-        out.act(Action::Note(crate::Note::removed(NoteFile::Maintenance)));
+        out.act(Action::Note(Note::removed(NoteFile::Maintenance)));
         out.log(EventKind::Operator, format!("maintenance is over: {why}"));
         self.notify(cx, out, 0);
         self.next_handover = None;
@@ -163,7 +163,7 @@ impl MaintenanceWatch {
         }
         let stays_down = is_left_down(cx);
         if note.stays_down != stays_down {
-            let note = self.set_note(Note { stays_down, ..note.clone() });
+            let note = self.store(SavedMaintenance { stays_down, ..note.clone() });
             out.act(Action::Note(note));
         }
         if self.next_notification.is_none_or(|at| at <= cx.now) {
@@ -171,13 +171,14 @@ impl MaintenanceWatch {
         }
         // A primary's warnings affect the whole cluster and are never suppressed.
         out.set_in_maintenance(!cx.leads());
-        let gives_way = cx.core.followed().is_some();
-        (std::mem::replace(&mut self.gives_way, gives_way) != gives_way).then_some(Change::GivesWay)
+        let declines_leadership = cx.core.followed().is_some();
+        (std::mem::replace(&mut self.declines_leadership, declines_leadership) != declines_leadership)
+            .then_some(Change::Eligibility)
     }
 
     /// Hands over as soon as another node can lead. A node in maintenance leads only if the others were down or behind.
     #[must_use]
-    pub(crate) fn give_leadership_away(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
+    pub(crate) fn hand_over_if_possible(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
         let is_due = self.next_handover.is_none_or(|at| at <= cx.now);
         if !self.is_on() || !is_due || !cx.core.is_open_leader() || cx.server.has_operation() {
             return None;
@@ -189,7 +190,7 @@ impl MaintenanceWatch {
         self.next_handover = Some(cx.now + HANDOVER_RETRY_INTERVAL);
         out.log(EventKind::Handover, "this node is in maintenance, and others can lead again");
         // The election core logs the result.
-        Some((Ask::HandOver { target: None }, Asker::Maintenance))
+        Some((Ask::HandOver { target: None }, ReplyTo::Maintenance))
     }
 
     /// `until_unix_ms`: 0 when it is over.
@@ -221,7 +222,7 @@ impl MaintenanceWatch {
     }
 }
 
-fn cannot_be_maintained(cx: &Context, until_unix_ms: u64, rebuild: Option<Phase>) -> Option<Reply> {
+fn refuse_maintenance(cx: &Context, until_unix_ms: u64, rebuild: Option<Phase>) -> Option<Reply> {
     if cx.core.record().config.is_none() {
         return Some(Reply::refused(
             "this node belongs to no cluster",

@@ -36,10 +36,10 @@ pub(crate) struct Purge {
     /// The current binary log in the last round, and its size then, bytes.
     current: (String, u64),
     /// The last failure that was logged.
-    told: String,
+    last_logged: String,
     /// The members that have been logged as blocking the purge.
-    told_holders: BTreeSet<String>,
-    told_warnings: BTreeSet<(String, PurgeStage)>,
+    logged_holders: BTreeSet<String>,
+    logged_warnings: BTreeSet<(String, PurgeStage)>,
 }
 
 impl Purge {
@@ -55,9 +55,9 @@ impl Purge {
             watch: PurgeWatch::new(raft.purge_binlog_interval_ms, raft.purge_binlog_wait_ms),
             status: PurgeStatus::default(),
             current: (String::new(), 0),
-            told: String::new(),
-            told_holders: BTreeSet::new(),
-            told_warnings: BTreeSet::new(),
+            last_logged: String::new(),
+            logged_holders: BTreeSet::new(),
+            logged_warnings: BTreeSet::new(),
         }
     }
 
@@ -166,13 +166,13 @@ impl Purge {
 
     /// Logs each member and stage once.
     fn log_warnings(&mut self, out: &mut Out) {
-        let before = std::mem::take(&mut self.told_warnings);
+        let before = std::mem::take(&mut self.logged_warnings);
         for warning in self.watch.warnings() {
             let key = (warning.node, warning.stage);
             if !before.contains(&key) {
                 out.log(EventKind::Warning, warning.text);
             }
-            self.told_warnings.insert(key);
+            self.logged_warnings.insert(key);
         }
     }
 
@@ -184,14 +184,14 @@ impl Purge {
             Err(error) => {
                 let text = format!("binlogs could not be purged: {error}");
                 // Every round retries, so log each error only once.
-                if self.told != text {
-                    self.told.clone_from(&text);
+                if self.last_logged != text {
+                    self.last_logged.clone_from(&text);
                     out.log(EventKind::Warning, text);
                 }
                 return;
             }
         };
-        self.told.clear();
+        self.last_logged.clear();
         if purged.stopped_expiry {
             out.log(
                 EventKind::Mysqld,
@@ -212,12 +212,12 @@ impl Purge {
         // Being one round behind is normal and is not logged.
         let lasts = millis(self.interval).saturating_mul(3);
         let lasting = holders.iter().filter(|holder| holder.for_ms >= lasts);
-        let told = std::mem::take(&mut self.told_holders);
+        let last_logged = std::mem::take(&mut self.logged_holders);
         for holder in lasting {
-            if !told.contains(&holder.node) {
+            if !last_logged.contains(&holder.node) {
                 out.log(EventKind::Mysqld, format!("binlogs are kept for {}: {}", holder.node, holder.why));
             }
-            self.told_holders.insert(holder.node.clone());
+            self.logged_holders.insert(holder.node.clone());
         }
         let status = &mut self.status;
         status.held_by = holders

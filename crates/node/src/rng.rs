@@ -5,11 +5,11 @@ use xenon_gtid::Uuid;
 
 /// SplitMix64 (Steele, Lea, Flood 2014): small, and good enough for timeouts and names.
 #[derive(Debug, Clone)]
-pub(crate) struct Chance(u64);
+pub(crate) struct Rng(u64);
 
-impl Chance {
-    pub(crate) fn new(seed: u64) -> Chance {
-        Chance(seed)
+impl Rng {
+    pub(crate) fn new(seed: u64) -> Rng {
+        Rng(seed)
     }
 
     fn next(&mut self) -> u64 {

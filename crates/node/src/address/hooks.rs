@@ -41,7 +41,7 @@ impl ServiceAddress {
         let Some(command) = command else {
             self.place = if up { Address::Here } else { Address::Away };
             if was_hooked {
-                self.note_on_disk(out);
+                self.save_state(out);
             }
             if before.is_some() {
                 out.act(Action::EndHook);
@@ -103,7 +103,7 @@ impl ServiceAddress {
             // The address was lost while the hook ran, so the hook's effects must be undone.
             self.place = Address::Unknown;
         }
-        self.note_on_disk(out);
+        self.save_state(out);
     }
 
     fn on_start_command(&mut self, cx: &Context, out: &mut Out, result: Result<String, HookFailure>) {

@@ -99,13 +99,13 @@ impl ServiceAddress {
     }
 
     /// Records the interface that an address is on.
-    fn note_place(&mut self, address: &str, link: &str) {
+    fn record_interface(&mut self, address: &str, link: &str) {
         self.missing.retain(|(missing, _)| missing != address);
         self.places.retain(|(placed, _)| placed != address);
         self.places.push((address.to_owned(), link.to_owned()));
     }
 
-    fn note_gone(&mut self, ms: Option<f64>) {
+    fn record_removal(&mut self, ms: Option<f64>) {
         self.asked = None;
         self.state = AddressState::Away;
         (self.wanted, self.leaving) = (false, false);
@@ -155,7 +155,7 @@ impl ServiceAddress {
 
     /// Takes the address as soon as the server is writable, so that clients need not wait for the save before the next
     /// step.
-    pub(crate) fn take_first(&mut self, cx: &Context, out: &mut Out) {
+    pub(crate) fn take_early(&mut self, cx: &Context, out: &mut Out) {
         if matches!(self.seen(cx), Address::Away | Address::Unknown) {
             self.move_address(cx, out, true, "this node leads and its server is open");
         }
@@ -163,7 +163,7 @@ impl ServiceAddress {
 
     pub(crate) fn move_address(&mut self, cx: &Context, out: &mut Out, up: bool, why: &str) {
         if up && matches!(self.place, Address::Here | Address::Moving) {
-            // `take_first` has already done this plan step.
+            // `take_early` has already done this plan step.
             return;
         }
         if !self.is_native() {
@@ -188,8 +188,8 @@ impl ServiceAddress {
     fn leave(&mut self, cx: &Context, out: &mut Out) {
         // Also undo a pending move or a failed start command, which may have had partial effects.
         let half_done = self.place == Address::Unknown && self.retry.is_some();
-        let hook_is_at_it = self.hook == Some(true);
-        if self.wanted || self.place == Address::Here || hook_is_at_it || half_done {
+        let hook_is_running = self.hook == Some(true);
+        if self.wanted || self.place == Address::Here || hook_is_running || half_done {
             self.move_address(cx, out, false, "this node does not lead any more");
         }
     }
@@ -228,14 +228,14 @@ impl ServiceAddress {
         }
     }
 
-    pub(crate) fn on_event(&mut self, cx: &Context, out: &mut Out, news: AddressEvent) {
-        match news {
+    pub(crate) fn on_event(&mut self, cx: &Context, out: &mut Out, event: AddressEvent) {
+        match event {
             AddressEvent::Taken { places, missing, others, ms } => {
                 self.on_taken(cx, out, places, missing, others, ms)
             }
             AddressEvent::NotMoved(why) => self.on_not_moved(cx, out, &why),
             AddressEvent::Dropped { removed, reset, ms } => {
-                self.note_gone((removed > 0).then_some(ms));
+                self.record_removal((removed > 0).then_some(ms));
                 if removed > 0 {
                     let text =
                         format!("service address removed, {reset} connection(s) to it reset [{ms:.1} ms]");
@@ -245,7 +245,7 @@ impl ServiceAddress {
             }
             AddressEvent::Lapsed => {
                 if self.wanted {
-                    self.note_gone(None);
+                    self.record_removal(None);
                     let text = "service address dropped: this agent had not extended it in time";
                     out.log(EventKind::Warning, text);
                     self.on_lost(cx, out);
@@ -255,12 +255,12 @@ impl ServiceAddress {
                 let text = format!(
                     "service address {address} put back on {link} and announced: somebody had removed it"
                 );
-                self.note_place(&address, &link);
+                self.record_interface(&address, &link);
                 out.log(EventKind::Warning, text);
             }
             AddressEvent::Late { address, link } => {
                 let text = format!("missing service address {address} taken on {link} and announced");
-                self.note_place(&address, &link);
+                self.record_interface(&address, &link);
                 out.log(EventKind::Hook, text);
             }
             AddressEvent::Uninvited(ip) => out.log(
@@ -274,7 +274,7 @@ impl ServiceAddress {
             ),
             AddressEvent::TakenAway => {
                 let wanted = self.wanted;
-                self.note_gone(None);
+                self.record_removal(None);
                 if wanted {
                     self.on_lost(cx, out);
                 }
@@ -298,12 +298,12 @@ impl ServiceAddress {
             return;
         }
         self.retry = None;
-        let words: Vec<String> =
+        let names: Vec<String> =
             places.iter().map(|(service, link)| format!("{service} on {link}")).collect();
         out.phase("address-here");
         out.log(
             EventKind::Hook,
-            format!("service address taken and announced: {} [{ms:.1} ms]", words.join(", ")),
+            format!("service address taken and announced: {} [{ms:.1} ms]", names.join(", ")),
         );
         for (ip, mac) in others {
             let whose =
@@ -346,12 +346,12 @@ impl ServiceAddress {
         let has_hook = has_stop_command(cx.config);
         self.hooked &= has_hook;
         self.place = if has_hook { Address::Unknown } else { Address::Away };
-        self.note_on_disk(out);
+        self.save_state(out);
     }
 
     /// Notes where the address was left, for the agent's next start (T3 must not guess). A missing note costs a run of
     /// the start hook.
-    fn note_on_disk(&self, out: &mut Out) {
+    fn save_state(&self, out: &mut Out) {
         // An agent restart retries a start command that had exhausted its attempts.
         let here = self.place == Address::Here && !self.start_command.is_given_up();
         let text = if here { "here\n" } else { "away\n" };

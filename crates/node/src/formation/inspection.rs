@@ -1,7 +1,7 @@
 //! Queries prospective members, and decides whether and how they may join.
 
 use super::messages::{around, choose};
-use super::seen::{Seen, misfits};
+use super::node_report::{NodeReport, incompatibility};
 use crate::host::{CallError, Host};
 use crate::out::done;
 use crate::{Entry, Input, KnownCluster, Newcomers};
@@ -14,16 +14,16 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::formation::{Beginning, Server, begin};
 
 /// A node that does not answer in this time counts as new, and gets the config when it starts.
-const ANSWER: Duration = Duration::from_millis(900);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(900);
 /// The timeout for facts that need a query to the node's server.
-const FACTS: Duration = Duration::from_millis(1500);
+const FACTS_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The wait for a server that is still starting.
-const STARTS: Duration = Duration::from_millis(1500);
-const AGAIN: Duration = Duration::from_millis(200);
+const STARTUP_TIMEOUT: Duration = Duration::from_millis(1500);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The timeout for another node to form or leave a cluster.
-const DONE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The most members that are compared with a new node.
-const COMPARED: usize = 64;
+const COMPARED_MAX: usize = 64;
 
 /// Inspects nodes that are to join or form a cluster, and returns the result as an input for the node.
 pub async fn inspect(host: &impl Host, newcomers: Newcomers, known: KnownCluster) -> Input {
@@ -42,13 +42,13 @@ struct Inspection<'a, H> {
 
 /// The replies of the prospective members.
 #[derive(Default)]
-struct Asked {
+struct Replies {
     /// Their configured endpoints, without duplicates.
     nodes: Vec<NodeId>,
     /// Maps each name in the request to that node's configured endpoint.
     names: BTreeMap<NodeId, NodeId>,
     /// The nodes that answered.
-    seen: Vec<Seen>,
+    seen: Vec<NodeReport>,
 }
 
 impl<H: Host> Inspection<'_, H> {
@@ -62,7 +62,7 @@ impl<H: Host> Inspection<'_, H> {
     ) -> Result<(Vec<NodeId>, Entry), Reply> {
         if self.known.joins.is_some() {
             if let Some(keep) = keep {
-                self.keeps_its_data(keep).map_err(Reply::Refused)?;
+                self.check_keep(keep).map_err(Reply::Refused)?;
             }
             let asked = self.ask_all(named).await.map_err(Reply::Refused)?;
             self.may_join(asked.seen, idle).await.map_err(Reply::Refused)?;
@@ -75,15 +75,15 @@ impl<H: Host> Inspection<'_, H> {
         for node in &asked.seen {
             self.may_form(node, idle && node.status.id != self.known.me).map_err(Reply::Refused)?;
         }
-        if let Some(why) = misfits(&asked.seen) {
+        if let Some(why) = incompatibility(&asked.seen) {
             return Err(Reply::Refused(why));
         }
-        let entry = self.beginning(&asked, idle, keep).await?;
+        let entry = self.choose_initial_data(&asked, idle, keep).await?;
         Ok((asked.nodes, entry))
     }
 
     /// Refuses `--keep` for any node but the leader, because a joining node gets the cluster's data.
-    fn keeps_its_data(&self, keep: &NodeId) -> Result<(), Refusal> {
+    fn check_keep(&self, keep: &NodeId) -> Result<(), Refusal> {
         if self.known.leader.as_ref() == Some(keep) {
             return Ok(());
         }
@@ -100,11 +100,16 @@ impl<H: Host> Inspection<'_, H> {
     }
 
     /// Chooses a new cluster's initial data. If another node has that data, asks it to form the cluster.
-    async fn beginning(&self, asked: &Asked, idle: bool, keep: Option<&NodeId>) -> Result<Entry, Reply> {
-        let Asked { nodes, seen, .. } = asked;
+    async fn choose_initial_data(
+        &self,
+        asked: &Replies,
+        idle: bool,
+        keep: Option<&NodeId>,
+    ) -> Result<Entry, Reply> {
+        let Replies { nodes, seen, .. } = asked;
         let old: BTreeSet<Uuid> =
             seen.iter().filter(|node| node.is_member()).filter_map(|node| node.status.cluster).collect();
-        let all_known = seen.len() == nodes.len() && seen.iter().all(Seen::is_known);
+        let all_known = seen.len() == nodes.len() && seen.iter().all(NodeReport::is_known);
         let after = seen.iter().map(|node| node.status.view_id).max().unwrap_or(0);
         let servers: Vec<Server> =
             seen.iter().filter_map(|node| node.server(idle && node.status.id != self.known.me)).collect();
@@ -143,7 +148,7 @@ impl<H: Host> Inspection<'_, H> {
         let keep = NodeId::new(keep);
         let others = nodes.iter().filter(|id| **id != keep).cloned().collect();
         let request = Request::FormAround { nodes: others, keep: keep.clone() };
-        Err(self.host.call(&keep, request, DONE).await.unwrap_or_else(|error| {
+        Err(self.host.call(&keep, request, REQUEST_TIMEOUT).await.unwrap_or_else(|error| {
             Reply::Refused(Refusal::new(
                 format!("{keep} has the data and must form the cluster, but it did not answer: {error}"),
                 "see xenoncli status there, and repeat the command",
@@ -152,8 +157,8 @@ impl<H: Host> Inspection<'_, H> {
     }
 
     /// Dissolves the nodes' earlier clusters, which never had a leader. All of their members must answer.
-    async fn disband(&self, asked: &Asked) -> Result<(), Refusal> {
-        let members: Vec<&Seen> = asked.seen.iter().filter(|node| node.is_member()).collect();
+    async fn disband(&self, asked: &Replies) -> Result<(), Refusal> {
+        let members: Vec<&NodeReport> = asked.seen.iter().filter(|node| node.is_member()).collect();
         for id in members.iter().flat_map(|node| &node.status.members).map(|member| &member.id) {
             let own = asked.names.get(id).unwrap_or(id);
             if !asked.seen.iter().any(|node| node.status.id == *own) {
@@ -165,7 +170,7 @@ impl<H: Host> Inspection<'_, H> {
         }
         for node in members {
             let (id, Some(cluster)) = (&node.status.id, node.status.cluster) else { continue };
-            let why = match self.host.call(id, Request::Disband { cluster }, DONE).await {
+            let why = match self.host.call(id, Request::Disband { cluster }, REQUEST_TIMEOUT).await {
                 Ok(Reply::Ok(_)) => continue,
                 Ok(Reply::Refused(no)) => no.what,
                 Err(error) => error.to_string(),
@@ -178,11 +183,11 @@ impl<H: Host> Inspection<'_, H> {
         Ok(())
     }
 
-    async fn ask_all(&self, named: Vec<NodeId>) -> Result<Asked, Refusal> {
+    async fn ask_all(&self, named: Vec<NodeId>) -> Result<Replies, Refusal> {
         let named: BTreeSet<NodeId> = named.into_iter().collect();
         let inspections = named.iter().map(|name| self.inspect(name)).collect();
         let answers = self.host.join(inspections).await;
-        let mut asked = Asked::default();
+        let mut asked = Replies::default();
         for (name, answer) in named.into_iter().zip(answers) {
             let (own, node) = answer?;
             if !asked.nodes.contains(&own) {
@@ -196,14 +201,14 @@ impl<H: Host> Inspection<'_, H> {
 
     /// Returns a node's configured endpoint and, if it answers, its report. The operator may have used another spelling
     /// or an IP address, under which the node's messages would be rejected.
-    async fn inspect(&self, named: &NodeId) -> Result<(NodeId, Option<Seen>), Refusal> {
-        let mut answer = self.host.call(named, Request::Status, ANSWER).await;
+    async fn inspect(&self, named: &NodeId) -> Result<(NodeId, Option<NodeReport>), Refusal> {
+        let mut answer = self.host.call(named, Request::Status, STATUS_TIMEOUT).await;
         let mut id = named.clone();
         if let Err(CallError::OtherName(_, presented)) = &answer
             && presented.as_str().parse::<Endpoint>().is_ok()
         {
             id = presented.clone();
-            answer = self.host.call(&id, Request::Status, ANSWER).await;
+            answer = self.host.call(&id, Request::Status, STATUS_TIMEOUT).await;
             if let Err(error) = &answer {
                 return Err(Refusal::new(
                     format!(
@@ -226,34 +231,34 @@ impl<H: Host> Inspection<'_, H> {
                 ));
             }
         };
-        let until = self.host.running_for() + STARTS;
+        let until = self.host.running_for() + STARTUP_TIMEOUT;
         loop {
-            let facts = match self.host.call(&id, Request::FormationFacts, FACTS).await {
+            let facts = match self.host.call(&id, Request::FormationFacts, FACTS_TIMEOUT).await {
                 Ok(Reply::Ok(Response::Formation(facts))) => Some(*facts),
                 _ => None,
             };
-            let node = Seen { status: status.clone(), facts };
+            let node = NodeReport { status: status.clone(), facts };
             if node.is_known() || !status.mysqld.running || self.host.running_for() > until {
                 return Ok((status.id, Some(node)));
             }
-            self.host.sleep(AGAIN).await;
+            self.host.sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn may_form(&self, node: &Seen, idle: bool) -> Result<(), Refusal> {
+    fn may_form(&self, node: &NodeReport, idle: bool) -> Result<(), Refusal> {
         let (id, me) = (&node.status.id, &self.known.me);
-        if node.is_member() && !node.is_free() {
+        if node.is_member() && !node.can_disband() {
             let ask = node.status.leader.as_ref().unwrap_or(id);
             return Err(Refusal::new(
                 format!("{id} belongs to a cluster already, and this node, {me}, to none"),
                 format!("ask {ask} to add {me}"),
             ));
         }
-        node.is_able(idle)
+        node.check_settings(idle)
     }
 
     /// Checks nodes that join an existing cluster.
-    async fn may_join(&self, mut newcomers: Vec<Seen>, idle: bool) -> Result<(), Refusal> {
+    async fn may_join(&self, mut newcomers: Vec<NodeReport>, idle: bool) -> Result<(), Refusal> {
         newcomers.retain(|node| !self.known.members.contains(&node.status.id));
         for node in &newcomers {
             let id = &node.status.id;
@@ -263,21 +268,21 @@ impl<H: Host> Inspection<'_, H> {
                     format!("remove it from that cluster first: xenoncli cluster remove {id}"),
                 ));
             }
-            node.is_able(idle)?;
+            node.check_settings(idle)?;
         }
         if newcomers.is_empty() {
             return Ok(());
         }
         // Detect a node that was created by copying a member's data directory or host.
-        let inspections = self.known.members.iter().take(COMPARED).map(|id| self.inspect(id)).collect();
+        let inspections = self.known.members.iter().take(COMPARED_MAX).map(|id| self.inspect(id)).collect();
         let members = self.host.join(inspections).await;
-        let members: Vec<Seen> = members.into_iter().flatten().filter_map(|(_, node)| node).collect();
-        if misfits(&members).is_some() {
+        let members: Vec<NodeReport> = members.into_iter().flatten().filter_map(|(_, node)| node).collect();
+        if incompatibility(&members).is_some() {
             // The members already conflict, which is no reason to refuse the new node.
             return Ok(());
         }
         newcomers.extend(members);
-        misfits(&newcomers).map_or(Ok(()), Err)
+        incompatibility(&newcomers).map_or(Ok(()), Err)
     }
 
     /// F2: commits the replicas' local GTIDs as empty transactions, so that they are not errant. A partial run is
@@ -301,7 +306,7 @@ impl<H: Host> Inspection<'_, H> {
 }
 
 /// Repeating `cluster add` is harmless while its nodes have yet to elect their first leader.
-fn wait_for_leader(asked: &Asked) -> Reply {
+fn wait_for_leader(asked: &Replies) -> Reply {
     let is_member =
         |id: &NodeId| asked.seen.iter().any(|node| node.status.members.iter().any(|member| member.id == *id));
     if asked.nodes.iter().all(is_member) {

@@ -1,13 +1,13 @@
 //! Formats the messages about a new cluster's initial data.
 
-use super::seen::Seen;
+use super::node_report::NodeReport;
 use xenon_api::Refusal;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_plan::brief;
 use xenon_plan::formation::Undecided;
 
-fn holds(node: &Seen) -> String {
+fn holds(node: &NodeReport) -> String {
     let (id, data) = (&node.status.id, node.data().unwrap_or_default());
     let count = data.received.count();
     match data.holds {
@@ -17,7 +17,7 @@ fn holds(node: &Seen) -> String {
 }
 
 /// Describes a cluster that one node starts alone.
-pub(super) fn around(keep: &str, accepted: &GtidSet, rebuilt: &[String], seen: &[Seen]) -> String {
+pub(super) fn around(keep: &str, accepted: &GtidSet, rebuilt: &[String], seen: &[NodeReport]) -> String {
     let of = |id: &str| seen.iter().find(|node| node.status.id.as_str() == id).map(holds);
     let mut text =
         format!("cluster formed around {keep}, whose data all nodes get: {}", of(keep).unwrap_or_default());
@@ -41,7 +41,7 @@ pub(super) fn around(keep: &str, accepted: &GtidSet, rebuilt: &[String], seen: &
 }
 
 /// Asks the operator to choose the data to keep, with the command to run on the node `me`.
-pub(super) fn choose(undecided: &Undecided, me: &NodeId, seen: &[Seen]) -> Refusal {
+pub(super) fn choose(undecided: &Undecided, me: &NodeId, seen: &[NodeReport]) -> Refusal {
     let others: Vec<&str> =
         seen.iter().map(|node| node.status.id.as_str()).filter(|id| *id != me.as_str()).collect();
     // Replication may only be interrupted: a receiver retries after a minute, and the agent starts mysqld with it
@@ -61,7 +61,7 @@ pub(super) fn choose(undecided: &Undecided, me: &NodeId, seen: &[Seen]) -> Refus
     };
     let (nodes, detail) = match undecided {
         Undecided::Parted(nodes) => {
-            let of = |node: &&Seen| nodes.iter().any(|id| node.status.id.as_str() == id);
+            let of = |node: &&NodeReport| nodes.iter().any(|id| node.status.id.as_str() == id);
             let theirs: Vec<String> = seen.iter().filter(of).map(holds).collect();
             (nodes.join(" or "), format!(": {}", theirs.join("; ")))
         }

@@ -20,7 +20,7 @@ pub(crate) struct Absent {
     servers: BTreeMap<NodeId, (String, u16)>,
     found: Vec<AgentDown>,
     next: Option<Instant>,
-    asking: bool,
+    query_pending: bool,
 }
 
 impl Absent {
@@ -32,7 +32,7 @@ impl Absent {
     /// Called every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let (Context { now, core, .. }, heard) = (*cx, cx.peers.heard());
-        if self.asking || self.next.is_some_and(|next| next > now) {
+        if self.query_pending || self.next.is_some_and(|next| next > now) {
             return;
         }
         self.next = Some(now + CHECK_INTERVAL);
@@ -62,14 +62,14 @@ impl Absent {
         if asked.is_empty() {
             return self.found.clear();
         }
-        self.asking = true;
+        self.query_pending = true;
         out.act(Action::AskSources { own, servers: asked });
     }
 
     /// Records the source UUID of each server that answered. `own` is the local `server_uuid`.
     pub(crate) fn on_sources(&mut self, cx: &Context, own: Uuid, servers: Vec<(NodeId, Option<Uuid>)>) {
         let (now, heard) = (cx.now, cx.peers.heard());
-        self.asking = false;
+        self.query_pending = false;
         self.found = servers
             .into_iter()
             .filter(|(node, _)| heard.get(node).is_none_or(|at| now.duration_since(*at) >= SILENT_TIMEOUT))

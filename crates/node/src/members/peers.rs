@@ -125,7 +125,7 @@ impl Peers {
     }
 
     /// Refreshes the host list when members or addresses change. It is cached because most turns need it.
-    pub(crate) fn note_account_hosts(&mut self, core: &Election, settings: &Config) {
+    pub(crate) fn refresh_account_hosts(&mut self, core: &Election, settings: &Config) {
         let config = core.config();
         let now = (config.map(|config| (config.cluster, config.id)), self.changes);
         if self.account_hosts.0 == now {

@@ -7,7 +7,7 @@ use xenon_election::ConfigId;
 #[derive(Default)]
 pub(crate) struct Roster {
     /// The config whose members are in the file.
-    noted: Option<ConfigId>,
+    saved: Option<ConfigId>,
     text: String,
 }
 
@@ -15,10 +15,10 @@ impl Roster {
     /// Writes the file if the member list has changed. Runs in every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(config) = cx.core.config() else { return };
-        if self.noted == Some(config.id) {
+        if self.saved == Some(config.id) {
             return;
         }
-        self.noted = Some(config.id);
+        self.saved = Some(config.id);
         let text: String = config.members.keys().map(|id| format!("{id}\n")).collect();
         // Every new leader issues a config with the same members. Rewriting the file would cost disk and CPU time
         // during the failover.

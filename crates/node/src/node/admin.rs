@@ -8,15 +8,15 @@ use xenon_api::{DonorFacts, Refusal, Reply, Request};
 use xenon_election::State;
 
 impl Node {
-    pub(super) fn on_people_call(&mut self, request: Request, caller: Caller) {
-        if let Some(refused) = self.cannot(&request) {
+    pub(super) fn on_admin_call(&mut self, request: Request, caller: Caller) {
+        if let Some(refused) = self.refuse_admin_call(&request) {
             return self.out.answer(caller, refused);
         }
         let snapshot = Box::new(self.snapshot());
         self.out.act(Action::People { request, caller, snapshot });
     }
 
-    fn cannot(&self, request: &Request) -> Option<Reply> {
+    fn refuse_admin_call(&self, request: &Request) -> Option<Reply> {
         let needs_server = !matches!(request, Request::Doctor { .. } | Request::FormationFacts);
         if needs_server && self.config.raft.witness {
             return Some(Reply::refused("this node is a witness: it has no server", "ask a node with data"));

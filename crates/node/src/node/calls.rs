@@ -5,9 +5,9 @@ use crate::context::{context, server_context};
 use crate::formation::inspect_newcomers;
 use crate::members::majority::force_majority;
 use crate::out::done;
-use crate::switchover::Wanted;
-use crate::switchover::pause::cannot_end_then;
-use crate::{Action, Asker, Caller, Context, FollowUp, Newcomers};
+use crate::switchover::SwitchoverRequest;
+use crate::switchover::pause::refuse_pause_end;
+use crate::{Action, Caller, Context, FollowUp, Newcomers, ReplyTo};
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{NodeId, Request as Ask, State};
 
@@ -21,7 +21,7 @@ impl Node {
         let by = printable(&call.who);
         let answer = match call.request {
             Request::FollowUp { node, what, quarantined, decide } => {
-                self.reports.hear_follow_up(cx, out, node, FollowUp { what, quarantined, decide })
+                self.reports.on_follow_up(cx, out, node, FollowUp { what, quarantined, decide })
             }
             Request::Explain => Reply::Ok(Response::Explanation(self.explanation())),
             Request::History => Reply::Ok(Response::History(self.reports.history_of_server(cx))),
@@ -46,7 +46,7 @@ impl Node {
                 }
             },
             Request::Disband { cluster } => {
-                return self.ask_core(Ask::Disband { cluster }, Asker::Caller(reply));
+                return self.ask_core(Ask::Disband { cluster }, ReplyTo::Caller(reply));
             }
             // Reject a mistyped name at once, even without a leader.
             Request::ClusterRemove { nodes } => match cx.must_lead().filter(|_| knows_one_of(cx, &nodes)) {
@@ -59,17 +59,17 @@ impl Node {
                     ),
                 ),
                 Some(refused) => refused,
-                None => return self.ask_core(Ask::Remove { nodes }, Asker::Caller(reply)),
+                None => return self.ask_core(Ask::Remove { nodes }, ReplyTo::Caller(reply)),
             },
             Request::ForceMajority { lost, dry_run } => {
                 return force_majority(cx, out, lost, dry_run, by, reply);
             }
             Request::SurvivorFacts => Reply::Ok(Response::Survivor(Box::new(self.survivor_facts()))),
             Request::HandOver { target } => {
-                return self.ask_core(Ask::HandOver { target }, Asker::Caller(reply));
+                return self.ask_core(Ask::HandOver { target }, ReplyTo::Caller(reply));
             }
             Request::Switchover { target, dry_run, wait_ms } => {
-                let wanted = Wanted::new(cx, target, dry_run, wait_ms, reply);
+                let wanted = SwitchoverRequest::new(cx, target, dry_run, wait_ms, reply);
                 return self.switchover.begin(cx, out, self.duties.known(), wanted);
             }
             Request::PlanSwitchover { target, at_unix_ms, wait_ms } => {
@@ -89,10 +89,10 @@ impl Node {
             }
             Request::PinnedSessions => return out.act(Action::ListPinned { caller: reply }),
             Request::CancelSwitchover => return self.switchover.cancel_switchover(cx, out, reply),
-            Request::Pause => return self.ask_core(Ask::Pause, Asker::Pause(reply, None)),
-            Request::PauseUntil { until_unix_ms } => match cannot_end_then(cx, until_unix_ms) {
+            Request::Pause => return self.ask_core(Ask::Pause, ReplyTo::Pause(reply, None)),
+            Request::PauseUntil { until_unix_ms } => match refuse_pause_end(cx, until_unix_ms) {
                 Some(refused) => refused,
-                None => return self.ask_core(Ask::Pause, Asker::Pause(reply, Some(until_unix_ms))),
+                None => return self.ask_core(Ask::Pause, ReplyTo::Pause(reply, Some(until_unix_ms))),
             },
             Request::Maintenance { until_unix_ms: Some(until) } => {
                 return self.maintenance.begin(cx, out, until, self.rebuild.phase(), by, reply);
@@ -102,23 +102,25 @@ impl Node {
             // Without a leader, the election core decides whether the pause may end.
             Request::Resume => match cx.must_lead().filter(|_| self.core.leader().is_some()) {
                 Some(refused) => refused,
-                None => return self.ask_core(Ask::Resume, Asker::Caller(reply)),
+                None => return self.ask_core(Ask::Resume, ReplyTo::Caller(reply)),
             },
             Request::SetPriority { priority: Some(101..), .. } => {
                 Reply::refused("a priority is at most 100", "give a number from 0 (last resort) to 100")
             }
             Request::SetPriority { node, priority } => {
-                return self.ask_core(Ask::Prefer { node, priority }, Asker::Caller(reply));
+                return self.ask_core(Ask::Prefer { node, priority }, ReplyTo::Caller(reply));
             }
             Request::RaftDisable if self.core.state() == State::Leader => {
                 return self.switchover.hand_over_and_disable(cx, out, reply);
             }
-            Request::RaftDisable => return self.ask_core(Ask::Disable, Asker::Caller(reply)),
+            Request::RaftDisable => return self.ask_core(Ask::Disable, ReplyTo::Caller(reply)),
             Request::SkipFencing => self.fencing.skip(cx, out),
-            Request::RaftEnable => return self.ask_core(Ask::Enable, Asker::Caller(reply)),
-            Request::LeadWithErrant => return self.ask_core(Ask::LeadWithErrant, Asker::Caller(reply)),
+            Request::RaftEnable => return self.ask_core(Ask::Enable, ReplyTo::Caller(reply)),
+            Request::LeadWithErrant => return self.ask_core(Ask::LeadWithErrant, ReplyTo::Caller(reply)),
             Request::PurgeBinlog { on } => self.purge.set(self.now, on),
-            Request::SetRejoin { rejoin } => return self.ask_core(Ask::Rejoin(rejoin), Asker::Caller(reply)),
+            Request::SetRejoin { rejoin } => {
+                return self.ask_core(Ask::Rejoin(rejoin), ReplyTo::Caller(reply));
+            }
             Request::Rebuild(options) => {
                 return self.rebuild.on_rebuild_call(cx, out, self.maintenance.own(cx), options, &by, reply);
             }
@@ -133,7 +135,7 @@ impl Node {
             }
             Request::DonorFacts { streams } => return self.on_donor_facts(streams, reply),
             Request::MayRebuild { node, over } => self.rebuild.may_rebuild(cx, &node, over),
-            Request::Copies { copy, over } => self.rebuild.on_copied_from(cx, copy, over),
+            Request::Copies { copy, over } => self.rebuild.on_copy_progress(cx, copy, over),
             request @ (Request::Accounts
             | Request::CreateAccount(_)
             | Request::DropAccount { .. }
@@ -142,7 +144,7 @@ impl Node {
             | Request::CheckGlobals { .. }
             | Request::Stacks { .. }
             | Request::FormationFacts
-            | Request::Doctor { .. }) => return self.on_people_call(request, reply),
+            | Request::Doctor { .. }) => return self.on_admin_call(request, reply),
             Request::MysqlStart => self.server.mysql_start(server_cx, out),
             Request::MysqlShutdown => {
                 let request = self.server.mysql_shutdown(server_cx, out, reply);

@@ -5,20 +5,20 @@ use crate::context::{context, server_context};
 use crate::maintenance::Change;
 use crate::members::majority::on_survivors;
 use crate::out::done;
-use crate::rebuild::ForRebuild;
-use crate::recovery::ForRecovery;
-use crate::switchover::stop::ToStop;
+use crate::rebuild::RebuildEffect;
+use crate::recovery::RecoveryEffect;
+use crate::switchover::stop::StopAction;
 use crate::{NumbersOutcome, Op, SurvivorAnswer, SurvivorQuestion};
 use std::collections::BTreeMap;
 use xenon_api::Reply;
 use xenon_election::{Event, Message, NodeId, State};
 
 impl Node {
-    pub(super) fn keep_maintenance(&mut self) {
+    pub(super) fn check_maintenance(&mut self) {
         if let Some(change) = self.maintenance.check(&context!(self), &mut self.out) {
             self.on_maintenance(change);
         }
-        let request = self.maintenance.give_leadership_away(&context!(self), &mut self.out);
+        let request = self.maintenance.hand_over_if_possible(&context!(self), &mut self.out);
         self.ask_core_if(request);
     }
 
@@ -35,7 +35,7 @@ impl Node {
         if let Change::Over { starts_mysqld: true } = change {
             self.server.set_monitor(&server_context!(self), true);
         }
-        self.show_change();
+        self.publish_view();
     }
 
     pub(super) fn on_survivors(
@@ -55,21 +55,21 @@ impl Node {
             self.step(Event::Message { from, cluster: config.cluster, message: Message::Offer { config } });
         }
         let own = self.survivor_facts();
-        if let Some((decision, (ask, asker))) =
+        if let Some((decision, (ask, reply_to))) =
             on_survivors(&context!(self), &mut self.out, own, question, answers)
         {
             self.reports.report_decision(&context!(self), &mut self.out, &decision);
-            self.ask_core(ask, asker);
+            self.ask_core(ask, reply_to);
         }
     }
 
-    pub(super) fn go_on_stopping(&mut self) {
-        match self.switchover.go_on_stopping(&context!(self), &mut self.out, self.duties.known()) {
-            Some(ToStop::HandOver((ask, asker))) => self.ask_core(ask, asker),
-            Some(ToStop::ClearTheWay(steps)) => {
+    pub(super) fn advance_stop(&mut self) {
+        match self.switchover.advance_stop(&context!(self), &mut self.out, self.duties.known()) {
+            Some(StopAction::HandOver((ask, reply_to))) => self.ask_core(ask, reply_to),
+            Some(StopAction::KillSessions(steps)) => {
                 self.server.start_steps(&server_context!(self), &mut self.out, steps)
             }
-            Some(ToStop::GiveUp(event)) => self.step(event),
+            Some(StopAction::StepDown(event)) => self.step(event),
             None => {}
         }
     }
@@ -84,42 +84,44 @@ impl Node {
         is_done && self.flow.is_settled()
     }
 
-    pub(super) fn come_back(&mut self) {
-        let wanted = self.recovery.come_back(
+    pub(super) fn recover_dead_server(&mut self) {
+        let effect = self.recovery.recover_dead_server(
             &context!(self),
             &mut self.out,
-            &mut self.chance,
+            &mut self.rng,
             self.rebuild.holds_mysqld(),
         );
-        self.do_for_recovery(wanted);
+        self.apply_recovery_effect(effect);
     }
 
-    pub(super) fn on_numbers(&mut self, news: NumbersOutcome) {
-        if let NumbersOutcome::Renamed { server_uuid, result: Ok(()) } = news {
-            self.server.on_renamed(&mut self.out, server_uuid);
+    pub(super) fn on_gtid_reuse_outcome(&mut self, outcome: NumbersOutcome) {
+        if let NumbersOutcome::Renamed { server_uuid, result: Ok(()) } = outcome {
+            self.server.on_uuid_changed(&mut self.out, server_uuid);
         }
-        let wanted = self.recovery.on_numbers(&mut self.out, &mut self.chance, news);
-        self.do_for_recovery(wanted);
+        let effect = self.recovery.on_gtid_reuse_outcome(&mut self.out, &mut self.rng, outcome);
+        self.apply_recovery_effect(effect);
     }
 
-    pub(super) fn do_for_recovery(&mut self, wanted: Option<ForRecovery>) {
-        match wanted {
-            Some(ForRecovery::ShowWork(what)) => self.server.show_work(what),
-            Some(ForRecovery::Step(event)) => self.step(event),
-            Some(ForRecovery::Cut(event)) => {
+    pub(super) fn apply_recovery_effect(&mut self, effect: Option<RecoveryEffect>) {
+        match effect {
+            Some(RecoveryEffect::ShowActivity(what)) => self.server.show_activity(what),
+            Some(RecoveryEffect::Step(event)) => self.step(event),
+            Some(RecoveryEffect::Cut(event)) => {
                 self.step_if(event);
                 // If a save is pending, this check runs again after it.
                 if !self.is_saving() {
-                    let wanted = self.recovery.cut_tail(&context!(self), &mut self.out);
-                    self.do_for_recovery(wanted);
+                    let effect = self.recovery.truncate_binlog(&context!(self), &mut self.out);
+                    self.apply_recovery_effect(effect);
                 }
             }
-            Some(ForRecovery::Renamed(server_uuid)) => self.server.on_renamed(&mut self.out, server_uuid),
+            Some(RecoveryEffect::Renamed(server_uuid)) => {
+                self.server.on_uuid_changed(&mut self.out, server_uuid)
+            }
             None => {}
         }
     }
 
-    pub(super) fn mend_relay_log(&mut self) {
+    pub(super) fn repair_relay_log(&mut self) {
         let Some((reason, event)) = self.recovery.check_relay_log(&context!(self), &server_context!(self))
         else {
             return;
@@ -132,29 +134,29 @@ impl Node {
     }
 
     pub(super) fn drive_rebuild(&mut self) {
-        let wanted = self.rebuild.drive(
+        let effect = self.rebuild.drive(
             &context!(self),
             &mut self.out,
             self.maintenance.own(&context!(self)),
-            self.recovery.is_cutting(),
+            self.recovery.is_truncating(),
         );
-        self.do_for_rebuild(wanted);
+        self.apply_rebuild_effect(effect);
     }
 
-    pub(super) fn do_for_rebuild(&mut self, wanted: Option<ForRebuild>) {
-        let Some(wanted) = wanted else { return };
-        match wanted {
-            ForRebuild::KillMysqld => {
+    pub(super) fn apply_rebuild_effect(&mut self, effect: Option<RebuildEffect>) {
+        let Some(effect) = effect else { return };
+        match effect {
+            RebuildEffect::KillMysqld => {
                 self.server.kill_mysqld(&server_context!(self), &mut self.out, "a rebuild replaces its data")
             }
-            ForRebuild::Start { by_agent } => {
+            RebuildEffect::Start { by_agent } => {
                 self.server.reset_restarts();
                 if by_agent {
                     self.server.start_mysqld(&server_context!(self), &mut self.out);
                 }
             }
-            ForRebuild::StartMysqld => self.server.start_mysqld(&server_context!(self), &mut self.out),
-            ForRebuild::Swap(event) => {
+            RebuildEffect::StartMysqld => self.server.start_mysqld(&server_context!(self), &mut self.out),
+            RebuildEffect::Swap(event) => {
                 self.step_if(event);
                 // If a save is pending, this check runs again after it.
                 if !self.is_saving() && self.rebuild.may_swap(&context!(self), &mut self.out) {
@@ -162,12 +164,12 @@ impl Node {
                     self.rebuild.swap(&context!(self), &mut self.out);
                 }
             }
-            ForRebuild::PutBack => {
+            RebuildEffect::RollBack => {
                 self.server.forget_logs(&mut self.out);
-                self.rebuild.put_back(&context!(self), &mut self.out);
+                self.rebuild.roll_back(&context!(self), &mut self.out);
             }
-            ForRebuild::DataIsBack => self.server.data_is_back(),
-            ForRebuild::Prove(event) => {
+            RebuildEffect::DataReplaced => self.server.on_data_replaced(),
+            RebuildEffect::Verified(event) => {
                 self.step_if(event);
                 let is_saving = self.is_saving();
                 if self.rebuild.may_follow(&context!(self), &mut self.out, is_saving) {

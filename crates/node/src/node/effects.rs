@@ -4,7 +4,7 @@ use super::Node;
 use crate::context::{context, server_context};
 use crate::formation::on_formed;
 use crate::out::done;
-use crate::{Action, Asker, CoreRequest, Op, Rescue};
+use crate::{Action, CoreRequest, Op, ReplyTo, Rescue};
 use std::collections::VecDeque;
 use std::net::IpAddr;
 use xenon_api::{Envelope, PROTOCOL_VERSION, Reply};
@@ -21,7 +21,7 @@ pub(crate) struct Pending {
     events: VecDeque<Event>,
     /// The core's answer to the request under way, and who waits for it.
     answer: Option<Result<String, Refused>>,
-    asker: Option<Asker>,
+    reply_to: Option<ReplyTo>,
 }
 
 impl Node {
@@ -34,7 +34,7 @@ impl Node {
             return self.pending.events.push_back(event);
         }
         let effects = self.core.step(event);
-        self.carry_out(effects);
+        self.execute_effects(effects);
     }
 
     /// Returns whether a save is pending, which blocks everything that depends on the record.
@@ -52,20 +52,20 @@ impl Node {
                 self.pending.effects.extend(effects);
             }
         }
-        self.go_on_until(0);
+        self.drain_effects(0);
         while !self.is_saving()
             && let Some(event) = self.pending.events.pop_front()
         {
             self.step(event);
         }
-        self.pass_on_answer();
+        self.forward_answer();
     }
 
     /// Executes these effects ahead of those already queued.
-    pub(super) fn carry_out(&mut self, effects: Vec<Effect>) {
+    pub(super) fn execute_effects(&mut self, effects: Vec<Effect>) {
         let rest = self.pending.effects.len();
         effects.into_iter().rev().for_each(|effect| self.pending.effects.push_front(effect));
-        self.go_on_until(rest);
+        self.drain_effects(rest);
     }
 
     /// Queues an event's effects after the current batch and before the last `rest` effects.
@@ -76,7 +76,7 @@ impl Node {
         }
     }
 
-    fn go_on_until(&mut self, rest: usize) {
+    fn drain_effects(&mut self, rest: usize) {
         while self.pending.effects.len() > rest
             && !self.is_saving()
             && let Some(effect) = self.pending.effects.pop_front()
@@ -121,7 +121,7 @@ impl Node {
                 }
                 Effect::Arm { timer, delay } => {
                     let term = self.core.record().term;
-                    self.clock.arm(self.now, &mut self.chance, timer, delay, term);
+                    self.clock.arm(self.now, &mut self.rng, timer, delay, term);
                 }
                 Effect::Disarm(timer) => self.clock.disarm(timer),
                 Effect::Answer(answer) => self.pending.answer = Some(answer),
@@ -134,8 +134,8 @@ impl Node {
         if let Message::Heartbeat { term, round, .. } = &message {
             self.clock.round_sent(self.now, *term, *round);
         }
-        self.server.hold_for_asker(&server_context!(self), &message);
-        self.server.judge_what_is_lacked(to, &message);
+        self.server.hold_for_candidate(&server_context!(self), &message);
+        self.server.classify_after_refusal(to, &message);
         self.reports.count_sent(&message);
         let cluster = self.core.cluster();
         let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
@@ -164,28 +164,28 @@ impl Node {
         self.members.on_message(cx, out, &envelope);
         self.fencing.on_message(cx, &envelope);
         self.flow.on_message(cx, &envelope);
-        self.reports.hear(cx, out, &envelope);
+        self.reports.on_message(cx, out, &envelope);
         let Envelope { from, cluster, message, .. } = envelope;
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {
-            self.server.note_candidate(&from, position, *server_uuid);
+            self.server.record_candidate(&from, position, *server_uuid);
         }
         self.step(Event::Message { from, cluster, message });
     }
 
-    /// Asks the election core. Its answer goes to `asker` when the record that it depends on is on disk (S1).
-    pub(super) fn ask_core(&mut self, ask: Ask, asker: Asker) {
+    /// Asks the election core. Its answer goes to `reply_to` when the record that it depends on is on disk (S1).
+    pub(super) fn ask_core(&mut self, ask: Ask, reply_to: ReplyTo) {
         self.pending.answer = None;
-        self.pending.asker = Some(asker);
+        self.pending.reply_to = Some(reply_to);
         self.step(Event::Request(ask));
-        self.pass_on_answer();
+        self.forward_answer();
     }
 
     /// Passes on the core's answer. Called again when a record was saved, or could not be.
-    fn pass_on_answer(&mut self) {
+    fn forward_answer(&mut self) {
         if self.is_saving() {
             return;
         }
-        let Some(asker) = self.pending.asker.take() else { return };
+        let Some(reply_to) = self.pending.reply_to.take() else { return };
         let reply = match self.pending.answer.take() {
             Some(Ok(message)) => done(message),
             Some(Err(no)) => Reply::Refused(no.into()),
@@ -195,23 +195,23 @@ impl Node {
             ),
         };
         let (cx, out) = (&context!(self), &mut self.out);
-        match asker {
-            Asker::Caller(caller) => self.out.answer(caller, reply),
-            Asker::Pause(caller, until) => self.switchover.on_pause_asked(cx, out, reply, caller, until),
-            Asker::PauseEnd => self.switchover.on_pause_ended(out, &reply),
-            Asker::Maintenance => {}
-            Asker::Form { caller, what } => on_formed(out, reply, caller, what),
-            Asker::Switchover => self.switchover.on_handover_to_switch(cx, out, reply),
-            Asker::Shutdown(caller) => self.server.on_handover_to_shut_down(out, reply, caller),
-            Asker::Stop => self.switchover.on_handover_to_stop(cx, out, &reply),
-            Asker::Disable => self.switchover.on_handover_to_disable(out, reply),
+        match reply_to {
+            ReplyTo::Caller(caller) => self.out.answer(caller, reply),
+            ReplyTo::Pause(caller, until) => self.switchover.on_pause_asked(cx, out, reply, caller, until),
+            ReplyTo::PauseEnd => self.switchover.on_pause_ended(out, &reply),
+            ReplyTo::Maintenance => {}
+            ReplyTo::Form { caller, what } => on_formed(out, reply, caller, what),
+            ReplyTo::Switchover => self.switchover.on_handover_to_switch(cx, out, reply),
+            ReplyTo::Shutdown(caller) => self.server.on_handover_to_shut_down(out, reply, caller),
+            ReplyTo::Stop => self.switchover.on_handover_to_stop(cx, out, &reply),
+            ReplyTo::Disable => self.switchover.on_handover_to_disable(out, reply),
         }
     }
 
     /// Submits a component's request to the core, if there is one.
     pub(super) fn ask_core_if(&mut self, request: Option<CoreRequest>) {
-        if let Some((ask, asker)) = request {
-            self.ask_core(ask, asker);
+        if let Some((ask, reply_to)) = request {
+            self.ask_core(ask, reply_to);
         }
     }
 

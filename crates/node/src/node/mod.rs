@@ -24,9 +24,9 @@ use crate::purge::Purge;
 use crate::rebuild::Rebuild;
 use crate::recovery::Recovery;
 use crate::report::Reports;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::server::Server;
-use crate::server::locks::not_ended;
+use crate::server::locks::kill_failed_warning;
 use crate::server::observation::{configured_unfit, server_view, wish};
 use crate::server::process::on_not_killed;
 use crate::start::Start;
@@ -65,7 +65,7 @@ pub struct Node {
     agent: Agent,
     config: Arc<Config>,
     outside: Outside,
-    chance: Chance,
+    rng: Rng,
     out: Out,
     /// The next of the checks that end a turn.
     next_check: usize,
@@ -95,29 +95,29 @@ pub struct Node {
 /// The level-triggered checks that end every turn. A check that causes a save of the record runs again after the save.
 const CHECKS: &[fn(&mut Node)] = &[
     |node| node.server.on_time(&server_context!(node)),
-    |node| node.peers.note_account_hosts(&node.core, &node.config),
+    |node| node.peers.refresh_account_hosts(&node.core, &node.config),
     |node| {
         if node.server.gather_faults(&server_context!(node), &mut node.out) {
-            node.show_change();
+            node.publish_view();
         }
     },
     // Before the checks that may begin another handover.
     |node| node.switchover.watch_preparation(&context!(node), &mut node.out, node.duties.known()),
-    Node::keep_maintenance,
+    Node::check_maintenance,
     // Runs before a mysqld exit is handled, because a caller may stop mysqld as soon as the pause is confirmed.
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
     |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
-    Node::go_on_stopping,
+    Node::advance_stop,
     |node| {
-        let request = node.switchover.go_on_disabling(&context!(node), &mut node.out);
+        let request = node.switchover.advance_disable(&context!(node), &mut node.out);
         node.ask_core_if(request);
     },
     |node| node.server.save_history(&mut node.out),
-    Node::come_back,
+    Node::recover_dead_server,
     |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,
-    Node::mend_relay_log,
+    Node::repair_relay_log,
     |node| node.fencing.check(&context!(node), &mut node.out),
     Node::replan,
     |node| node.drain.check(&context!(node), &mut node.out),
@@ -128,18 +128,18 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.recovery.comparisons.check(&context!(node), &mut node.out),
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.duties.check(&context!(node), &mut node.out),
-    |node| node.server.ask_what_is_due(&server_context!(node), &mut node.out),
+    |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
     |node| node.address.hold(&context!(node), &mut node.out),
-    |node| node.switchover.keep_scheduled_switchover(&context!(node), &mut node.out, node.duties.known()),
+    |node| node.switchover.check_schedule(&context!(node), &mut node.out, node.duties.known()),
     |node| {
-        let request = node.switchover.keep_pause_end(&context!(node), &mut node.out);
+        let request = node.switchover.check_pause_end(&context!(node), &mut node.out);
         node.ask_core_if(request);
     },
-    |node| node.formation.mend(&context!(node), &mut node.out),
+    |node| node.formation.reform_if_leaderless(&context!(node), &mut node.out),
     |node| node.members.check(&context!(node), &mut node.out),
-    |node| node.rebuild.gaps.check(&context!(node), &mut node.out),
-    |node| node.server.tell_warnings(&server_context!(node), &mut node.out),
-    |node| node.reports.go_on_recording(&context!(node), &mut node.out),
+    |node| node.rebuild.missing_data.check(&context!(node), &mut node.out),
+    |node| node.server.log_warnings(&server_context!(node), &mut node.out),
+    |node| node.reports.flush_reports(&context!(node), &mut node.out),
     |node| node.members.roster.check(&context!(node), &mut node.out),
     |node| node.server.shut_down_after_handover(&server_context!(node), &mut node.out),
     |node| node.reports.count_turn(&context!(node), node.rebuild.outcomes()),
@@ -177,7 +177,7 @@ impl Node {
             unix_ms,
             agent: Agent { began: now, calendar, boot, pid, has_program, config_path },
             outside: Outside::default(),
-            chance: Chance::new(start.seed),
+            rng: Rng::new(start.seed),
             out: Out::new(now, unix_ms),
             next_check: CHECKS.len(),
             timers_due: false,
@@ -208,18 +208,18 @@ impl Node {
             node.on_started(mysqld);
         }
         if let Some(state) = node.server.observed().cloned() {
-            node.server.note_source(&server_context!(node), &state);
+            node.server.record_source(&server_context!(node), &state);
         }
         if node.maintenance.keeps_mysqld_down(&context!(node)) {
             node.server.set_monitor(&server_context!(node), false);
         }
         if let Some(left) = notes.rebuild {
-            node.rebuild.take_up_rebuild(&context!(node), &mut node.out, left);
+            node.rebuild.resume_rebuild(&context!(node), &mut node.out, left);
         }
         if let Some(to) = notes.backup {
             node.rebuild.clean_up_backup(&context!(node), &mut node.out, to);
         }
-        node.carry_out(first);
+        node.execute_effects(first);
         node
     }
 
@@ -310,13 +310,13 @@ impl Node {
             Input::Saved(_) => {}
             Input::Peer(envelope, from) => self.on_peer(*envelope, from),
             Input::Call(call, caller) => self.on_call(*call, caller),
-            Input::Left(caller) => self.out.on_left(caller),
+            Input::Left(caller) => self.out.on_disconnected(caller),
             Input::Answered(caller, reply) => self.out.answer(caller, reply),
             Input::Stream(request, caller) => self.on_stream_request(*request, caller),
             Input::Observed { began, result } => self.on_observed(began, *result),
             Input::Probed { began, probe, detail, ending } => {
                 if self.server.on_probed(server_cx, out, began, probe, &detail, ending) {
-                    self.show_change();
+                    self.publish_view();
                 }
             }
             Input::Started(mysqld) => self.on_started(mysqld),
@@ -327,54 +327,55 @@ impl Node {
             Input::Gone { pid, words } => self.on_gone(pid, words),
             Input::NotKilled { pid, why } => on_not_killed(out, pid, &why),
             Input::HowItEnded { start, has_shut_down } => {
-                if self.server.on_how_it_ended(&start, has_shut_down) {
-                    self.show_change();
+                if self.server.on_last_shutdown(&start, has_shut_down) {
+                    self.publish_view();
                 }
             }
             Input::ServerPaths { places, disks, as_root } => {
                 self.server.on_paths(server_cx, out, *places, disks, as_root)
             }
-            Input::Disk(news) => self.server.on_disk(server_cx, *news),
+            Input::Disk(outcome) => self.server.on_disk(server_cx, *outcome),
             Input::DiskWaits { folder, stands_still } => self.server.on_disk_waits(&folder, stands_still),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
             Input::ApplierTables(tables) => self.server.on_applier_tables(self.now, tables),
             Input::Locks(result) => self.server.on_locks(out, result),
-            Input::NotEnded(why) => self.out.log(EventKind::Warning, not_ended(&why)),
+            Input::NotEnded(why) => self.out.log(EventKind::Warning, kill_failed_warning(&why)),
             Input::Connections(result) => self.server.on_connections(server_cx, out, result),
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Enter(newcomers, entry) => {
-                let request = on_newcomers(cx, out, &mut self.chance, newcomers, entry);
+                let request = on_newcomers(cx, out, &mut self.rng, newcomers, entry);
                 self.ask_core_if(request);
             }
-            Input::Lacked(found) => self.rebuild.gaps.on_compared(self.now, out, found),
+            Input::Lacked(found) => self.rebuild.missing_data.on_compared(self.now, out, found),
             Input::PortsDrained { drain, late } => {
                 if let Some(ticket) = self.drain.on_drained(cx, out, drain, &late) {
                     self.operate(Op::Quiesce(ticket));
                 }
             }
             Input::Preflight(preflight) => {
-                let request = self.switchover.on_work(cx, out, self.duties.known(), &self.flow, *preflight);
+                let request =
+                    self.switchover.on_preflight(cx, out, self.duties.known(), &self.flow, *preflight);
                 self.ask_core_if(request);
             }
             Input::Logs(places) => self.server.on_logs(out, *places),
-            Input::Judged { reading, judged } => self.on_judged(reading, judged),
-            Input::Rewind(news) => {
-                let wanted = self.recovery.on_rewind_outcome(cx, out, news);
-                self.do_for_recovery(wanted);
+            Input::Judged { reading, judged } => self.on_classified(reading, judged),
+            Input::Rewind(outcome) => {
+                let effect = self.recovery.on_rewind_outcome(cx, out, outcome);
+                self.apply_recovery_effect(effect);
             }
             Input::Tail(found) => self.recovery.on_tail_found(found),
-            Input::Numbers(news) => self.on_numbers(news),
+            Input::Numbers(outcome) => self.on_gtid_reuse_outcome(outcome),
             Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
             Input::PurgeAnswers(answers) => {
                 let own_hold = self.rebuild.holds_binlogs();
                 self.purge.on_answers(cx, out, answers, own_hold);
             }
             Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
-            Input::ClosedStart(result) => self.server.on_closed_start(out, result),
+            Input::ClosedStart(result) => self.server.on_startup_persisted(out, result),
             Input::WhoAcknowledges { began, result } => {
                 if self.server.on_acknowledging(server_cx, out, began, result) {
                     // The next plan changes the required acknowledgement count.
-                    self.show_change();
+                    self.publish_view();
                 }
             }
             Input::Awaited(what) => self.server.on_awaited(what),
@@ -383,15 +384,15 @@ impl Node {
             Input::Served(result) => self.server.on_served(server_cx, out, result),
             Input::Given { to, result } => self.rebuild.on_copy_served(out, &to, result),
             Input::ChecksumsServed => self.recovery.comparisons.on_served(),
-            Input::Rebuild(news) => {
-                let wanted = self.rebuild.on_phase_event(cx, out, *news);
-                self.do_for_rebuild(wanted);
+            Input::Rebuild(outcome) => {
+                let effect = self.rebuild.on_phase_event(cx, out, *outcome);
+                self.apply_rebuild_effect(effect);
             }
-            Input::Backup(news) => self.rebuild.on_backup_event(cx, out, *news),
+            Input::Backup(outcome) => self.rebuild.on_backup_event(cx, out, *outcome),
             Input::Fence(attempt, event) => self.fencing.on_event(cx, out, attempt, event),
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
-            Input::Address(news) => self.address.on_event(cx, out, *news),
-            Input::Duties(news) => self.duties.on_outcome(cx, out, self.reports.away(), *news),
+            Input::Address(outcome) => self.address.on_event(cx, out, *outcome),
+            Input::Duties(outcome) => self.duties.on_outcome(cx, out, self.reports.away(), *outcome),
             Input::Throttled(outcome) => self.flow.on_throttled(self.now, outcome),
             Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),

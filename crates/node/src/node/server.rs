@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::context::{context, server_context};
-use crate::server::steps::AfterStep;
+use crate::server::steps::StepEffect;
 use crate::{Done, Mysqld, Op, OperationOutcome, Reading, StepReport};
 use std::path::PathBuf;
 use std::time::Instant;
@@ -18,13 +18,13 @@ impl Node {
         }
         match result {
             Ok(state) => {
-                self.server.on_answering(&server_context!(self), &mut self.out);
+                self.server.on_observation_ok(&server_context!(self), &mut self.out);
                 self.take_state(state);
                 self.server.ask_for_logs(&server_context!(self), &mut self.out);
             }
             Err(error) => {
-                self.server.on_not_observed(&server_context!(self), &mut self.out, &error);
-                self.show_change();
+                self.server.on_observation_error(&server_context!(self), &mut self.out, &error);
+                self.publish_view();
             }
         }
     }
@@ -37,7 +37,7 @@ impl Node {
             self.reports.count_rewind(outcome);
         }
         let promoted = self.server.take_state(&server_context!(self), &mut self.out, state);
-        let event = self.server.show(self.local_view());
+        let event = self.server.publish(self.local_view());
         self.step_if(event);
         if let Some(term) = promoted {
             self.on_promoted(term);
@@ -46,30 +46,30 @@ impl Node {
 
     /// Sends the view to the election core only if it has changed. The core treats every view as a new observation to
     /// compare members with (F2, S3), and a failed observation must not count as one.
-    pub(super) fn show_change(&mut self) {
+    pub(super) fn publish_view(&mut self) {
         let view = self.local_view();
-        if !self.server.has_shown(&view) {
-            let event = self.server.show(view);
+        if !self.server.has_published(&view) {
+            let event = self.server.publish(view);
             self.step_if(event);
         }
     }
 
     pub(super) fn is_unfit_only_by_maintenance(&self) -> bool {
-        self.maintenance.lets_others_lead(&context!(self)).is_some()
-            && self.rebuild.gaps.need().is_none()
+        self.maintenance.unfit_reason(&context!(self)).is_some()
+            && self.rebuild.missing_data.need().is_none()
             && self.server.view(&server_context!(self)).unfit.is_none()
     }
 
     fn local_view(&self) -> LocalView {
         let view = self.server.view(&server_context!(self));
-        let unfit = view.unfit.or_else(|| self.rebuild.gaps.need().map(|need| need.to_string()));
-        LocalView { unfit: unfit.or_else(|| self.maintenance.lets_others_lead(&context!(self))), ..view }
+        let unfit = view.unfit.or_else(|| self.rebuild.missing_data.need().map(|need| need.to_string()));
+        LocalView { unfit: unfit.or_else(|| self.maintenance.unfit_reason(&context!(self))), ..view }
     }
 
-    pub(super) fn on_judged(&mut self, reading: Reading, judged: Result<Judged, String>) {
-        if self.server.on_judged(&server_context!(self), &mut self.out, reading, judged) {
+    pub(super) fn on_classified(&mut self, reading: Reading, judged: Result<Judged, String>) {
+        if self.server.on_classified(&server_context!(self), &mut self.out, reading, judged) {
             let position = self.server.take_position();
-            self.show_change();
+            self.publish_view();
             self.step_if(position);
         }
     }
@@ -80,7 +80,7 @@ impl Node {
                 self.recovery.not_rewound(&context!(self)).map(|text| Code::RewindRefused.warning(text)),
                 self.outside.not_kept.as_ref().map(|text| Code::EventsNotSaved.warning(text)),
                 self.outside.state_not_saved.as_ref().map(|text| Code::StateNotSaved.warning(text)),
-                self.rebuild.gaps.warning().map(|text| Code::UnloggedData.warning(text)),
+                self.rebuild.missing_data.warning().map(|text| Code::UnloggedData.warning(text)),
             ];
             self.server.replan(&server_context!(self), &mut self.out, others.into_iter().flatten());
         }
@@ -107,14 +107,14 @@ impl Node {
 
     pub(super) fn on_step_report(&mut self, report: StepReport) {
         match self.server.on_step_report(&server_context!(self), &mut self.out, report) {
-            Some(AfterStep::MoveAddress { up, why }) => {
+            Some(StepEffect::MoveAddress { up, why }) => {
                 self.address.move_address(&context!(self), &mut self.out, up, &why)
             }
-            Some(AfterStep::Opened { term }) => {
-                self.address.take_first(&context!(self), &mut self.out);
+            Some(StepEffect::Opened { term }) => {
+                self.address.take_early(&context!(self), &mut self.out);
                 self.on_promoted(term);
             }
-            Some(AfterStep::CannotServe(event)) => self.step(*event),
+            Some(StepEffect::CannotServe(event)) => self.step(*event),
             None => {}
         }
     }
@@ -147,7 +147,7 @@ impl Node {
             Some(Event::Frozen { ticket, result }) => {
                 if self.server.observed().is_none() {
                     // W2, V7: a vote refusal must say that the server is dead, and the core may not know that yet.
-                    self.show_change();
+                    self.publish_view();
                 }
                 self.server.on_position(&mut self.out, ticket, result)
             }

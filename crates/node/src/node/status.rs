@@ -47,7 +47,7 @@ impl Node {
             mysql: self.mysql_status(),
             backup: self.rebuild.backup_status(&context!(self)),
             job: self.rebuild.job_status(&context!(self)),
-            gives: self.rebuild.gives(self.now),
+            gives: self.rebuild.served_copy(self.now),
             flow_control: self.flow.status(&context!(self)),
             agents_down: self.members.absent.agents_down().to_vec(),
             planned_switchover: self.switchover.scheduled().planned().cloned(),
@@ -275,8 +275,10 @@ impl Node {
     pub fn survivor_facts(&self) -> SurvivorFacts {
         // The saved duties survive an agent restart, but provide only the primary's name.
         let primary = self.reports.primary().or_else(|| self.duties.primary());
-        let repair =
-            self.server.needed_repair(&server_context!(self)).filter(|_| self.rebuild.gaps.need().is_none());
+        let repair = self
+            .server
+            .needed_repair(&server_context!(self))
+            .filter(|_| self.rebuild.missing_data.need().is_none());
         self.members.survivor_facts(&context!(self), primary, repair)
     }
 }

@@ -17,18 +17,18 @@ const DISCONNECTED_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Audit {
     asked: BTreeMap<Caller, (String, bool)>,
-    left: BTreeSet<Caller>,
+    disconnected: BTreeSet<Caller>,
     /// The latest request that moves the primary.
-    mover: Option<Asked>,
+    leadership_request: Option<AuditedRequest>,
     /// The text and time of the last switchover request, used to recognize retries.
-    switchover_told: Option<(String, Instant)>,
+    last_switchover: Option<(String, Instant)>,
     /// The uncollected answers to the node's internal requests.
     own: BTreeMap<Caller, Reply>,
 }
 
 /// A request that a failover report may name as its cause.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct AuditedRequest {
     pub(crate) by: String,
     pub(crate) what: String,
     caller: Caller,
@@ -44,7 +44,7 @@ enum Answered {
     Refused,
 }
 
-impl Asked {
+impl AuditedRequest {
     /// Returns whether a current leadership change can be attributed to this request.
     fn counts_for(&self, now: Instant, bound: Duration) -> bool {
         match self.answered {
@@ -61,22 +61,22 @@ impl Out {
         if call.request.is_read_only() {
             return;
         }
-        let (what, by) = (on_a_line(&call.request.told()), on_a_line(&call.who));
+        let (what, by) = (single_line(&call.request.told()), single_line(&call.who));
         let asked = format!("{what}, asked by {by}");
-        let again = matches!(call.request, Request::Switchover { .. }) && self.is_told_again(&asked);
+        let again = matches!(call.request, Request::Switchover { .. }) && self.is_retry(&asked);
         if !again {
             self.log(EventKind::Operator, asked.clone());
         }
         if moves_the_primary(&call.request) {
-            self.audit.mover = Some(Asked { by, what, caller, answered: None });
+            self.audit.leadership_request = Some(AuditedRequest { by, what, caller, answered: None });
         }
         self.audit.asked.insert(caller, (asked, again));
     }
 
     /// Returns whether the request is a retry. `switchover --wait` repeats it several times a minute, for up to an
     /// hour.
-    fn is_told_again(&mut self, asked: &str) -> bool {
-        let last = self.audit.switchover_told.replace((asked.to_owned(), self.now));
+    fn is_retry(&mut self, asked: &str) -> bool {
+        let last = self.audit.last_switchover.replace((asked.to_owned(), self.now));
         last.is_some_and(|(text, at)| text == asked && self.now.duration_since(at) < RETRY_WINDOW)
     }
 
@@ -100,26 +100,26 @@ impl Out {
     }
 
     fn take_asked(&mut self, caller: Caller, how: Answered) -> Option<(String, bool)> {
-        self.audit.left.remove(&caller);
-        if let Some(asked) = self.audit.mover.as_mut().filter(|asked| asked.caller == caller) {
+        self.audit.disconnected.remove(&caller);
+        if let Some(asked) = self.audit.leadership_request.as_mut().filter(|asked| asked.caller == caller) {
             asked.answered.get_or_insert((how, self.now));
         }
         self.audit.asked.remove(&caller)
     }
 
     /// Records that a caller has stopped waiting.
-    pub(crate) fn on_left(&mut self, caller: Caller) {
+    pub(crate) fn on_disconnected(&mut self, caller: Caller) {
         if let Some((asked, _)) = self.take_asked(caller, Answered::Refused) {
             self.log(EventKind::Operator, format!("{asked}: the caller did not wait for an answer"));
         }
-        self.audit.left.insert(caller);
-        if self.audit.left.len() > DISCONNECTED_MAX {
-            self.audit.left.pop_first();
+        self.audit.disconnected.insert(caller);
+        if self.audit.disconnected.len() > DISCONNECTED_MAX {
+            self.audit.disconnected.pop_first();
         }
     }
 
-    pub(crate) fn has_left(&self, caller: Caller) -> bool {
-        self.audit.left.contains(&caller)
+    pub(crate) fn has_disconnected(&self, caller: Caller) -> bool {
+        self.audit.disconnected.contains(&caller)
     }
 
     /// Removes and returns the answer to an internal request.
@@ -128,18 +128,18 @@ impl Out {
     }
 
     /// Returns the request to which a current leadership change can be attributed.
-    pub(crate) fn asked_within(&self, bound: Duration) -> Option<&Asked> {
-        self.audit.mover.as_ref().filter(|asked| asked.counts_for(self.now, bound))
+    pub(crate) fn recent_request(&self, bound: Duration) -> Option<&AuditedRequest> {
+        self.audit.leadership_request.as_ref().filter(|asked| asked.counts_for(self.now, bound))
     }
 
     /// Stops attributing leadership changes to the last request.
-    pub(crate) fn forget_asked(&mut self) {
-        self.audit.mover = None;
+    pub(crate) fn forget_request(&mut self) {
+        self.audit.leadership_request = None;
     }
 
-    /// Like `forget_asked`, but keeps a pending switchover, which also causes its next handover attempt.
+    /// Like `forget_request`, but keeps a pending switchover, which also causes its next handover attempt.
     pub(crate) fn forget_answered(&mut self) {
-        self.audit.mover.take_if(|asked| asked.answered.is_some());
+        self.audit.leadership_request.take_if(|asked| asked.answered.is_some());
     }
 }
 
@@ -152,14 +152,14 @@ fn moves_the_primary(request: &Request) -> bool {
 
 fn outcome_of(reply: &Reply) -> String {
     match reply {
-        Reply::Ok(Response::Done { message }) => format!("done: {}", on_a_line(message)),
+        Reply::Ok(Response::Done { message }) => format!("done: {}", single_line(message)),
         Reply::Ok(_) => "done".to_owned(),
-        Reply::Refused(refusal) => format!("refused: {}", on_a_line(&refusal.what)),
+        Reply::Refused(refusal) => format!("refused: {}", single_line(&refusal.what)),
     }
 }
 
 /// Sanitizes caller-supplied text for a single log line.
-fn on_a_line(text: &str) -> String {
+fn single_line(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(TEXT_CHARS_MAX).collect()
 }
 
@@ -169,19 +169,20 @@ mod tests {
     use xenon_api::Refusal;
 
     #[test]
-    fn outcomes_in_words() {
+    fn formats_outcomes() {
         let refusal = Refusal::new("this node\ndoes not lead", "ask b");
         assert_eq!(outcome_of(&Reply::Refused(refusal)), "refused: this node does not lead");
         let done = Response::Done { message: "paused".into() };
         assert_eq!(outcome_of(&Reply::Ok(done)), "done: paused");
-        assert_eq!(on_a_line(&"x".repeat(1000)).len(), TEXT_CHARS_MAX);
+        assert_eq!(single_line(&"x".repeat(1000)).len(), TEXT_CHARS_MAX);
     }
 
     #[test]
-    fn what_was_asked_for_explains_only_what_follows_from_it() {
+    fn attributes_changes_only_to_recent_requests() {
         const REQUEST_WINDOW: Duration = Duration::from_secs(30);
         let (begin, caller) = (Instant::now(), Caller(Caller::FIRST));
-        let mut asked = Asked { by: "a@b".into(), what: "cluster switchover".into(), caller, answered: None };
+        let mut asked =
+            AuditedRequest { by: "a@b".into(), what: "cluster switchover".into(), caller, answered: None };
         // A switchover may wait long for its blockers.
         let late = begin + Duration::from_secs(3000);
         assert!(asked.counts_for(late, REQUEST_WINDOW));

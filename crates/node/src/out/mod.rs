@@ -18,12 +18,12 @@ pub(crate) struct Out {
     actions: VecDeque<Action>,
     trace: Option<FailoverTrace>,
     /// A trace that timed out and has not been reported yet.
-    faded: Option<FailoverTrace>,
+    expired_trace: Option<FailoverTrace>,
     /// Downgrades warnings to ordinary events, so that they trigger no notifications.
     in_maintenance: bool,
     audit: Audit,
     /// The follow-ups that have not been sent to the leader yet.
-    untold: Vec<FollowUp>,
+    follow_ups: Vec<FollowUp>,
 }
 
 impl Out {
@@ -33,10 +33,10 @@ impl Out {
             unix_ms,
             actions: VecDeque::new(),
             trace: None,
-            faded: None,
+            expired_trace: None,
             in_maintenance: false,
             audit: Audit::default(),
-            untold: Vec::new(),
+            follow_ups: Vec::new(),
         }
     }
 
@@ -65,7 +65,7 @@ impl Out {
             kind => (kind, text.into()),
         };
         if self.trace.as_ref().is_some_and(|trace| trace.is_idle(self.now)) {
-            self.faded = self.trace.take();
+            self.expired_trace = self.trace.take();
         }
         let since_start_ms = self.trace.as_mut().map(|trace| trace.on_event(self.now));
         self.act(Action::Log { kind, code, text, since_start_ms });
@@ -77,22 +77,22 @@ impl Out {
     }
 
     /// Starts a failover trace unless one is active. `leader` is the other node that caused it.
-    pub(crate) fn trace_begins(&mut self, code: CauseCode, leader: Option<&NodeId>, cause: &str) {
+    pub(crate) fn begin_trace(&mut self, code: CauseCode, leader: Option<&NodeId>, cause: &str) {
         let is_over = |trace: &FailoverTrace| trace.is_idle(self.now);
         if self.trace.as_ref().is_none_or(is_over) {
             let mut begun = FailoverTrace::begin(self.now, self.unix_ms, cause);
             begun.trigger = Trigger { code, leader: leader.cloned() };
             if let Some(before) = self.trace.replace(begun) {
-                self.faded = Some(before);
+                self.expired_trace = Some(before);
             }
             self.act(Action::TraceBegins { began_unix_ms: self.unix_ms });
         }
     }
 
     /// Updates the active trace, if there is one.
-    pub(crate) fn trace(&mut self, tell: impl FnOnce(&mut FailoverTrace)) {
+    pub(crate) fn trace(&mut self, update: impl FnOnce(&mut FailoverTrace)) {
         if let Some(trace) = &mut self.trace {
-            tell(trace);
+            update(trace);
         }
     }
 
@@ -107,16 +107,16 @@ impl Out {
     }
 
     /// Ends and returns the active trace.
-    pub(crate) fn trace_ends(&mut self) -> Option<FailoverTrace> {
+    pub(crate) fn end_trace(&mut self) -> Option<FailoverTrace> {
         self.trace.take()
     }
 
     /// Removes and returns a trace that has timed out.
-    pub(crate) fn trace_faded(&mut self) -> Option<FailoverTrace> {
+    pub(crate) fn take_expired_trace(&mut self) -> Option<FailoverTrace> {
         if self.trace.as_ref().is_some_and(|trace| trace.is_idle(self.now)) {
             return self.trace.take();
         }
-        self.faded.take()
+        self.expired_trace.take()
     }
 
     pub(crate) fn next_action(&mut self) -> Option<Action> {
@@ -124,14 +124,14 @@ impl Out {
     }
 
     /// Queues a follow-up about this node for the leader's failover report.
-    pub(crate) fn tell_leader(&mut self, follow_up: FollowUp) {
-        self.untold.truncate(WAITING_MAX - 1);
-        self.untold.push(follow_up);
+    pub(crate) fn queue_follow_up(&mut self, follow_up: FollowUp) {
+        self.follow_ups.truncate(WAITING_MAX - 1);
+        self.follow_ups.push(follow_up);
     }
 
     pub(crate) fn send_follow_ups(&mut self, leader: &NodeId) {
-        if !self.untold.is_empty() {
-            let follow_up = std::mem::take(&mut self.untold);
+        if !self.follow_ups.is_empty() {
+            let follow_up = std::mem::take(&mut self.follow_ups);
             self.act(Action::TellLeader { leader: leader.clone(), follow_up });
         }
     }

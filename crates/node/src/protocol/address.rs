@@ -1,5 +1,6 @@
 //! Requests and reports about the service address and its hooks.
 
+use crate::MemberServer;
 use std::time::Instant;
 
 /// How a hook failed.

@@ -48,7 +48,7 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Checke
             best.lag_s.map(|lag| format!(" {lag} s behind")).unwrap_or_default(),
             bytes(facts.data_bytes),
         ),
-        format!("S3  by {}", way_in_words(way, &facts)),
+        format!("S3  by {}", describe_method(way, &facts)),
         format!("S3  disk space: {} free, {} needed", bytes(space.free_bytes), bytes(needed)),
     ];
     let DonorFacts { data_bytes, host, port, .. } = facts;
@@ -301,7 +301,7 @@ async fn clone_login_error(host: &impl Host, recipient: &Recipient, facts: &Dono
     })
 }
 
-fn way_in_words(way: CopyMethod, facts: &DonorFacts) -> String {
+fn describe_method(way: CopyMethod, facts: &DonorFacts) -> String {
     let tool = facts.tools.iter().find(|tool| tool.method == way);
     match (way, tool.and_then(|tool| tool.version.as_deref())) {
         (CopyMethod::Clone, _) => "the servers' own CLONE".to_owned(),

@@ -1,8 +1,8 @@
 //! Automatic rebuilds (the policy: `cluster set --rejoin`).
 
 use super::blocked::Obstacle;
-use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
-use crate::rebuild::follow::follows_well;
+use super::{FLICKER_GRACE, Job, Rebuild, new_journal};
+use crate::rebuild::follow::replicates_cleanly;
 use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance};
@@ -22,7 +22,7 @@ pub(crate) struct Auto {
     /// The reason why the rebuild does not start.
     pub(super) obstacle: Obstacle,
     /// The last rebuild failed permanently. While the need persists, only an operator can start another.
-    given_up: bool,
+    has_failed: bool,
 }
 
 impl Auto {
@@ -82,7 +82,7 @@ impl Rebuild {
                 return;
             }
             self.auto = Auto { next_check: self.auto.next_check, ..Auto::default() };
-            return self.outlive_last(cx, out);
+            return self.expire_last_outcome(cx, out);
         };
         let auto = &mut self.auto;
         // Compare only the kind, because the details may change.
@@ -90,7 +90,7 @@ impl Rebuild {
         let since =
             auto.need.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
         auto.need = Some((need.clone(), since, now));
-        let only_copy = self.gaps.unlogged.only_copy(cx);
+        let only_copy = self.missing_data.unlogged.only_copy(cx);
         if only_copy.is_none() && now - since < Duration::from_secs(need.grace_period_s()) {
             return;
         }
@@ -99,13 +99,13 @@ impl Rebuild {
         let last = self.job.as_ref().filter(|job| !job.journal.outlived);
         let last = last.filter(|job| job.journal.ended != Some(Ended::Failed) || !is_new(job));
         let ended = |how| last.is_some_and(|job| job.journal.ended == Some(how));
-        auto.given_up |= ended(Ended::Failed);
-        let waits = waits_for_a_person(policy, ended(Ended::Cancelled), auto.given_up).map(str::to_owned);
+        auto.has_failed |= ended(Ended::Failed);
+        let waits = manual_start_reason(policy, ended(Ended::Cancelled), auto.has_failed).map(str::to_owned);
         let cause = if only_copy.is_some() { BlockCause::OnlyCopy } else { BlockCause::Operator };
         if let Some(why) = only_copy.or(waits) {
             return auto.block(now, out, BlockedRepair::new(cause, why, ""));
         }
-        let journal = journal_of(cx.unix_ms, "policy".to_owned(), need.to_string(), true);
+        let journal = new_journal(cx.unix_ms, "policy".to_owned(), need.to_string(), true);
         self.begin(Job::new(cx.now, journal, None));
         if self.auto.obstacle.current().is_none() {
             let text = format!("this node is to be rebuilt, as the policy says: {need}");
@@ -123,29 +123,29 @@ impl Rebuild {
             .is_data_corrupt()
             .then_some("InnoDB finds its files corrupt, and mysqld does not start"));
         let need = Need::of(&cx.server.faults().folder, cx.server.observed(), &record.errant, lost_rows);
-        need.or_else(|| self.gaps.need()).or_else(|| self.gaps.unlogged.need())
+        need.or_else(|| self.missing_data.need()).or_else(|| self.missing_data.unlogged.need())
     }
 
     /// Once replication is healthy, a cancelled or failed rebuild no longer blocks automatic ones.
-    fn outlive_last(&mut self, cx: &Context, out: &mut Out) {
-        if !follows_well(cx) {
+    fn expire_last_outcome(&mut self, cx: &Context, out: &mut Out) {
+        if !replicates_cleanly(cx) {
             return;
         }
         let is_over = |job: &&mut Job| !job.is_active() && job.work.is_none() && !job.journal.outlived;
         if let Some(job) = self.job.as_mut().filter(is_over) {
             job.journal.outlived = true;
-            self.note_journal(cx, out);
+            self.save_journal(cx, out);
         }
     }
 }
 
 /// Returns why an operator must start the rebuild. A permanently failed rebuild is never restarted automatically,
 /// because its attempts load a donor and block binlog purging on all nodes.
-fn waits_for_a_person(policy: Rejoin, cancelled: bool, given_up: bool) -> Option<&'static str> {
+fn manual_start_reason(policy: Rejoin, cancelled: bool, has_failed: bool) -> Option<&'static str> {
     match policy {
         Rejoin::Ask => Some("run: xenoncli mysql rebuildme (the policy is `ask`)"),
         Rejoin::Auto if cancelled => Some("an operator cancelled it; run: xenoncli mysql rebuildme"),
-        Rejoin::Auto if given_up => Some(
+        Rejoin::Auto if has_failed => Some(
             "the last rebuild was aborted; find the cause in xenoncli events, then run: xenoncli mysql rebuildme",
         ),
         Rejoin::Auto => None,
@@ -157,13 +157,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_is_asked_after_the_last_try() {
-        assert_eq!(waits_for_a_person(Rejoin::Auto, false, false), None);
-        for (policy, cancelled, given_up) in
+    fn needs_operator_after_last_attempt() {
+        assert_eq!(manual_start_reason(Rejoin::Auto, false, false), None);
+        for (policy, cancelled, has_failed) in
             [(Rejoin::Auto, true, false), (Rejoin::Auto, false, true), (Rejoin::Ask, false, false)]
         {
-            let said = waits_for_a_person(policy, cancelled, given_up).unwrap_or_default();
-            assert!(said.contains("xenoncli mysql rebuildme"), "{policy:?} {cancelled} {given_up}: {said}");
+            let said = manual_start_reason(policy, cancelled, has_failed).unwrap_or_default();
+            assert!(said.contains("xenoncli mysql rebuildme"), "{policy:?} {cancelled} {has_failed}: {said}");
         }
     }
 }

@@ -122,7 +122,7 @@ impl Rebuild {
         if let Some(refused) = refused {
             return out.answer(reply, refused);
         }
-        let possible_loss = doubtful_data(cx);
+        let possible_loss = data_risk(cx);
         let mut line = format!("backup to {} requested by {who}", options.to);
         if let Some(possible_loss) = &possible_loss {
             line = format!("{line}. Consider backing up another node: {possible_loss}");
@@ -160,7 +160,7 @@ impl Rebuild {
     pub(crate) fn cancel_job(&mut self, cx: &Context, out: &mut Out, kind: JobKind) -> Reply {
         let rebuild = self.active_job().map(|job| job.kind());
         let running = rebuild.or_else(|| self.backups.is_active().then_some(JobKind::Backup));
-        if let Some(refused) = is_another(kind, running, cx.core.id()) {
+        if let Some(refused) = refuse_cancel(kind, running, cx.core.id()) {
             return refused;
         }
         match kind {
@@ -169,11 +169,11 @@ impl Rebuild {
         }
     }
 
-    pub(crate) fn on_backup_event(&mut self, cx: &Context, out: &mut Out, news: BackupEvent) {
+    pub(crate) fn on_backup_event(&mut self, cx: &Context, out: &mut Out, event: BackupEvent) {
         let now = cx.now;
         let mut answer = None;
-        let Some(job) = self.backups.job.as_mut().filter(|job| job.number == news.number) else { return };
-        let (kind, text) = match news.what {
+        let Some(job) = self.backups.job.as_mut().filter(|job| job.number == event.number) else { return };
+        let (kind, text) = match event.what {
             BackupOutcome::At { phase, done, total } => return job.at(now, phase, done, total),
             BackupOutcome::Checked(Ok(data_bytes)) => {
                 job.status.bytes_total = data_bytes;
@@ -248,7 +248,7 @@ impl Rebuild {
 }
 
 /// Returns why this node's data may differ from the cluster's, which verifying the backup cannot detect.
-fn doubtful_data(cx: &Context) -> Option<String> {
+fn data_risk(cx: &Context) -> Option<String> {
     let record = cx.core.record();
     if !record.errant.is_empty() {
         let errant = xenon_plan::brief(&record.errant);
@@ -259,7 +259,7 @@ fn doubtful_data(cx: &Context) -> Option<String> {
 }
 
 /// Why this kind of job cannot be cancelled here.
-fn is_another(wanted: JobKind, running: Option<JobKind>, me: &NodeId) -> Option<Reply> {
+fn refuse_cancel(wanted: JobKind, running: Option<JobKind>, me: &NodeId) -> Option<Reply> {
     let wanted_word = wanted.word();
     match running {
         Some(running) if running == wanted => None,
@@ -283,10 +283,10 @@ mod tests {
         let me = NodeId::new("10.0.0.7:8801");
         let kinds = [JobKind::Rebuild, JobKind::Backup, JobKind::Restore];
         for wanted in kinds {
-            assert!(is_another(wanted, Some(wanted), &me).is_none());
-            assert!(is_another(wanted, None, &me).is_some());
+            assert!(refuse_cancel(wanted, Some(wanted), &me).is_none());
+            assert!(refuse_cancel(wanted, None, &me).is_some());
             for running in kinds.into_iter().filter(|kind| *kind != wanted) {
-                let Some(Reply::Refused(refusal)) = is_another(wanted, Some(running), &me) else {
+                let Some(Reply::Refused(refusal)) = refuse_cancel(wanted, Some(running), &me) else {
                     panic!("{wanted:?} ends a {running:?}");
                 };
                 assert!(refusal.what.contains(running.word()), "{}", refusal.what);

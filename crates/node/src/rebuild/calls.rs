@@ -1,10 +1,10 @@
 //! Starts and cancels rebuilds, and runs their admission checks.
 
 use super::restore::refuse_unknown_process;
-use super::{FLICKER_GRACE, Job, Rebuild, journal_of};
+use super::{FLICKER_GRACE, Job, Rebuild, new_journal};
 use crate::out::done;
-use crate::rebuild::follow::follows_well;
-use crate::rebuild::restore::is_counted_on;
+use crate::rebuild::follow::replicates_cleanly;
+use crate::rebuild::restore::cluster_needs_data;
 use crate::{Action, Caller, CheckRequest, Context, Dropped, Out, PhaseRequest, Work};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOptions, Reply};
@@ -33,14 +33,14 @@ impl Rebuild {
         who: &str,
         reply: Caller,
     ) {
-        let replaces = self.is_rechecking() || options.force && self.only_waits();
+        let replaces = self.is_rechecking() || options.force && self.is_waiting();
         if let Some(refusal) = self.cannot_rebuild(cx, maintenance, replaces) {
             return out.answer(reply, refusal);
         }
         if options.dry_run {
             let order = CheckRequest {
                 wanted: options.method,
-                ..self.check_order(cx, options.from.as_ref().map(ToString::to_string), options.force, true)
+                ..self.check_request(cx, options.from.as_ref().map(ToString::to_string), options.force, true)
             };
             out.act(Action::DryRun { order: Box::new(order), caller: reply });
             return;
@@ -51,7 +51,7 @@ impl Rebuild {
             self.cancel_rebuild(cx, out);
         }
         let mut journal =
-            journal_of(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
+            new_journal(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
         journal.from = options.from.as_ref().map(ToString::to_string);
         journal.wanted = options.method;
         journal.throttle_mib_s = options.throttle_mib_s;
@@ -60,7 +60,7 @@ impl Rebuild {
     }
 
     /// Returns whether a rebuild is waiting for admission or for its next attempt.
-    fn only_waits(&self) -> bool {
+    fn is_waiting(&self) -> bool {
         let rebuild = self.active_job().filter(|job| job.journal.backup.is_none());
         rebuild.is_some_and(|job| job.journal.phase == Phase::Check || job.obstacle.current().is_some())
     }
@@ -106,7 +106,7 @@ impl Rebuild {
             return Reply::refused("no rebuild or restore is running here", "nothing to cancel");
         };
         let phase = job.journal.phase;
-        if !phase.may_be_cancelled() && !job.waits_for_leave() {
+        if !phase.may_be_cancelled() && !job.awaits_swap_permit() {
             let word = job.journal.word();
             if phase == Phase::PutBack {
                 let what = format!("the {word} has failed, and the old data is being put back in its place");
@@ -132,7 +132,7 @@ impl Rebuild {
             );
         }
         let data = match phase {
-            Phase::Follow => self.where_the_old_data_is(),
+            Phase::Follow => self.describe_old_data(),
             _ => "this node's own data is untouched".to_owned(),
         };
         let text = format!("the {word} was cancelled at \"{phase}\"; {data}");
@@ -161,7 +161,7 @@ impl Rebuild {
                 BlockedRepair::new(BlockCause::Other, what, "switch over first: xenoncli switchover"),
             );
         }
-        if self.spare_only_copy(cx, out) {
+        if self.cancel_if_only_copy(cx, out) {
             return;
         }
         if self.job.as_ref().is_some_and(|job| job.journal.automatic) && !self.still_needed(cx, out) {
@@ -170,11 +170,11 @@ impl Rebuild {
         let Some(job) = &self.job else { return };
         if let Some(backup) = job.journal.backup.clone() {
             let force = job.journal.force;
-            let counts = is_counted_on(cx, &job.journal);
-            let cluster = counts.then(|| Box::new(self.check_order(cx, None, false, true)));
+            let counts = cluster_needs_data(cx, &job.journal);
+            let cluster = counts.then(|| Box::new(self.check_request(cx, None, false, true)));
             return self.work(cx, out, Work::CheckBackup { backup: backup.into(), force, cluster });
         }
-        let order = Box::new(self.check_order(cx, job.journal.from.clone(), job.journal.force, false));
+        let order = Box::new(self.check_request(cx, job.journal.from.clone(), job.journal.force, false));
         self.work(cx, out, Work::Check(order));
     }
 
@@ -182,9 +182,12 @@ impl Rebuild {
     /// down.
     fn still_needed(&mut self, cx: &Context, out: &mut Out) -> bool {
         // Healthy replication does not rule out missing data that was written without GTIDs.
-        if !follows_well(cx) || self.gaps.need().is_some() || self.gaps.unlogged.need().is_some() {
+        if !replicates_cleanly(cx)
+            || self.missing_data.need().is_some()
+            || self.missing_data.unlogged.need().is_some()
+        {
             if let Some(job) = &mut self.job {
-                job.well_since = None;
+                job.healthy_since = None;
             }
             // The state of the server may not be known yet.
             return self.need_of_rebuild(cx).is_some()
@@ -193,43 +196,44 @@ impl Rebuild {
         if let Some(job) = &mut self.job {
             // A restarted receiver may not have hit the purged-binlog error yet.
             let now = cx.now;
-            if now - *job.well_since.get_or_insert(now) < HEALTHY_WINDOW {
-                job.again = Some(now + CHECK_INTERVAL);
+            if now - *job.healthy_since.get_or_insert(now) < HEALTHY_WINDOW {
+                job.resume_at = Some(now + CHECK_INTERVAL);
                 return false;
             }
         }
-        self.end_needless(cx, out);
+        self.cancel_unnecessary(cx, out);
         false
     }
 
     /// Returns whether an automatic rebuild has lost its reason before the swap. The leader may have the errant
     /// transactions by now, or a missing disk may have been mounted.
-    pub(super) fn is_needless(&mut self, cx: &Context, out: &mut Out) -> bool {
+    pub(super) fn is_unnecessary(&mut self, cx: &Context, out: &mut Out) -> bool {
         let need = self.need_of_rebuild(cx);
         let Some(job) = self.job.as_mut().filter(|job| job.journal.automatic) else { return false };
         if need.is_some() {
-            job.needless_since = None;
+            job.unnecessary_since = None;
             return false;
         }
         // A restarted receiver briefly shows no error.
         let now = cx.now;
-        if now - *job.needless_since.get_or_insert(now) < FLICKER_GRACE {
-            job.again = Some(now + CHECK_INTERVAL);
+        if now - *job.unnecessary_since.get_or_insert(now) < FLICKER_GRACE {
+            job.resume_at = Some(now + CHECK_INTERVAL);
         } else {
-            self.end_needless(cx, out);
+            self.cancel_unnecessary(cx, out);
         }
         true
     }
 
     /// Cancels an automatic rebuild that would replace the only copy of some data. Returns whether it did.
-    pub(super) fn spare_only_copy(&mut self, cx: &Context, out: &mut Out) -> bool {
-        let may_cancel = self.job.as_ref().is_some_and(|job| job.journal.automatic && !job.core_is_told);
-        let Some(why) = self.gaps.unlogged.only_copy(cx).filter(|_| may_cancel) else { return false };
+    pub(super) fn cancel_if_only_copy(&mut self, cx: &Context, out: &mut Out) -> bool {
+        let may_cancel =
+            self.job.as_ref().is_some_and(|job| job.journal.automatic && !job.replacement_reported);
+        let Some(why) = self.missing_data.unlogged.only_copy(cx).filter(|_| may_cancel) else { return false };
         self.cancel_automatic(cx, out, format!("this node keeps its data: {why}"));
         true
     }
 
-    fn end_needless(&mut self, cx: &Context, out: &mut Out) {
+    fn cancel_unnecessary(&mut self, cx: &Context, out: &mut Out) {
         let text = "no rebuild is needed any more: this node has its data, and no errant transactions";
         self.cancel_automatic(cx, out, text.to_owned());
     }
@@ -250,7 +254,7 @@ impl Rebuild {
         let Some(job) = &mut self.job else { return };
         let begun = !job.journal.automatic || job.journal.tries > 0;
         if refused.cause == BlockCause::Queued && begun {
-            return self.wait_in_line(cx, out, refused);
+            return self.wait_in_queue(cx, out, refused);
         }
         let what = refused.detail.clone();
         if let Some(reply) = job.reply.take() {
@@ -268,35 +272,35 @@ impl Rebuild {
         }
         // After a restart no leader may be heard yet, and members change: a refusal costs an attempt only when it
         // lasts.
-        let since = *job.checks_since.get_or_insert(cx.now);
+        let since = *job.refused_since.get_or_insert(cx.now);
         if cx.now.duration_since(since) < CHECK_TIMEOUT {
             job.obstacle.set(cx.now, out, "the rebuild waits", refused);
-            job.again = Some(cx.now + CHECK_INTERVAL);
+            job.resume_at = Some(cx.now + CHECK_INTERVAL);
             return;
         }
-        job.checks_since = None;
+        job.refused_since = None;
         job.journal.tries += 1;
         self.attempt_failed(cx, out, &what, true);
     }
 
     /// Waits for another node's rebuild, however long it takes, without spending an attempt.
-    fn wait_in_line(&mut self, cx: &Context, out: &mut Out, queued: BlockedRepair) {
+    fn wait_in_queue(&mut self, cx: &Context, out: &mut Out, queued: BlockedRepair) {
         let Some(job) = &mut self.job else { return };
         let what = queued.detail.clone();
         job.obstacle.set(cx.now, out, "the rebuild waits", queued);
-        job.again = Some(cx.now + CHECK_INTERVAL);
-        job.checks_since = None;
-        if job.in_line {
+        job.resume_at = Some(cx.now + CHECK_INTERVAL);
+        job.refused_since = None;
+        if job.queued {
             return;
         }
-        job.in_line = true;
+        job.queued = true;
         let text = format!("{what}: this one begins when that is done");
         job.line(text.clone());
-        job.promise = Some(format!("{text}; to stop waiting: xenoncli mysql cancelrebuild"));
-        self.note_journal(cx, out);
+        job.pending_answer = Some(format!("{text}; to stop waiting: xenoncli mysql cancelrebuild"));
+        self.save_journal(cx, out);
     }
 
-    pub(super) fn check_order(
+    pub(super) fn check_request(
         &self,
         cx: &Context,
         from: Option<String>,
@@ -322,11 +326,12 @@ impl Rebuild {
         });
         let keeps_failing = self.active_job().is_some_and(|job| job.journal.tries >= 2);
         // Another replica may lack the same databases or tables.
-        let primary = || cx.core.leader().filter(|_| self.gaps.lacks_something()).map(ToString::to_string);
+        let primary =
+            || cx.core.leader().filter(|_| self.missing_data.lacks_something()).map(ToString::to_string);
         CheckRequest {
             leader: cx.core.leader().cloned(),
             is_voter: config.is_some_and(|config| config.is_voter(&me)),
-            is_well: follows_well(cx),
+            is_well: replicates_cleanly(cx),
             cannot_receive: self.cannot_receive(cx),
             paused: cx.core.is_paused(),
             recipient: Recipient {
@@ -361,7 +366,7 @@ impl Rebuild {
     }
 
     /// Builds the parameters that all phases share.
-    pub(super) fn copy_order(&self, cx: &Context) -> PhaseRequest {
+    pub(super) fn phase_request(&self, cx: &Context) -> PhaseRequest {
         let journal = self.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
         PhaseRequest {
             data_dir: cx.server.data_dir(),

@@ -15,8 +15,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Rebuild {
     /// The copy that is being made from here.
-    pub(crate) fn gives(&self, now: Instant) -> Option<GivenCopy> {
-        let (copy, until) = self.given.as_ref()?;
+    pub(crate) fn served_copy(&self, now: Instant) -> Option<GivenCopy> {
+        let (copy, until) = self.served_copy.as_ref()?;
         (*until > now).then(|| copy.clone())
     }
 }
@@ -29,17 +29,17 @@ impl Job {
 
 impl Rebuild {
     /// Reports to the donor how far this node's copy is.
-    pub(super) fn tell_donor(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn report_to_donor(&mut self, cx: &Context, out: &mut Out) {
         let (me, now) = (cx.core.id().clone(), cx.now);
         let Some(job) = &mut self.job else { return };
         let over = !job.copies();
         let waits = if over {
-            job.donor_told.is_none()
+            job.reported_at.is_none()
         } else {
-            job.donor_told.is_some_and(|at| now - at < REPORT_INTERVAL)
+            job.reported_at.is_some_and(|at| now - at < REPORT_INTERVAL)
         };
         let Some(donor) = job.journal.donor.as_ref().filter(|_| !waits) else { return };
-        job.donor_told = (!over).then_some(now);
+        job.reported_at = (!over).then_some(now);
         let logical = job.journal.way == CopyMethod::Logical;
         let copy = GivenCopy {
             to: me.clone(),
@@ -55,12 +55,12 @@ impl Rebuild {
     }
 
     /// Takes the progress of a copy, as its donor.
-    pub(crate) fn on_copied_from(&mut self, cx: &Context, copy: GivenCopy, over: bool) -> Reply {
+    pub(crate) fn on_copy_progress(&mut self, cx: &Context, copy: GivenCopy, over: bool) -> Reply {
         if !cx.core.has_member(&copy.to) {
             let what = format!("{} is not a member of this node's cluster", copy.to);
             return Reply::refused(what, "add it first: xenoncli cluster add");
         }
-        self.given = (!over).then(|| (copy, cx.now + REPORT_TIMEOUT));
+        self.served_copy = (!over).then(|| (copy, cx.now + REPORT_TIMEOUT));
         done("seen")
     }
 }

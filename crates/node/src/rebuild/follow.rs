@@ -8,7 +8,7 @@ use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Need, Phase, Stuck};
 
 impl Rebuild {
-    pub(super) fn check_whether_it_follows(&mut self, cx: &Context, out: &mut Out) {
+    pub(super) fn check_replication(&mut self, cx: &Context, out: &mut Out) {
         if cx.core.record().config.is_none() {
             let line = "mysqld serves the backup's data, read-only; this node belongs to no cluster yet (add it, or \
                         form one: xenoncli cluster add)";
@@ -21,7 +21,7 @@ impl Rebuild {
                         xenoncli cluster add, or xenoncli raft enable)";
             return self.enter(cx, out, Phase::Clean, line.to_owned());
         }
-        let follows = cx.core.is_open_leader() || (follows_well(cx) && self.applies(cx));
+        let follows = cx.core.is_open_leader() || (replicates_cleanly(cx) && self.applies(cx));
         if !follows {
             return self.end_if_stuck(cx, out);
         }
@@ -57,12 +57,12 @@ impl Rebuild {
         job.stuck = None;
         // A failure while the node is disabled must not block an automatic rebuild after it rejoins.
         job.journal.outlived = stuck == Stuck::Out;
-        let why = format!("{stuck}; {}", self.where_the_old_data_is());
+        let why = format!("{stuck}; {}", self.describe_old_data());
         self.attempt_failed(cx, out, &why, stuck.may_repeat());
     }
 
     /// Describes for the operator where the old data is kept.
-    pub(super) fn where_the_old_data_is(&self) -> String {
+    pub(super) fn describe_old_data(&self) -> String {
         let old = self.job.as_ref().and_then(|job| job.old_data.as_ref());
         match old {
             Some(old) => format!(
@@ -75,7 +75,7 @@ impl Rebuild {
 }
 
 /// Returns whether this node replicates and has neither errant nor possibly lost transactions.
-pub(super) fn follows_well(cx: &Context) -> bool {
+pub(super) fn replicates_cleanly(cx: &Context) -> bool {
     let follows = cx.server.replication().is_some_and(|replication| {
         replication.receiver == ReceiverState::Running && replication.applier_running
     });

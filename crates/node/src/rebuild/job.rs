@@ -61,14 +61,14 @@ pub(crate) struct Job {
     /// The caller who waits for the admission check.
     pub(super) reply: Option<Caller>,
     /// The answer to that operator, given when the journal is on disk.
-    pub(super) promise: Option<String>,
+    pub(super) pending_answer: Option<String>,
     pub(super) progress: Progress,
     pub(super) lines: VecDeque<String>,
     pub(super) lines_before: u64,
     /// The job is paused until this time.
-    pub(super) again: Option<Instant>,
+    pub(super) resume_at: Option<Instant>,
     /// The time to retry a failed journal write.
-    pub(super) unwritten: Option<Instant>,
+    pub(super) journal_retry_at: Option<Instant>,
     pub(super) attempt: Attempt,
     /// The other members were checked again, and this node's data is not the last copy of anything.
     pub(super) may_stop: bool,
@@ -78,23 +78,23 @@ pub(crate) struct Job {
     /// When the leader was last asked for the rebuild lock.
     pub(super) lock_asked: Option<Instant>,
     /// The time of the last progress report to the donor.
-    pub(super) donor_told: Option<Instant>,
+    pub(super) reported_at: Option<Instant>,
     /// A pause requested by a test has been logged.
-    pub(super) pause_is_told: bool,
+    pub(super) pause_logged: bool,
     /// S3: the core knows that the data is about to be replaced.
-    pub(super) core_is_told: bool,
+    pub(super) replacement_reported: bool,
     /// S3: the core knows that the copy is verified.
-    pub(super) proof_is_told: bool,
+    pub(super) verification_reported: bool,
     /// The time since which replication has been healthy.
-    pub(super) well_since: Option<Instant>,
+    pub(super) healthy_since: Option<Instant>,
     /// The time since which admission has been refused.
-    pub(super) checks_since: Option<Instant>,
+    pub(super) refused_since: Option<Instant>,
     /// The rebuild waits until another node is done, and that was logged.
-    pub(super) in_line: bool,
+    pub(super) queued: bool,
     /// The reason why the last check refused.
     pub(super) obstacle: Obstacle,
     /// The time since which the rebuild has been unnecessary.
-    pub(super) needless_since: Option<Instant>,
+    pub(super) unnecessary_since: Option<Instant>,
     /// The executed set when replication first looked healthy on the copy.
     pub(super) applied: Option<GtidSet>,
     /// The replication problem on the copy, with the times when it was first and last seen.
@@ -108,26 +108,26 @@ impl Job {
             old_data,
             work: None,
             reply: None,
-            promise: None,
+            pending_answer: None,
             progress: Progress::default(),
             lines: VecDeque::new(),
             lines_before: 0,
-            again: None,
-            unwritten: None,
+            resume_at: None,
+            journal_retry_at: None,
             attempt: Attempt::NotYet,
             may_stop: false,
             killed: None,
             began: now,
             lock_asked: None,
-            donor_told: None,
-            pause_is_told: false,
-            core_is_told: false,
-            proof_is_told: false,
-            well_since: None,
-            checks_since: None,
-            in_line: false,
+            reported_at: None,
+            pause_logged: false,
+            replacement_reported: false,
+            verification_reported: false,
+            healthy_since: None,
+            refused_since: None,
+            queued: false,
             obstacle: Obstacle::default(),
-            needless_since: None,
+            unnecessary_since: None,
             applied: None,
             stuck: None,
         }
@@ -142,7 +142,7 @@ impl Job {
     }
 
     /// Returns whether the copy is complete but the node has no permission to discard its own data yet.
-    pub(super) fn waits_for_leave(&self) -> bool {
+    pub(super) fn awaits_swap_permit(&self) -> bool {
         self.is_active() && self.journal.phase == Phase::Stop && !self.may_stop && self.killed.is_none()
     }
 
@@ -168,7 +168,7 @@ impl Job {
         match pause {
             Some(seconds) => {
                 self.journal.phase = Phase::Check;
-                self.again = Some(now + Duration::from_secs(seconds));
+                self.resume_at = Some(now + Duration::from_secs(seconds));
                 format!("the {word} failed at \"{at}\": {why}; attempt {number} begins in {seconds} s")
             }
             None => {
@@ -187,7 +187,7 @@ impl Job {
     }
 
     /// Records progress. Returns a line to log, if there is one.
-    pub(super) fn told(&mut self, now: Instant, told: Told) -> Option<String> {
+    pub(super) fn on_progress(&mut self, now: Instant, told: Told) -> Option<String> {
         match told {
             Told::Bytes { done, total } => {
                 self.progress.on_bytes(now, done, total);
@@ -208,12 +208,12 @@ impl Job {
             Some(Ended::Done) => 100,
             _ => u8::try_from(done.saturating_mul(100).checked_div(total).unwrap_or(0).min(99)).unwrap_or(99),
         };
-        let again = self.again.filter(|at| self.is_active() && *at > now);
+        let resume_at = self.resume_at.filter(|at| self.is_active() && *at > now);
         let state = match self.journal.ended {
             Some(Ended::Done) => JobState::Done,
             Some(Ended::Failed) => JobState::Failed,
             Some(Ended::Cancelled) => JobState::Cancelled,
-            None if again.is_some() => JobState::Waiting,
+            None if resume_at.is_some() => JobState::Waiting,
             None => JobState::Running,
         };
         JobStatus {
@@ -235,7 +235,7 @@ impl Job {
             tries: self.journal.tries,
             last_error: self.journal.last_error.clone(),
             started_unix_ms: self.journal.started_unix_ms,
-            again_in_s: again.map(|at| (at - now).as_secs()),
+            again_in_s: resume_at.map(|at| (at - now).as_secs()),
             lines: self.lines.iter().cloned().collect(),
             lines_before: self.lines_before,
         }
@@ -264,7 +264,7 @@ mod tests {
             job.journal.phase = Phase::Copy;
             let said = job.fail(now, "the donor is gone", may_repeat);
             assert!(said.contains("at \"copy\": the donor is gone"), "{said}");
-            assert_eq!(job.again.is_some() && job.is_active(), said.contains("begins in"), "{said}");
+            assert_eq!(job.resume_at.is_some() && job.is_active(), said.contains("begins in"), "{said}");
             assert!(job.journal.tries < 100, "it never ends");
         }
         assert_eq!(job.status(now).state, JobState::Failed);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rebuild_that_always_fails_is_given_up() {
+    fn limits_failed_attempts() {
         let automatic = Journal { automatic: true, ..Journal::default() };
         assert_eq!(tries(automatic.clone(), true), 6);
         assert_eq!(tries(Journal::default(), true), 3, "while an operator waits");
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_left_is_reckoned_from_the_last_seconds() {
+    fn estimates_time_from_recent_speed() {
         let mut now = Instant::now();
         let mut job = Job::new(now, Journal { phase: Phase::Copy, ..Journal::default() }, None);
         assert_eq!((job.status(now).percent, job.status(now).eta_s), (0, None));

@@ -20,12 +20,12 @@ impl Rebuild {
             return refused;
         }
         let now = cx.now;
-        let turn = self.turn.as_ref().filter(|(_, until)| *until > now);
-        if let Some((other, _)) = turn.filter(|(other, _)| other != node) {
+        let lock_holder = self.lock_holder.as_ref().filter(|(_, until)| *until > now);
+        if let Some((other, _)) = lock_holder.filter(|(other, _)| other != node) {
             let what = format!("{other} is being rebuilt, one node at a time");
             return Reply::retry_later(what);
         }
-        self.turn = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
+        self.lock_holder = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
         done("noted")
     }
 

@@ -47,16 +47,16 @@ fn has_received(status: &NodeStatus, gtids: &GtidSet) -> bool {
 }
 
 /// Returns the part of the leader's `gtid_purged` that `member` has not executed.
-fn lacked_purged(order: &CheckRequest, statuses: &[Polled], member: &NodeStatus) -> GtidSet {
-    let leader = statuses.iter().find(|(id, _)| order.leader.as_ref() == Some(id));
+fn lacked_purged(request: &CheckRequest, statuses: &[Polled], member: &NodeStatus) -> GtidSet {
+    let leader = statuses.iter().find(|(id, _)| request.leader.as_ref() == Some(id));
     let leader = leader.and_then(|(_, status)| status.as_ref().ok());
     leader.map(|leader| leader.mysql.purged.subtract(&member.mysql.executed)).unwrap_or_default()
 }
 
 /// Summarizes the cluster's health. With `waited`, a read-only leader counts as healthy, because it may be waiting for
 /// this node's acknowledgement.
-pub(super) fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
-    let well = |status: &NodeStatus| {
+pub(super) fn cluster_seen(request: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
+    let is_healthy = |status: &NodeStatus| {
         let follows = status.mysql.replication.as_ref().is_some_and(|r| r.io_running && r.sql_running);
         let role = match status.state {
             NodeState::Leader => status.mysql.writable || waited,
@@ -67,27 +67,29 @@ pub(super) fn cluster_seen(order: &CheckRequest, statuses: &[Polled], waited: bo
         };
         role && status.mysql.alive && status.possible_loss.is_none()
     };
-    let is_voter = |id: &NodeId| order.others.iter().any(|(other, votes)| other == id && *votes);
+    let is_voter = |id: &NodeId| request.others.iter().any(|(other, votes)| other == id && *votes);
     // Damaged replicas must not wait for each other. A healthy one lets them go first.
     let counts = |status: &NodeStatus| {
-        well(status) || !order.is_well && has_received(status, &order.recipient.received)
+        is_healthy(status) || !request.is_well && has_received(status, &request.recipient.received)
     };
     let healthy =
         statuses.iter().filter(|(id, status)| is_voter(id) && status.as_ref().is_ok_and(|s| counts(s)));
-    let leader = statuses.iter().find(|(id, _)| order.leader.as_ref() == Some(id));
+    let leader = statuses.iter().find(|(id, _)| request.leader.as_ref() == Some(id));
     ClusterSeen {
-        leader_serves: leader.is_some_and(|(_, status)| status.as_ref().is_ok_and(|s| s.leads() && well(s))),
-        paused: order.paused,
-        data_voters: order.others.iter().filter(|(_, votes)| *votes).count() + usize::from(order.is_voter),
-        is_voter: order.is_voter,
-        acknowledges: order.is_voter && order.is_well,
-        cannot_receive: order.cannot_receive,
+        leader_serves: leader
+            .is_some_and(|(_, status)| status.as_ref().is_ok_and(|s| s.leads() && is_healthy(s))),
+        paused: request.paused,
+        data_voters: request.others.iter().filter(|(_, votes)| *votes).count()
+            + usize::from(request.is_voter),
+        is_voter: request.is_voter,
+        acknowledges: request.is_voter && request.is_well,
+        cannot_receive: request.cannot_receive,
         healthy_others: healthy.count(),
     }
 }
 
 /// The members that could be the donor.
-pub(super) fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candidate> {
+pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Candidate> {
     let donors_of_others = |id: &NodeId| {
         let is_it = |(_, status): &&Polled| {
             status.as_ref().is_ok_and(|status| donor_of(status, statuses) == Some(id))
@@ -114,10 +116,10 @@ pub(super) fn candidates(order: &CheckRequest, statuses: &[Polled]) -> Vec<Candi
                     state => Some(state.as_str()),
                 },
                 alive: status.mysql.alive,
-                leads: order.leader.as_ref() == Some(id) || status.leads(),
+                leads: request.leader.as_ref() == Some(id) || status.leads(),
                 idle: status.state == NodeState::Idle,
                 executed: status.mysql.executed.clone(),
-                lacked_purged: lacked_purged(order, statuses, status),
+                lacked_purged: lacked_purged(request, statuses, status),
                 follows: replication.is_some_and(|r| r.io_running && r.sql_running),
                 lag_s: replication.and_then(|r| r.seconds_behind),
                 unapplied: replication

@@ -11,11 +11,11 @@ mod calls;
 mod copy_progress;
 mod donor;
 mod follow;
-pub(crate) mod gaps;
 pub(crate) mod import;
 mod job;
 mod lock;
 mod member_status;
+pub(crate) mod missing_data;
 mod phase_results;
 mod restore;
 pub(crate) mod status;
@@ -24,11 +24,11 @@ mod unlogged;
 pub use job::bytes;
 pub(crate) use job::{Job, Progress};
 
-use crate::rebuild::restore::is_counted_on;
+use crate::rebuild::restore::cluster_needs_data;
 use crate::{Action, Context, Out, Work};
 use backup::Backups;
-use gaps::Gaps;
 use job::{Attempt, START_TIMEOUT};
+use missing_data::MissingDataWatch;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, GivenCopy, Maintenance};
@@ -48,9 +48,9 @@ const EXTERNAL_START_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) struct Rebuild {
     job: Option<Job>,
     /// As the leader: who holds the rebuild lock, and until when unless it is renewed.
-    turn: Option<(NodeId, Instant)>,
+    lock_holder: Option<(NodeId, Instant)>,
     /// As the donor: the copy in progress, and when its last report expires.
-    given: Option<(GivenCopy, Instant)>,
+    served_copy: Option<(GivenCopy, Instant)>,
     auto: auto::Auto,
     last_work: u64,
     /// The phases at which a test pauses the job to inject a fault.
@@ -58,11 +58,11 @@ pub(crate) struct Rebuild {
     backups: Backups,
     /// W4: a copy is being streamed to another node, one at a time.
     serves_copy: bool,
-    pub(crate) gaps: Gaps,
+    pub(crate) missing_data: MissingDataWatch,
 }
 
 /// A request from the rebuild to the server component or the election core.
-pub(crate) enum ForRebuild {
+pub(crate) enum RebuildEffect {
     KillMysqld,
     /// Reset the restart back-off for the start on the copy. With `by_agent`, also start mysqld.
     Start {
@@ -72,12 +72,12 @@ pub(crate) enum ForRebuild {
     StartMysqld,
     /// Pass the event to the election core, and call [`Rebuild::may_swap`] once the record is saved.
     Swap(Option<Event>),
-    /// The old data takes the place of the copy: [`Rebuild::put_back`] follows.
-    PutBack,
+    /// The old data takes the place of the copy: [`Rebuild::roll_back`] follows.
+    RollBack,
     /// The data directory has been replaced.
-    DataIsBack,
+    DataReplaced,
     /// Pass the event to the election core, then call [`Rebuild::may_follow`].
-    Prove(Option<Event>),
+    Verified(Option<Event>),
 }
 
 /// The rebuild state found on disk when the agent starts.
@@ -124,11 +124,11 @@ impl Rebuild {
 
     /// Returns the phase, except while the node runs normally and waits, possibly for hours, for permission to swap.
     fn changing(&self) -> Option<Phase> {
-        self.phase().filter(|_| !self.job.as_ref().is_some_and(Job::waits_for_leave))
+        self.phase().filter(|_| !self.job.as_ref().is_some_and(Job::awaits_swap_permit))
     }
 
     /// Continues, repeats or ends a rebuild that an earlier agent has left. Called at the start.
-    pub(crate) fn take_up_rebuild(&mut self, cx: &Context, out: &mut Out, left: LeftRebuild) {
+    pub(crate) fn resume_rebuild(&mut self, cx: &Context, out: &mut Out, left: LeftRebuild) {
         let LeftRebuild { mut journal, on_disk, old_data } = left;
         let resume = xenon_plan::rebuild::resume(&journal, on_disk);
         let phase = journal.phase;
@@ -161,19 +161,19 @@ impl Rebuild {
     }
 
     /// Called at the end of every turn.
-    /// `is_cutting`: a rewind is changing the server's files.
+    /// `is_truncating`: a rewind is changing the server's files.
     #[must_use]
     pub(crate) fn drive(
         &mut self,
         cx: &Context,
         out: &mut Out,
         maintenance: Option<Maintenance>,
-        is_cutting: bool,
-    ) -> Option<ForRebuild> {
+        is_truncating: bool,
+    ) -> Option<RebuildEffect> {
         self.renew_lock(cx, out);
-        self.tell_donor(cx, out);
+        self.report_to_donor(cx, out);
         let now = cx.now;
-        let waits = self.note_journal_again(cx, out, now);
+        let waits = self.retry_journal_write(cx, out, now);
         let Some(job) = self.job.as_mut().filter(|job| job.is_active()) else {
             self.consider_rebuild(cx, out, maintenance);
             return None;
@@ -181,22 +181,22 @@ impl Rebuild {
         if waits {
             return None;
         }
-        if job.work.is_some() || job.again.is_some_and(|at| at > now) || self.pauses_here() {
+        if job.work.is_some() || job.resume_at.is_some_and(|at| at > now) || self.pauses_here() {
             return None;
         }
         let Some(job) = &mut self.job else { return None };
-        job.again = None;
+        job.resume_at = None;
         match job.journal.phase {
             Phase::Check => self.check_for_rebuild(cx, out),
             Phase::Copy => self.copy_for_rebuild(cx, out),
             Phase::Verify => self.work(cx, out, Work::Verify),
-            Phase::Stop => return self.stop_for_rebuild(cx, out, is_cutting),
+            Phase::Stop => return self.stop_for_rebuild(cx, out, is_truncating),
             Phase::Swap => self.work(cx, out, Work::Swap),
             Phase::Start => return self.start_for_rebuild(cx, out),
-            Phase::Follow => self.check_whether_it_follows(cx, out),
+            Phase::Follow => self.check_replication(cx, out),
             Phase::Clean => self.work(cx, out, Work::Clean),
             Phase::PutBack if is_mysqld_there(cx) => return self.end_mysqld_for_rebuild(cx, out),
-            Phase::PutBack => return Some(ForRebuild::PutBack),
+            Phase::PutBack => return Some(RebuildEffect::RollBack),
         }
         None
     }
@@ -212,38 +212,43 @@ impl Rebuild {
     fn pauses_here(&mut self) -> bool {
         let Some(job) = &mut self.job else { return false };
         let here = self.held_at.iter().any(|word| word == job.journal.phase.word());
-        if here && !job.pause_is_told {
+        if here && !job.pause_logged {
             let line = format!("a test makes the rebuild wait at \"{}\"", job.journal.phase);
             job.line(line);
         }
-        job.pause_is_told = here;
+        job.pause_logged = here;
         here
     }
 
     /// W4: stops mysqld after the copy is verified. Until the swap, the node votes from its old files (V4).
-    fn stop_for_rebuild(&mut self, cx: &Context, out: &mut Out, is_cutting: bool) -> Option<ForRebuild> {
+    fn stop_for_rebuild(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        is_truncating: bool,
+    ) -> Option<RebuildEffect> {
         if cx.leads() {
             self.attempt_failed(cx, out, "this node leads now, and a leader is never rebuilt", true);
             return None;
         }
-        if cx.core.state() == State::Candidate || is_cutting {
+        if cx.core.state() == State::Candidate || is_truncating {
             return None;
         }
-        if self.spare_only_copy(cx, out) {
+        if self.cancel_if_only_copy(cx, out) {
             return None;
         }
         // The need cannot be judged unless the server answers.
-        if cx.server.observed().is_some() && self.is_needless(cx, out) {
+        if cx.server.observed().is_some() && self.is_unnecessary(cx, out) {
             return None;
         }
         let journal = self.job.as_ref().map(|job| &job.journal)?;
         // A restore onto a fresh node discards nothing, and may have no cluster yet.
-        let asks = if journal.backup.is_some() { is_counted_on(cx, journal) } else { !journal.force };
+        let asks = if journal.backup.is_some() { cluster_needs_data(cx, journal) } else { !journal.force };
         let Some(job) = &mut self.job else { return None };
         job.may_stop |= !asks;
         // Ask even if mysqld has died, because its disk may hold the last copy.
-        if job.waits_for_leave() {
-            let order = Box::new(self.check_order(cx, None, false, true));
+        if job.awaits_swap_permit() {
+            let order = Box::new(self.check_request(cx, None, false, true));
             self.work(cx, out, Work::MayStop(order));
             return None;
         }
@@ -256,9 +261,12 @@ impl Rebuild {
             job.journal.errant = errant;
         }
         let donor = self.donor_name();
-        let is_told = self.job.as_mut().is_some_and(|job| std::mem::replace(&mut job.core_is_told, true));
+        let was_reported =
+            self.job.as_mut().is_some_and(|job| std::mem::replace(&mut job.replacement_reported, true));
         let reason = format!("its data was replaced by a copy of {donor}'s");
-        Some(ForRebuild::Swap((!is_told).then_some(Event::DataReplaced { by: Replaced::Copied, reason })))
+        Some(RebuildEffect::Swap(
+            (!was_reported).then_some(Event::DataReplaced { by: Replaced::Copied, reason }),
+        ))
     }
 
     /// Returns whether the saved record allows the swap, and fails the attempt if not.
@@ -284,12 +292,12 @@ impl Rebuild {
     }
 
     /// Has mysqld killed for a rebuild.
-    fn end_mysqld_for_rebuild(&mut self, cx: &Context, out: &mut Out) -> Option<ForRebuild> {
+    fn end_mysqld_for_rebuild(&mut self, cx: &Context, out: &mut Out) -> Option<RebuildEffect> {
         let job = self.job.as_mut()?;
         if cx.server.mysqld().is_some() {
             if job.killed.is_none_or(|at| cx.now.duration_since(at) > Duration::from_secs(1)) {
                 job.killed = Some(cx.now);
-                return Some(ForRebuild::KillMysqld);
+                return Some(RebuildEffect::KillMysqld);
             }
         } else if cx.server.observed().is_some() {
             let why =
@@ -299,7 +307,7 @@ impl Rebuild {
         None
     }
 
-    fn start_for_rebuild(&mut self, cx: &Context, out: &mut Out) -> Option<ForRebuild> {
+    fn start_for_rebuild(&mut self, cx: &Context, out: &mut Out) -> Option<RebuildEffect> {
         let Some(job) = &mut self.job else { return None };
         match job.attempt.clone() {
             Attempt::NotYet => {
@@ -307,11 +315,11 @@ impl Rebuild {
                 let by_agent = cx.server.mysqld().is_none()
                     && !cx.server.is_in_transit()
                     && !cx.config.mysql.monitor_disabled;
-                return Some(ForRebuild::Start { by_agent });
+                return Some(RebuildEffect::Start { by_agent });
             }
             Attempt::Failed(why) => {
                 let why = format!("mysqld does not start on the copy: {why}");
-                self.enter_put_back(cx, out, &why);
+                self.enter_rollback(cx, out, &why);
             }
             Attempt::Begun(at) => {
                 if cx.server.is_serving() {
@@ -328,7 +336,7 @@ impl Rebuild {
                 {
                     // Start only as a fallback: two simultaneous starts would wait for each other's locks, and a
                     // container without the mysqld binary must leave it to the supervisor.
-                    return Some(ForRebuild::StartMysqld);
+                    return Some(RebuildEffect::StartMysqld);
                 }
                 if let Some(error) = cx.server.access_denied()
                     && cx.now.duration_since(at) > DENIED_TIMEOUT
@@ -336,11 +344,11 @@ impl Rebuild {
                     let why = format!(
                         "the copy has the donor's accounts, and this agent's account is not among them: {error}"
                     );
-                    self.enter_put_back(cx, out, &why);
+                    self.enter_rollback(cx, out, &why);
                     return None;
                 }
                 if cx.now.duration_since(at) > START_TIMEOUT {
-                    self.enter_put_back(cx, out, "mysqld does not answer on the copy");
+                    self.enter_rollback(cx, out, "mysqld does not answer on the copy");
                 }
             }
         }
@@ -348,11 +356,11 @@ impl Rebuild {
     }
 
     /// Rolls back the swap. The caller has stopped mysqld and forgotten its log paths.
-    pub(crate) fn put_back(&mut self, cx: &Context, out: &mut Out) {
+    pub(crate) fn roll_back(&mut self, cx: &Context, out: &mut Out) {
         self.work(cx, out, Work::PutBack);
     }
 
-    fn enter_put_back(&mut self, cx: &Context, out: &mut Out, why: &str) {
+    fn enter_rollback(&mut self, cx: &Context, out: &mut Out, why: &str) {
         if let Some(job) = &mut self.job {
             why.clone_into(&mut job.journal.last_error);
         }
@@ -379,12 +387,12 @@ impl Rebuild {
         let Some(job) = &mut self.job else { return };
         job.journal.phase = phase;
         job.obstacle.clear();
-        job.proof_is_told = false;
+        job.verification_reported = false;
         job.attempt = Attempt::NotYet;
-        (job.killed, job.may_stop, job.applied, job.core_is_told) = (None, false, None, false);
+        (job.killed, job.may_stop, job.applied, job.replacement_reported) = (None, false, None, false);
         job.line(line.clone());
         out.log(EventKind::Job, line);
-        self.note_journal(cx, out);
+        self.save_journal(cx, out);
     }
 
     /// Fails the current attempt, releases the lock and removes the copy.
@@ -399,7 +407,7 @@ impl Rebuild {
     }
 
     /// Writes the journal. The write counts as work, so the next step waits for it.
-    fn note_journal(&mut self, cx: &Context, out: &mut Out) {
+    fn save_journal(&mut self, cx: &Context, out: &mut Out) {
         self.work(cx, out, Work::Note);
     }
 
@@ -407,7 +415,7 @@ impl Rebuild {
     fn work(&mut self, cx: &Context, out: &mut Out, work: Work) {
         self.last_work += 1;
         let id = self.last_work;
-        let order = Box::new(self.copy_order(cx));
+        let order = Box::new(self.phase_request(cx));
         out.act(Action::Rebuild { id, work, order });
         if let Some(job) = &mut self.job {
             job.work = Some(id);
@@ -419,6 +427,6 @@ fn is_mysqld_there(cx: &Context) -> bool {
     cx.server.is_running() || cx.server.is_in_transit()
 }
 
-fn journal_of(started_unix_ms: u64, by: String, reason: String, automatic: bool) -> Journal {
+fn new_journal(started_unix_ms: u64, by: String, reason: String, automatic: bool) -> Journal {
     Journal { by, reason, automatic, started_unix_ms, ..Journal::default() }
 }

@@ -1,6 +1,6 @@
 //! Handles the progress and result of each rebuild phase, and chooses the next phase.
 
-use super::{ForRebuild, Rebuild, job};
+use super::{Rebuild, RebuildEffect, job};
 use crate::out::done;
 use crate::rebuild::lock::report_lock;
 use crate::{Checked, Context, FollowUp, Out, PhaseEvent, PhaseOutcome};
@@ -18,22 +18,22 @@ impl Rebuild {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        news: PhaseEvent,
-    ) -> Option<ForRebuild> {
-        let job = self.job.as_mut().filter(|job| job.work == Some(news.work))?;
-        if let PhaseOutcome::Told(told) = news.what {
-            if let Some(line) = job.told(cx.now, told) {
+        event: PhaseEvent,
+    ) -> Option<RebuildEffect> {
+        let job = self.job.as_mut().filter(|job| job.work == Some(event.work))?;
+        if let PhaseOutcome::Told(told) = event.what {
+            if let Some(line) = job.on_progress(cx.now, told) {
                 out.log(EventKind::Job, line);
             }
             return None;
         }
         job.work = None;
-        match news.what {
+        match event.what {
             PhaseOutcome::Told(_) => {}
             PhaseOutcome::Noted(Ok(())) => {
-                job.unwritten = None;
+                job.journal_retry_at = None;
                 // A job that only waited for its predecessor's cleanup has no answer to send yet.
-                if let Some(message) = job.promise.take()
+                if let Some(message) = job.pending_answer.take()
                     && let Some(reply) = job.reply.take()
                 {
                     out.answer(reply, done(message));
@@ -41,7 +41,7 @@ impl Rebuild {
             }
             PhaseOutcome::Noted(Err(why)) => {
                 let why = format!("the journal of the rebuild cannot be written: {why}");
-                if job.promise.take().is_some()
+                if job.pending_answer.take().is_some()
                     && let Some(reply) = job.reply.take()
                 {
                     let has_begun = job.journal.phase != Phase::Check;
@@ -57,7 +57,7 @@ impl Rebuild {
                     self.end_copy(cx, out);
                     return None;
                 }
-                self.on_unwritten(cx, out, &why);
+                self.on_journal_error(cx, out, &why);
             }
             PhaseOutcome::Checked(result) => self.on_checked(cx, out, *result),
             PhaseOutcome::Copied(Ok(())) => {
@@ -87,7 +87,7 @@ impl Rebuild {
             PhaseOutcome::MayStop(Ok(permit)) => self.on_swap_permitted(cx, out, permit),
             PhaseOutcome::MayStop(Err(blocked)) => {
                 let prefix = "the copy is complete, and this node's own data is kept until the other nodes are healthy";
-                job.again = Some(cx.now + Duration::from_secs(2));
+                job.resume_at = Some(cx.now + Duration::from_secs(2));
                 if let Some(line) = job.obstacle.set(cx.now, out, prefix, blocked) {
                     job.journal.last_error.clone_from(&line);
                     job.line(line);
@@ -97,22 +97,22 @@ impl Rebuild {
             PhaseOutcome::Swapped(Ok(())) => {
                 let line = "S11  the copy is in place, the old data beside it; mysqld starts".to_owned();
                 self.enter(cx, out, Phase::Start, line);
-                return Some(ForRebuild::DataIsBack);
+                return Some(RebuildEffect::DataReplaced);
             }
             PhaseOutcome::Settled(Ok(())) => {
-                let is_told = std::mem::replace(&mut job.proof_is_told, true);
-                return Some(ForRebuild::Prove((!is_told).then_some(Event::CopyProved)));
+                let was_reported = std::mem::replace(&mut job.verification_reported, true);
+                return Some(RebuildEffect::Verified((!was_reported).then_some(Event::CopyProved)));
             }
-            PhaseOutcome::Settled(Err(why)) => self.enter_put_back(cx, out, &why),
+            PhaseOutcome::Settled(Err(why)) => self.enter_rollback(cx, out, &why),
             PhaseOutcome::PutBack(Ok(())) => {
                 let why = job.journal.last_error.clone();
                 self.attempt_failed(cx, out, &format!("{why}; the old data is in place again"), true);
-                return Some(ForRebuild::DataIsBack);
+                return Some(RebuildEffect::DataReplaced);
             }
             PhaseOutcome::PutBack(Err(why)) => {
                 let why = format!("cannot restore the old data, retrying: {why}");
                 if let Some(job) = &mut self.job {
-                    job.again = Some(cx.now + Duration::from_secs(5));
+                    job.resume_at = Some(cx.now + Duration::from_secs(5));
                     // Log only once, so that retries do not push other events out of the history.
                     if job.journal.last_error == why {
                         return None;
@@ -128,7 +128,7 @@ impl Rebuild {
                 self.on_rebuilt(cx, out, Some(format!("the old data could not be removed: {why}")));
             }
             // The swap may be half done, and mysqld must not start in that state.
-            PhaseOutcome::Swapped(Err(why)) => self.enter_put_back(cx, out, &why),
+            PhaseOutcome::Swapped(Err(why)) => self.enter_rollback(cx, out, &why),
             PhaseOutcome::Copied(Err(why)) | PhaseOutcome::Verified(Err(why)) => {
                 self.attempt_failed(cx, out, &why, true);
             }
@@ -138,7 +138,7 @@ impl Rebuild {
 
     fn on_swap_permitted(&mut self, cx: &Context, out: &mut Out, permit: Permit) {
         // The receiver may have run while the members were polled.
-        let current = self.check_order(cx, None, false, true);
+        let current = self.check_request(cx, None, false, true);
         let Some(job) = &mut self.job else { return };
         job.obstacle.clear();
         let donor = job.journal.donor.as_ref();
@@ -160,7 +160,7 @@ impl Rebuild {
             // Retry after the pending save, or after a delay if the save failed.
             let pause = if is_saving { Duration::ZERO } else { SAVE_RETRY_INTERVAL };
             if let Some(job) = &mut self.job {
-                (job.again, job.proof_is_told) = (Some(cx.now + pause), is_saving);
+                (job.resume_at, job.verification_reported) = (Some(cx.now + pause), is_saving);
             }
             return false;
         }
@@ -172,9 +172,9 @@ impl Rebuild {
 
     /// Handles a failed journal write. As in S1, an unrecorded phase does not start. After the swap, the job continues:
     /// the directories show its state, and finishing may free disk space.
-    fn on_unwritten(&mut self, cx: &Context, out: &mut Out, why: &str) {
+    fn on_journal_error(&mut self, cx: &Context, out: &mut Out, why: &str) {
         let Some(job) = &mut self.job else { return };
-        job.unwritten = Some(cx.now + SAVE_RETRY_INTERVAL);
+        job.journal_retry_at = Some(cx.now + SAVE_RETRY_INTERVAL);
         if !job.is_active() || job.journal.phase == Phase::Check {
             return;
         }
@@ -182,7 +182,7 @@ impl Rebuild {
             // The data directory is unchanged, so mysqld may start on it again.
             return self.attempt_failed(cx, out, why, true);
         }
-        job.again = Some(cx.now + SAVE_RETRY_INTERVAL);
+        job.resume_at = Some(cx.now + SAVE_RETRY_INTERVAL);
         if job.journal.last_error == why {
             return;
         }
@@ -192,22 +192,22 @@ impl Rebuild {
 
     /// Retries a failed journal write and returns whether the job must wait. An unrecorded attempt neither starts nor
     /// counts, and an unrecorded end would be unknown after an agent restart.
-    pub(super) fn note_journal_again(&mut self, cx: &Context, out: &mut Out, now: Instant) -> bool {
+    pub(super) fn retry_journal_write(&mut self, cx: &Context, out: &mut Out, now: Instant) -> bool {
         let Some(job) = &mut self.job else { return false };
         let is_wanted = !job.is_active() || job.journal.phase == Phase::Check;
-        let Some(at) = job.unwritten.filter(|_| is_wanted) else { return false };
+        let Some(at) = job.journal_retry_at.filter(|_| is_wanted) else { return false };
         if at <= now && job.work.is_none() {
-            job.unwritten = Some(now + SAVE_RETRY_INTERVAL);
-            self.note_journal(cx, out);
+            job.journal_retry_at = Some(now + SAVE_RETRY_INTERVAL);
+            self.save_journal(cx, out);
         }
         true
     }
 
     fn on_checked(&mut self, cx: &Context, out: &mut Out, checked: Result<Checked, BlockedRepair>) {
         let caller = self.job.as_ref().and_then(|job| job.reply);
-        let has_left = caller.is_some_and(|caller| out.has_left(caller));
+        let has_disconnected = caller.is_some_and(|caller| out.has_disconnected(caller));
         let Some(job) = &mut self.job else { return };
-        if checked.is_ok() && has_left {
+        if checked.is_ok() && has_disconnected {
             // The caller has timed out and does not expect a rebuild to start later.
             out.log(
                 EventKind::Job,
@@ -218,7 +218,7 @@ impl Rebuild {
         }
         match checked {
             Ok(Checked { donor, way, lines }) => {
-                (job.checks_since, job.in_line) = (None, false);
+                (job.refused_since, job.queued) = (None, false);
                 job.obstacle.clear();
                 self.auto.obstacle.clear();
                 job.journal.tries += 1;
@@ -231,7 +231,7 @@ impl Rebuild {
                     out.log(EventKind::Job, line.clone());
                     job.line(line);
                 }
-                job.promise = Some(format!("{line}; for progress: xenoncli status"));
+                job.pending_answer = Some(format!("{line}; for progress: xenoncli status"));
                 self.enter(cx, out, Phase::Copy, line);
             }
             Err(refused) => self.on_check_refused(cx, out, refused),
@@ -251,8 +251,8 @@ impl Rebuild {
         }
         out.log(EventKind::Job, text.clone());
         let what = format!("{}: {text}", cx.core.id());
-        out.tell_leader(FollowUp { what, decide, ..FollowUp::default() });
+        out.queue_follow_up(FollowUp { what, decide, ..FollowUp::default() });
         self.release_lock_if_over(cx, out);
-        self.note_journal(cx, out);
+        self.save_journal(cx, out);
     }
 }

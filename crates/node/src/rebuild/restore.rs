@@ -1,6 +1,6 @@
 //! Restores a backup. A restore is a rebuild with another data source, and shares its phases, journal and rollback.
 
-use super::{Job, Rebuild, journal_of};
+use super::{Job, Rebuild, new_journal};
 use crate::{Caller, Context, Out};
 use xenon_api::{Reply, RestoreOptions};
 use xenon_election::State;
@@ -20,7 +20,7 @@ impl Rebuild {
             return out.answer(reply, refusal);
         }
         let mut journal =
-            journal_of(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
+            new_journal(cx.unix_ms, who.to_owned(), "an operator asked for it".to_owned(), false);
         journal.backup = Some(options.from);
         journal.force = options.force;
         self.begin(Job { reply: Some(reply), ..Job::new(cx.now, journal, None) });
@@ -41,7 +41,7 @@ impl Rebuild {
 }
 
 /// Returns whether the cluster relies on the data that a restore discards. It does not for a fresh or disabled node.
-pub(super) fn is_counted_on(cx: &Context, journal: &Journal) -> bool {
+pub(super) fn cluster_needs_data(cx: &Context, journal: &Journal) -> bool {
     let fresh = cx.server.observed().is_some_and(|server| server.executed.is_empty());
     let takes_part = cx.core.record().config.is_some() && cx.core.state() != State::Stopped;
     journal.force && !fresh && takes_part

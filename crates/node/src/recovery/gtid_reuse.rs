@@ -4,8 +4,8 @@
 //! with the same numbers. If other voters have data, this node may not lead until it has theirs (S3). Otherwise it
 //! leads with a new `server_uuid`, and the lost transactions correctly become errant on the nodes that have them.
 
-use super::{ForRecovery, Recovery};
-use crate::rng::Chance;
+use super::{Recovery, RecoveryEffect};
+use crate::rng::Rng;
 use crate::{Action, Context, NumbersOutcome, Out};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};
@@ -14,10 +14,10 @@ use xenon_plan::{LogPaths, may_reuse_gtids};
 
 /// The progress of the check before a dead server starts.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Numbers {
+pub(crate) enum GtidReuseCheck {
     #[default]
-    Unasked,
-    Asking,
+    NotStarted,
+    Running,
     /// This new `server_uuid` is being saved in the record.
     Renaming(Uuid),
     Settled,
@@ -25,8 +25,8 @@ pub(crate) enum Numbers {
 
 impl Recovery {
     /// Advances the check and returns whether the server may start.
-    pub(super) fn has_own_numbers(&mut self, cx: &Context, out: &mut Out, places: &LogPaths) -> bool {
-        if self.crash.numbers == Numbers::Unasked {
+    pub(super) fn prevent_gtid_reuse(&mut self, cx: &Context, out: &mut Out, places: &LogPaths) -> bool {
+        if self.crash.gtid_reuse == GtidReuseCheck::NotStarted {
             let (history, boot) = (cx.server.history().last_run(), cx.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.
             let is_mariadb = places.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
@@ -34,33 +34,33 @@ impl Recovery {
                 || !cx.core.has_the_only_data()
                 || !may_reuse_gtids(history.as_ref(), boot.as_deref())
             {
-                self.crash.numbers = Numbers::Settled;
+                self.crash.gtid_reuse = GtidReuseCheck::Settled;
                 return true;
             }
-            self.crash.numbers = Numbers::Asking;
+            self.crash.gtid_reuse = GtidReuseCheck::Running;
             out.act(Action::AskEnd(Box::new(places.clone())));
         }
-        if let Numbers::Renaming(server_uuid) = self.crash.numbers {
-            self.rename_server(cx, out, server_uuid);
+        if let GtidReuseCheck::Renaming(server_uuid) = self.crash.gtid_reuse {
+            self.change_server_uuid(cx, out, server_uuid);
         }
-        self.crash.numbers == Numbers::Settled
+        self.crash.gtid_reuse == GtidReuseCheck::Settled
     }
 
     #[must_use]
-    pub(crate) fn on_numbers(
+    pub(crate) fn on_gtid_reuse_outcome(
         &mut self,
         out: &mut Out,
-        chance: &mut Chance,
-        news: NumbersOutcome,
-    ) -> Option<ForRecovery> {
-        match news {
-            NumbersOutcome::Ended { in_order: true } => self.crash.numbers = Numbers::Settled,
+        rng: &mut Rng,
+        outcome: NumbersOutcome,
+    ) -> Option<RecoveryEffect> {
+        match outcome {
+            NumbersOutcome::Ended { in_order: true } => self.crash.gtid_reuse = GtidReuseCheck::Settled,
             NumbersOutcome::Ended { in_order: false } => {
-                let server_uuid = chance.uuid();
-                self.crash.numbers = Numbers::Renaming(server_uuid);
+                let server_uuid = rng.uuid();
+                self.crash.gtid_reuse = GtidReuseCheck::Renaming(server_uuid);
                 let reason = "its host went down while mysqld did not sync its binary log".to_owned();
                 // S3: save the new UUID in the record before changing the server.
-                return Some(ForRecovery::Step(Event::DataReplaced {
+                return Some(RecoveryEffect::Step(Event::DataReplaced {
                     by: Replaced::Rewound { server_uuid },
                     reason,
                 }));
@@ -71,27 +71,27 @@ impl Recovery {
                      might reuse GTIDs that others have"
                 );
                 out.log(EventKind::Mysqld, text);
-                self.crash.numbers = Numbers::Settled;
+                self.crash.gtid_reuse = GtidReuseCheck::Settled;
             }
-            NumbersOutcome::Renamed { result: Err(why), .. } => self.keeps_its_name(out, &why),
+            NumbersOutcome::Renamed { result: Err(why), .. } => self.keep_old_uuid(out, &why),
         }
         None
     }
 
     /// Changes the `server_uuid` if the saved record has the new one.
-    fn rename_server(&mut self, cx: &Context, out: &mut Out, server_uuid: Uuid) {
+    fn change_server_uuid(&mut self, cx: &Context, out: &mut Out, server_uuid: Uuid) {
         let (true, Some(places)) =
             (cx.core.record().server_uuid == Some(server_uuid) && cx.core.is_saved(), cx.server.log_paths())
         else {
-            return self.keeps_its_name(out, "the agent's record cannot be saved");
+            return self.keep_old_uuid(out, "the agent's record cannot be saved");
         };
-        self.crash.numbers = Numbers::Asking;
+        self.crash.gtid_reuse = GtidReuseCheck::Running;
         out.act(Action::RenameServer { data_dir: places.data_dir.clone(), server_uuid });
     }
 
     /// Lets the server start with its old UUID, because no other node can serve.
-    fn keeps_its_name(&mut self, out: &mut Out, why: &str) {
-        self.crash.numbers = Numbers::Settled;
+    fn keep_old_uuid(&mut self, out: &mut Out, why: &str) {
+        self.crash.gtid_reuse = GtidReuseCheck::Settled;
         let text = format!(
             "mysqld may reuse GTIDs from before its host went down: its server_uuid could not be changed ({why}). \
              Rebuild each node that replicates from it: xenoncli mysql rebuildme"

@@ -1,10 +1,10 @@
 //! Recovery after a server crash: rewinding a former primary, rescuing its transactions and verifying the result.
 
-mod cut;
 pub(crate) mod gtid_reuse;
 mod relay_logs;
 pub(crate) mod rewind;
 pub(crate) mod table_comparison;
+mod truncate;
 
 use crate::{Context, Rescue};
 use relay_logs::RelayLogs;
@@ -25,12 +25,12 @@ pub(crate) struct Recovery {
 }
 
 /// A request from recovery to the server component or the election core.
-pub(crate) enum ForRecovery {
+pub(crate) enum RecoveryEffect {
     /// Show this activity in the status.
-    ShowWork(String),
+    ShowActivity(String),
     /// Pass this event to the election core.
     Step(Event),
-    /// Pass the event to the election core, and call [`Recovery::cut_tail`] once the record is saved.
+    /// Pass the event to the election core, and call [`Recovery::truncate_binlog`] once the record is saved.
     Cut(Option<Event>),
     /// The dead server has this `server_uuid` now.
     Renamed(Uuid),

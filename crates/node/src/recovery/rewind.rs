@@ -3,10 +3,10 @@
 //!
 //! [`xenon_plan::rewind`] makes the decisions, and `xenon-mysql` changes the files.
 
-use super::gtid_reuse::Numbers;
-use super::{ForRecovery, Recovery};
+use super::gtid_reuse::GtidReuseCheck;
+use super::{Recovery, RecoveryEffect};
 use crate::clock::millis;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::server::history::SHUT_DOWN;
 use crate::{Action, Context, Out, Rewind, RewindOutcome, TailFound};
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ pub(crate) struct CrashRecovery {
     since: Option<Instant>,
     /// The time when contact with the last leader was lost.
     alone_since: Option<Instant>,
-    heard: Option<Heard>,
+    heard: Option<TrackedLeader>,
     compared: Option<(Compared, Box<Comparison>)>,
     pub(super) job: Option<Job>,
     /// mysqld may be started now.
@@ -41,11 +41,11 @@ pub(crate) struct CrashRecovery {
     /// Why the node was not rewound: shown while it is INVALID.
     pub(super) refused: Option<String>,
     /// I4: whether the server may reuse GTIDs.
-    pub(super) numbers: Numbers,
+    pub(super) gtid_reuse: GtidReuseCheck,
 }
 
 /// A leader of a newer term, since it was first heard.
-struct Heard {
+struct TrackedLeader {
     id: NodeId,
     term: u64,
     since: Instant,
@@ -56,8 +56,8 @@ struct Heard {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Job {
     Comparing { leader_uuid: Uuid, term: u64, finally: bool },
-    Keeping,
-    Cutting,
+    Quarantining,
+    Truncating,
 }
 
 /// The result of comparing the binlog with a leader's GTID set.
@@ -81,8 +81,9 @@ impl Recovery {
     }
 
     /// The server's files are being changed: nobody may read them.
-    pub(crate) fn is_cutting(&self) -> bool {
-        self.crash.job == Some(Job::Cutting) || self.crash.rewind.as_ref().is_some_and(|rewind| !rewind.cut)
+    pub(crate) fn is_truncating(&self) -> bool {
+        self.crash.job == Some(Job::Truncating)
+            || self.crash.rewind.as_ref().is_some_and(|rewind| !rewind.cut)
     }
 
     /// Returns the next timer deadline.
@@ -102,13 +103,13 @@ impl Recovery {
     /// Decides how a dead mysqld is started again. Called in every turn, before the plan.
     /// `held`: a rebuild keeps it down.
     #[must_use]
-    pub(crate) fn come_back(
+    pub(crate) fn recover_dead_server(
         &mut self,
         cx: &Context,
         out: &mut Out,
-        chance: &mut Chance,
+        rng: &mut Rng,
         held: bool,
-    ) -> Option<ForRecovery> {
+    ) -> Option<RecoveryEffect> {
         let server = cx.server;
         if server.is_running()
             || server.is_in_transit()
@@ -124,15 +125,15 @@ impl Recovery {
         if self.crash.job.is_some() || cx.server.start_is_held(now, cx.core) {
             return None;
         }
-        if self.is_cutting() {
-            return self.go_on_cutting(cx);
+        if self.is_truncating() {
+            return self.resume_truncation(cx);
         }
-        self.hear_leader(cx, now);
+        self.track_leader(cx, now);
         let (Some(places), Some(_)) = (cx.server.log_paths().cloned(), cx.core.config()) else {
             self.clear(out, None);
             return None;
         };
-        if !self.has_own_numbers(cx, out, &places) {
+        if !self.prevent_gtid_reuse(cx, out, &places) {
             return None;
         }
         let waiting = Waiting {
@@ -154,13 +155,13 @@ impl Recovery {
                 self.clear(out, why);
                 None
             }
-            Next::Wait { what } => Some(ForRecovery::ShowWork(what)),
+            Next::Wait { what } => Some(RecoveryEffect::ShowActivity(what)),
             Next::Compare { finally } => self.compare(cx, out, places, finally),
-            Next::Decide => self.decide_rewind(cx, out, chance, places),
+            Next::Decide => self.decide_rewind(cx, out, rng, places),
         }
     }
 
-    fn hear_leader(&mut self, cx: &Context, now: Instant) {
+    fn track_leader(&mut self, cx: &Context, now: Instant) {
         let term = cx.core.record().term;
         let newer = cx.server.history().primary_in().is_some_and(|own| term > own);
         let Some((id, info)) = cx.core.followed().filter(|_| newer) else {
@@ -177,7 +178,8 @@ impl Recovery {
         if known.is_none() {
             self.crash.compared = None;
         }
-        let mut heard = known.unwrap_or(Heard { id: id.clone(), term, since: now, open_observation: None });
+        let mut heard =
+            known.unwrap_or(TrackedLeader { id: id.clone(), term, since: now, open_observation: None });
         if info.open {
             heard.open_observation.get_or_insert(info.observation);
         }
@@ -201,13 +203,13 @@ impl Recovery {
         out: &mut Out,
         places: LogPaths,
         finally: bool,
-    ) -> Option<ForRecovery> {
+    ) -> Option<RecoveryEffect> {
         let (_, info) = cx.core.followed()?;
         let leader_uuid = info.server_uuid?;
         let (set, term) = (info.received.clone(), cx.core.record().term);
         self.crash.job = Some(Job::Comparing { leader_uuid, term, finally });
         out.act(Action::FindTail { places: Box::new(places), set });
-        Some(ForRecovery::ShowWork(
+        Some(RecoveryEffect::ShowActivity(
             "compare the dead mysqld's binlog with the new leader's GTID set".to_owned(),
         ))
     }
@@ -228,14 +230,14 @@ impl Recovery {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        news: RewindOutcome,
-    ) -> Option<ForRecovery> {
+        outcome: RewindOutcome,
+    ) -> Option<RecoveryEffect> {
         self.crash.job = None;
-        match news {
-            RewindOutcome::Kept(Ok(rewind)) => return self.cut(cx, out, rewind),
+        match outcome {
+            RewindOutcome::Kept(Ok(rewind)) => return self.on_quarantined(cx, out, rewind),
             RewindOutcome::Kept(Err(why)) => self.refuse(out, &why, HINT),
-            RewindOutcome::Cut(Ok(())) => return self.on_cut(out),
-            RewindOutcome::Cut(Err(error)) => self.on_not_cut(cx, out, &error),
+            RewindOutcome::Cut(Ok(())) => return self.on_truncated(out),
+            RewindOutcome::Cut(Err(error)) => self.on_truncate_failed(cx, out, &error),
         }
         None
     }
@@ -244,9 +246,9 @@ impl Recovery {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        chance: &mut Chance,
+        rng: &mut Rng,
         places: LogPaths,
-    ) -> Option<ForRecovery> {
+    ) -> Option<RecoveryEffect> {
         let Some((_, comparison)) = &self.crash.compared else { return None };
         let (Some(server_uuid), Some(config)) = (places.server_uuid, cx.core.config()) else {
             self.refuse(out, "the server_uuid of the data folder is unknown", HINT);
@@ -269,7 +271,7 @@ impl Recovery {
         match decide(&facts) {
             Decision::Rewind { why } if matches!(found, Ok(Some(_))) => {
                 out.log(EventKind::Mysqld, format!("rewinding: {why}"));
-                return self.keep(out, chance, places, server_uuid, why);
+                return self.quarantine_tail(out, rng, places, server_uuid, why);
             }
             Decision::Refuse { condition, hint } => self.refuse(out, &condition, &hint),
             Decision::Start { why } | Decision::Rewind { why } => self.clear(out, Some(why)),
@@ -317,7 +319,7 @@ fn is_needed(cx: &Context, now: Instant) -> bool {
     config.voters().filter(|id| *id != cx.core.id()).filter(heard).count() < config.majority()
 }
 
-impl Heard {
+impl TrackedLeader {
     fn new_leader(&self, now: Instant, observation: Option<u64>) -> NewLeader {
         NewLeader {
             open: self.open_observation.is_some(),

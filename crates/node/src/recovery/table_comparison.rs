@@ -74,7 +74,7 @@ impl Comparisons {
     }
 
     /// Returns whether to compare again. Otherwise `result` is final.
-    fn judge(&mut self, result: &mut Result<Comparison, String>) -> bool {
+    fn needs_retry(&mut self, result: &mut Result<Comparison, String>) -> bool {
         if let Ok(it) = result
             && it.vague
             && !it.other.is_empty()
@@ -136,7 +136,7 @@ impl Comparisons {
         if self.waiting.is_empty() {
             return;
         }
-        if self.judge(&mut result) {
+        if self.needs_retry(&mut result) {
             let again = cx.now + RETRY_INTERVAL * 2_u32.saturating_pow(self.tries);
             self.at = self.at.map(|(term, _)| (term, again));
             return;
@@ -165,14 +165,14 @@ impl Comparisons {
                 same.join(", ")
             );
             out.log(EventKind::Mysqld, what.clone());
-            out.tell_leader(FollowUp { what, ..FollowUp::default() });
+            out.queue_follow_up(FollowUp { what, ..FollowUp::default() });
             self.differing.retain(|table| !same.contains(table));
         }
         if !other.is_empty() {
             let what = differ(me, other);
             out.log(EventKind::Warning, what.clone());
             self.differing.extend(other.iter().cloned());
-            out.tell_leader(FollowUp { what, decide: true, ..FollowUp::default() });
+            out.queue_follow_up(FollowUp { what, decide: true, ..FollowUp::default() });
         }
     }
 
@@ -206,32 +206,32 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_at_every_look_differs() {
+    fn reports_only_repeated_differences() {
         let mut it = Comparisons::default();
-        assert!(it.judge(&mut compared(&["c"], &["a", "b"], false)));
+        assert!(it.needs_retry(&mut compared(&["c"], &["a", "b"], false)));
         let mut second = compared(&["a"], &["b", "c"], false);
-        assert!(!it.judge(&mut second));
+        assert!(!it.needs_retry(&mut second));
         let mut told = compared(&["a"], &["b"], false).unwrap();
         told.left_out.push("c (it differed in one comparison of two)".to_owned());
         assert_eq!(second, Ok(told));
 
         it.next_one();
-        assert!(it.judge(&mut compared(&[], &["a"], false)));
+        assert!(it.needs_retry(&mut compared(&[], &["a"], false)));
         let mut second = compared(&["a"], &[], false);
-        assert!(!it.judge(&mut second));
+        assert!(!it.needs_retry(&mut second));
         assert_eq!(second, compared(&["a"], &[], false), "it began again");
     }
 
     #[test]
-    fn a_difference_during_a_commit_is_none() {
+    fn ignores_difference_during_commit() {
         let mut it = Comparisons::default();
         for _ in 1..TRIES_MAX {
-            assert!(it.judge(&mut compared(&[], &["a"], true)));
+            assert!(it.needs_retry(&mut compared(&[], &["a"], true)));
         }
         let mut last = compared(&[], &["a"], true);
-        assert!(!it.judge(&mut last));
+        assert!(!it.needs_retry(&mut last));
         assert!(last.is_err());
         it.next_one();
-        assert!(!it.judge(&mut compared(&["a"], &[], true)), "but the same rows are the same");
+        assert!(!it.needs_retry(&mut compared(&["a"], &[], true)), "but the same rows are the same");
     }
 }

@@ -11,15 +11,15 @@ const DEDUPLICATED_MAX: usize = 64;
 impl Reports {
     /// Logs a note and adds it to the failover trace.
     pub(crate) fn on_note(&mut self, cx: &Context, out: &mut Out, note: &Note) {
-        self.tell(cx, out, note.clone());
-        self.note_for_report(cx, out, note);
+        self.log_note(cx, out, note.clone());
+        self.trace_note(cx, out, note);
     }
 
-    fn tell(&mut self, cx: &Context, out: &mut Out, note: Note) {
+    fn log_note(&mut self, cx: &Context, out: &mut Out, note: Note) {
         use EventKind as Kind;
         self.metric_counters.on_note(&note);
         if matches!(note, Note::Following { .. } | Note::Leading { .. }) {
-            self.told_without_leader.clear();
+            self.logged_without_leader.clear();
         }
         // Every election attempt repeats these notes while no node can lead.
         let is_repeated = matches!(note, Note::MayNotCampaign { .. } | Note::Warning { .. });
@@ -32,12 +32,12 @@ impl Reports {
         let (kind, text) = match note {
             Note::AskingPreVotes { term, why } => {
                 let leader = cx.core.leader().or(self.primary()).filter(|leader| *leader != cx.core.id());
-                out.trace_begins(leader.map_or(CauseCode::Start, |_| CauseCode::LeaderLost), leader, &why);
+                out.begin_trace(leader.map_or(CauseCode::Start, |_| CauseCode::LeaderLost), leader, &why);
                 (Kind::Election, format!("asking for pre-votes in term {term}: {why}"))
             }
             Note::Standing { term, why } => {
                 // A campaign that follows pre-votes or a handover has a trace already.
-                out.trace_begins(CauseCode::Requested, None, &why);
+                out.begin_trace(CauseCode::Requested, None, &why);
                 (Kind::Election, format!("campaign in term {term}: {why}"))
             }
             Note::VoteReceived { from, term, votes, needed } => (
@@ -61,7 +61,7 @@ impl Reports {
                 (Kind::Election, format!("leadership of term {term} resumed"))
             }
             Note::Suspended { term, why } => {
-                self.note_suspension(cx, out, &why);
+                self.record_suspension(cx, out, &why);
                 let until = "no client is served until a majority answers again";
                 (Kind::Warning, format!("lease lost in term {term}: {why}; {until}"))
             }
@@ -70,13 +70,13 @@ impl Reports {
             }
             Note::Following { leader, term } => {
                 let what = format!("{leader} leads in term {term}");
-                let trace = out.trace_ends();
-                self.report_given_up(cx, out, trace, what.clone());
+                let trace = out.end_trace();
+                self.report_aborted(cx, out, trace, what.clone());
                 (Kind::Election, what)
             }
             Note::LeaderLost { leader, term } => {
                 let why = format!("leader {leader} of term {term} is not heard any more");
-                out.trace_begins(CauseCode::LeaderLost, Some(&leader), &why);
+                out.begin_trace(CauseCode::LeaderLost, Some(&leader), &why);
                 (Kind::Election, why)
             }
             Note::Rescuing { from, transactions } => (
@@ -100,20 +100,20 @@ impl Reports {
             }
             Note::Config { what } => (Kind::Config, what),
             Note::HandOver { what, .. } => {
-                out.trace_begins(CauseCode::Handover, None, &what);
+                out.begin_trace(CauseCode::Handover, None, &what);
                 (Kind::Handover, what)
             }
             Note::Warning { what } => (Kind::Warning, what),
             Note::Over { what } => (Kind::Election, format!("over: {what}")),
         };
         if is_repeated && cx.core.leader().is_none() {
-            if self.told_without_leader.contains(&text) {
+            if self.logged_without_leader.contains(&text) {
                 return;
             }
-            if self.told_without_leader.len() == DEDUPLICATED_MAX {
-                self.told_without_leader.clear();
+            if self.logged_without_leader.len() == DEDUPLICATED_MAX {
+                self.logged_without_leader.clear();
             }
-            self.told_without_leader.insert(text.clone());
+            self.logged_without_leader.insert(text.clone());
         }
         out.log_coded(kind, code, text);
     }

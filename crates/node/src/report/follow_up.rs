@@ -49,15 +49,15 @@ impl FollowUp {
 
 impl Reports {
     /// Reports expired traces and a returned primary, and sends queued follow-ups. Runs in every turn.
-    pub(crate) fn go_on_recording(&mut self, cx: &Context, out: &mut Out) {
-        if let Some(trace) = out.trace_faded() {
-            self.report_given_up(cx, out, Some(trace), "no further events".to_owned());
+    pub(crate) fn flush_reports(&mut self, cx: &Context, out: &mut Out) {
+        if let Some(trace) = out.take_expired_trace() {
+            self.report_aborted(cx, out, Some(trace), "no further events".to_owned());
         }
-        if let Some(away) = &self.trace_context.away
+        if let Some(away) = &self.context.away
             && cx.core.is_followed_by(away)
         {
             let away = away.clone();
-            self.trace_context.away = None;
+            self.context.away = None;
             let what = format!("{away} follows this node again");
             out.act(FollowUp { what, ..FollowUp::default() }.amend(&away, None));
         }
@@ -67,7 +67,7 @@ impl Reports {
     }
 
     /// Handles a follow-up from another member.
-    pub(crate) fn hear_follow_up(
+    pub(crate) fn on_follow_up(
         &mut self,
         cx: &Context,
         out: &mut Out,
@@ -79,19 +79,19 @@ impl Reports {
         }
         follow_up.what = follow_up.what.chars().filter(|c| !c.is_control()).take(1000).collect();
         // During a promotion the report does not exist yet, and older reports describe other failovers.
-        let is_reported = self.trace_context.reported.as_ref() == Some(&node) && !cx.core.is_opening();
+        let is_reported = self.context.reported.as_ref() == Some(&node) && !cx.core.is_opening();
         // The agent finds reports from before its restart on disk.
         if is_reported || cx.core.is_open_leader() {
             out.act(follow_up.amend(&node, self.away()));
             return done("noted");
         }
-        self.trace_context.early.truncate(WAITING_MAX - 1);
-        self.trace_context.early.push_back((cx.now, node, follow_up));
+        self.context.early.truncate(WAITING_MAX - 1);
+        self.context.early.push_back((cx.now, node, follow_up));
         done("noted")
     }
 
     /// The old primary that the last report says is away.
     pub(crate) fn away(&self) -> Option<&NodeId> {
-        self.trace_context.away.as_ref()
+        self.context.away.as_ref()
     }
 }

@@ -55,7 +55,7 @@ struct Before {
     /// The resumed term, which does not count as a promotion.
     resumed: Option<u64>,
     handing_over: bool,
-    stood: bool,
+    campaigned: bool,
     /// The start time and completion flag of the last rebuild and the last backup.
     jobs: [Option<(u64, bool)>; 2],
 }
@@ -67,12 +67,12 @@ impl MetricCounters {
             Note::AskingPreVotes { .. } => self.pre_votes_asked += 1,
             Note::Standing { .. } => {
                 // A new campaign means that the previous one was lost.
-                self.elections_lost += u64::from(self.before.stood);
+                self.elections_lost += u64::from(self.before.campaigned);
                 self.elections_begun += 1;
-                self.before.stood = true;
+                self.before.campaigned = true;
             }
             Note::Leading { resumed: false, .. } => {
-                self.elections_won += u64::from(std::mem::take(&mut self.before.stood));
+                self.elections_won += u64::from(std::mem::take(&mut self.before.campaigned));
             }
             Note::Leading { term, resumed: true } => {
                 self.leaderships_resumed += 1;
@@ -105,7 +105,7 @@ impl MetricCounters {
     }
 
     fn on_state(&mut self, state: State, handing_over: bool) {
-        if !matches!(state, State::Candidate | State::Leader) && std::mem::take(&mut self.before.stood) {
+        if !matches!(state, State::Candidate | State::Leader) && std::mem::take(&mut self.before.campaigned) {
             self.elections_lost += 1;
         }
         match (std::mem::replace(&mut self.before.handing_over, handing_over), handing_over) {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leadership_taken_up_again_is_no_promotion() {
+    fn resumed_leadership_is_not_a_promotion() {
         let mut counters = MetricCounters::default();
         counters.on_note(&Note::Leading { term: 7, resumed: true });
         counters.on_promoted(Some(7));
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn handovers_that_are_undone_are_begun_only() {
+    fn aborted_handover_is_not_counted_as_done() {
         let mut counters = MetricCounters::default();
         for (state, handing_over) in [
             (State::Leader, true),

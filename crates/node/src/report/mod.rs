@@ -20,7 +20,7 @@ use xenon_election::State;
 /// Diagnostic data for operators. No decision depends on it.
 pub(crate) struct Reports {
     /// What reports need besides the trace under way.
-    trace_context: TraceContext,
+    context: TraceContext,
     last_promotion: Option<TimingStatus>,
     /// The server's recent load history.
     samples: Samples,
@@ -29,19 +29,19 @@ pub(crate) struct Reports {
     /// The election state and the time it was entered.
     state: (State, Instant),
     /// The messages logged since a leader was last known, which election retries must not repeat.
-    told_without_leader: BTreeSet<String>,
+    logged_without_leader: BTreeSet<String>,
 }
 
 impl Reports {
     pub(crate) fn new(now: Instant, last_promotion: Option<TimingStatus>) -> Reports {
         Reports {
-            trace_context: TraceContext::default(),
+            context: TraceContext::default(),
             last_promotion,
             samples: Samples::new(now),
             counters: Counters::default(),
             metric_counters: MetricCounters::default(),
             state: (State::Follower, now),
-            told_without_leader: BTreeSet::new(),
+            logged_without_leader: BTreeSet::new(),
         }
     }
 

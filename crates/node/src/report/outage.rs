@@ -23,9 +23,9 @@ struct LastWrites {
 
 impl LastWrites {
     /// Returns the start of the outage, and whether that is merely the agent's start time. Returns `None` if a
-    /// primary's last heartbeat is within `patience`.
-    fn over_since(self, now: Instant, patience: Duration) -> Option<(Instant, bool)> {
-        let is_late = |at: &Instant| now.saturating_duration_since(*at) > patience;
+    /// primary's last heartbeat is within `timeout`.
+    fn over_since(self, now: Instant, timeout: Duration) -> Option<(Instant, bool)> {
+        let is_late = |at: &Instant| now.saturating_duration_since(*at) > timeout;
         match (self.here, self.elsewhere) {
             // A local failure is known immediately.
             (Some(here), elsewhere) if elsewhere.is_none_or(|at| at <= here) => Some((here, false)),
@@ -44,7 +44,7 @@ impl Reports {
         let heartbeat = Duration::from_millis(cx.config.timers().heartbeat_ms);
         let last = LastWrites {
             here: cx.server.served_at(),
-            elsewhere: self.trace_context.heard_open,
+            elsewhere: self.context.heard_open,
             began: cx.agent.began,
         };
         let (since, at_least) = last.over_since(cx.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
@@ -70,15 +70,15 @@ fn serves_clients(cx: &Context) -> bool {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_millis(600);
+    const TIMEOUT: Duration = Duration::from_millis(600);
 
     #[test]
-    fn it_counts_from_the_last_sign_of_a_primary() {
+    fn outage_starts_at_last_sign_of_primary() {
         let began = Instant::now();
         let at = |ms| began + Duration::from_millis(ms);
         let over = |here: Option<u64>, elsewhere: Option<u64>, now| {
             let last = LastWrites { here: here.map(at), elsewhere: elsewhere.map(at), began };
-            last.over_since(at(now), PATIENCE).map(|(since, least)| (millis(since - began), least))
+            last.over_since(at(now), TIMEOUT).map(|(since, least)| (millis(since - began), least))
         };
         // A primary's own agent knows at once that its server is dead, another one when heartbeats are missing.
         assert_eq!(over(Some(5_000), Some(1_000), 5_001), Some((5_000, false)));

@@ -1,7 +1,7 @@
 //! Builds failover reports from local events and from metadata on election messages. No decision depends on this data.
 
 use super::Reports;
-use super::trace::{Ending, FailoverTrace, HandedOver, Told, timing_of};
+use super::trace::{CampaignRequest, Ending, FailoverTrace, HandedOver, timing_of};
 use crate::clock::millis;
 use crate::members::majority::Decision;
 use crate::{Action, Context, FollowUp, Out};
@@ -35,7 +35,7 @@ pub(crate) struct TraceContext {
     cannot_serve: Option<(String, Instant)>,
     /// The metadata from a leader that cannot serve, and its arrival time. It is forwarded to a more advanced node
     /// (V7).
-    told: Option<(Instant, TraceMetadata)>,
+    campaign_request: Option<(Instant, TraceMetadata)>,
     /// The follow-ups that arrived before their report.
     pub(super) early: VecDeque<(Instant, NodeId, FollowUp)>,
     /// The old primary of the last promotion here that has a report.
@@ -71,13 +71,13 @@ impl Reports {
                 let short = |set: &&GtidSet| set.to_string().len() <= GTID_SET_BYTES_MAX;
                 TraceMetadata {
                     received: received.filter(short).cloned(),
-                    primary: self.trace_context.primary.clone(),
+                    primary: self.context.primary.clone(),
                     ..TraceMetadata::default()
                 }
             }
             // T1: planned.
             Message::TimeoutNow { after: Some(_), .. } => {
-                let asked = out.asked_within(REQUEST_WINDOW);
+                let asked = out.recent_request(REQUEST_WINDOW);
                 let stops = is_stopping.then(|| "its agent was asked to stop".to_owned());
                 // V8: an automatic handover takes its reason from the trace.
                 let own = || out.active_trace().map(|trace| trace.cause.clone());
@@ -85,25 +85,24 @@ impl Reports {
                     why: asked.map(|asked| asked.what.clone()).or(stops).or_else(own),
                     by: asked.map(|asked| asked.by.clone()),
                     served_ms_ago: cx.server.handing_over_since().map(|at| millis(cx.now - at)),
-                    primary: self.trace_context.primary.clone(),
+                    primary: self.context.primary.clone(),
                     ..TraceMetadata::default()
                 }
             }
             Message::TimeoutNow { after: None, .. } => {
-                let why =
-                    self.trace_context.cannot_serve.as_ref().filter(|(_, at)| cx.now - *at < RECENT_WINDOW);
-                if let Some((at, told)) = self
-                    .trace_context
-                    .told
+                let why = self.context.cannot_serve.as_ref().filter(|(_, at)| cx.now - *at < RECENT_WINDOW);
+                if let Some((at, campaign_request)) = self
+                    .context
+                    .campaign_request
                     .as_ref()
                     .filter(|(at, _)| cx.now.duration_since(*at) < RECENT_WINDOW)
                     && why.is_none()
                 {
                     let served_ms_ago =
-                        told.served_ms_ago.map(|ago| ago.saturating_add(millis(cx.now - *at)));
-                    return Some(Box::new(TraceMetadata { served_ms_ago, ..told.clone() }));
+                        campaign_request.served_ms_ago.map(|ago| ago.saturating_add(millis(cx.now - *at)));
+                    return Some(Box::new(TraceMetadata { served_ms_ago, ..campaign_request.clone() }));
                 }
-                let asked = out.asked_within(KILL_WINDOW).filter(|_| why.is_some());
+                let asked = out.recent_request(KILL_WINDOW).filter(|_| why.is_some());
                 let is_mysqld = out.active_trace().is_some_and(|it| it.trigger.code == CauseCode::Mysqld);
                 TraceMetadata {
                     cause: Some(if is_mysqld { CauseCode::Mysqld } else { CauseCode::Requested }),
@@ -117,7 +116,7 @@ impl Reports {
                         .served_at()
                         .filter(|_| why.is_some())
                         .map(|at| millis(cx.now - at)),
-                    primary: self.trace_context.primary.clone().filter(|_| why.is_some()),
+                    primary: self.context.primary.clone().filter(|_| why.is_some()),
                     ..TraceMetadata::default()
                 }
             }
@@ -127,7 +126,7 @@ impl Reports {
     }
 
     /// Extracts report data from a message before the election core handles it.
-    pub(crate) fn hear(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
+    pub(crate) fn on_message(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
         let from = &envelope.from;
         let record = cx.core.record();
         let Some(config) = record.config.as_ref().filter(|config| config.is_voter(from)) else { return };
@@ -137,24 +136,24 @@ impl Reports {
         let metadata = envelope.metadata.as_deref();
         match &envelope.message {
             Message::Heartbeat { term, info, .. } if *term >= record.term && info.open && !info.suspended => {
-                if self.trace_context.primary.as_ref() != Some(from) {
-                    self.trace_context.primary = Some(from.clone());
+                if self.context.primary.as_ref() != Some(from) {
+                    self.context.primary = Some(from.clone());
                 }
-                self.trace_context.heard_open = Some(cx.now);
+                self.context.heard_open = Some(cx.now);
             }
             Message::TimeoutNow { term, after }
                 if *term == record.term && cx.core.state() != State::Leader =>
             {
                 // A primary that served for less than a heartbeat interval is known only from this metadata.
                 if let Some(primary) = metadata.and_then(|metadata| metadata.primary.clone()) {
-                    self.trace_context.primary = Some(primary);
+                    self.context.primary = Some(primary);
                 }
-                self.trace_context.told =
+                self.context.campaign_request =
                     metadata.filter(|metadata| after.is_none() && metadata.why.is_some()).map(|metadata| {
                         let about = metadata.about.clone().or_else(|| Some(from.clone()));
                         (cx.now, TraceMetadata { about, ..metadata.clone() })
                     });
-                hear_timeout_now(cx, out, from, after.is_some(), metadata);
+                on_timeout_now(cx, out, from, after.is_some(), metadata);
             }
             Message::PreVoteReply { refusal, .. } => {
                 let said = match refusal {
@@ -183,13 +182,13 @@ impl Reports {
     }
 
     /// Takes a note of the core for the report, after it was logged.
-    pub(super) fn note_for_report(&mut self, cx: &Context, out: &mut Out, note: &Note) {
+    pub(super) fn trace_note(&mut self, cx: &Context, out: &mut Out, note: &Note) {
         match note {
             Note::LeaderLost { .. } | Note::AskingPreVotes { .. } => self.gather_evidence(cx, out),
-            Note::Standing { term, .. } => out.trace(|trace| trace.stood = Some(*term)),
+            Note::Standing { term, .. } => out.trace(|trace| trace.campaigned = Some(*term)),
             Note::Leading { term, resumed: false } => {
                 // Requests from an earlier term cannot cause events in this one.
-                out.forget_asked();
+                out.forget_request();
                 let received = cx.core.received().cloned();
                 let node = cx.core.id().clone();
                 let why = String::new();
@@ -200,8 +199,8 @@ impl Reports {
                     trace.votes.rotate_right(1);
                 });
             }
-            Note::Leading { resumed: true, .. } => self.trace_context.primary = Some(cx.core.id().clone()),
-            Note::SteppedDown { .. } => self.trace_context.suspended = None,
+            Note::Leading { resumed: true, .. } => self.context.primary = Some(cx.core.id().clone()),
+            Note::SteppedDown { .. } => self.context.suspended = None,
             Note::Rescued { result, .. } => out.trace(|trace| match result {
                 Ok(()) => {
                     trace.rescued = std::mem::take(&mut trace.rescuing);
@@ -212,7 +211,7 @@ impl Reports {
             }),
             Note::HandOver { what, given_up } => {
                 if self
-                    .trace_context
+                    .context
                     .cannot_serve
                     .as_ref()
                     .is_some_and(|(_, at)| cx.now.duration_since(*at) < RECENT_WINDOW)
@@ -220,15 +219,15 @@ impl Reports {
                     // Reported by the node that takes over.
                     return;
                 }
-                let by = out.asked_within(REQUEST_WINDOW).map(|asked| asked.by.clone());
+                let by = out.recent_request(REQUEST_WINDOW).map(|asked| asked.by.clone());
                 out.trace(|trace| {
                     trace.evidence(what.clone());
                     trace.handover = Some(HandedOver { by, given_up: *given_up });
                 });
                 if *given_up {
                     out.forget_answered();
-                    let trace = out.trace_ends();
-                    self.report_given_up(cx, out, trace, what.clone());
+                    let trace = out.end_trace();
+                    self.report_aborted(cx, out, trace, what.clone());
                 }
             }
             _ => {}
@@ -236,20 +235,16 @@ impl Reports {
     }
 
     /// L1: records a suspension. The report is made when service resumes, which may need no election.
-    pub(super) fn note_suspension(&mut self, cx: &Context, out: &mut Out, why: &str) {
+    pub(super) fn record_suspension(&mut self, cx: &Context, out: &mut Out, why: &str) {
         // Keep the first time if the lease is lost again before service resumes.
-        if self.trace_context.suspended.is_none() {
-            self.trace_context.suspended = Some((cx.now, cx.unix_ms, why.to_owned()));
+        if self.context.suspended.is_none() {
+            self.context.suspended = Some((cx.now, cx.unix_ms, why.to_owned()));
             out.act(Action::TraceBegins { began_unix_ms: cx.unix_ms });
         }
     }
 
     fn gather_evidence(&self, cx: &Context, out: &mut Out) {
-        let heard = self
-            .trace_context
-            .heard_open
-            .map(|at| millis(cx.now - at))
-            .zip(self.trace_context.primary.clone());
+        let heard = self.context.heard_open.map(|at| millis(cx.now - at)).zip(self.context.primary.clone());
         let receiver = cx
             .server
             .replication()
@@ -276,26 +271,25 @@ impl Reports {
 
     /// Returns when the old primary was last known to serve, in Unix milliseconds.
     fn last_good(&self, cx: &Context, old: Option<&NodeId>) -> Option<u64> {
-        let at =
-            if old == Some(cx.core.id()) { cx.server.served_at() } else { self.trace_context.heard_open };
+        let at = if old == Some(cx.core.id()) { cx.server.served_at() } else { self.context.heard_open };
         at.map(|at| cx.unix_ms.saturating_sub(millis(cx.now - at)))
     }
 
     /// Turns the trace into a report after a promotion. Resuming from a suspension also gets one, because clients had
     /// an outage.
     pub(crate) fn report_promotion(&mut self, cx: &Context, out: &mut Out, term: u64) {
-        let trace = out.trace_ends();
+        let trace = out.end_trace();
         let took = trace.as_ref().map_or(String::new(), |trace| {
             let phases: Vec<_> = trace.phases.iter().map(|(name, ms)| format!("{name} {ms:.1}")).collect();
             format!("; milliseconds since the start: {}", phases.join(", "))
         });
         out.log(EventKind::Election, format!("open for writes as the primary of term {term}{took}"));
-        let suspended = self.trace_context.suspended.take();
+        let suspended = self.context.suspended.take();
         let trace =
             trace.or_else(|| suspended.map(|(at, unix_ms, why)| FailoverTrace::begin(at, unix_ms, &why)));
         let me = cx.core.id().clone();
-        let before = self.trace_context.primary.replace(me.clone());
-        self.trace_context.away = None;
+        let before = self.context.primary.replace(me.clone());
+        self.context.away = None;
         let Some(mut trace) = trace else { return };
         let old = before.or_else(|| trace.primary_by_others.clone());
         let last_good_unix_ms = self.last_good(cx, old.as_ref());
@@ -310,7 +304,8 @@ impl Reports {
                 trace.vote(ReportVote { node, term, granted: false, why, received: None });
             }
         }
-        let planned = trace.told.as_ref().is_some_and(|told| told.planned);
+        let planned =
+            trace.campaign_request.as_ref().is_some_and(|campaign_request| campaign_request.planned);
         let votes = |vote: &ReportVote| vote.term == term && vote.granted && Some(&vote.node) == old.as_ref();
         if trace.votes.iter().any(votes) {
             // V4: the old primary's vote proves that it has nothing that the new one lacks.
@@ -344,18 +339,18 @@ impl Reports {
                 format!("DEGRADED: {why}. Bring a replica back: this node's disk holds the only copy"),
             );
         }
-        self.file(out, report);
-        self.trace_context.away.clone_from(&away);
+        self.store_report(out, report);
+        self.context.away.clone_from(&away);
         let Some(away) = away else { return };
-        self.trace_context.early.retain(|(at, ..)| cx.now.duration_since(*at) < EARLY_FOLLOW_UP_WINDOW);
-        let early: Vec<_> = self.trace_context.early.drain(..).collect();
+        self.context.early.retain(|(at, ..)| cx.now.duration_since(*at) < EARLY_FOLLOW_UP_WINDOW);
+        let early: Vec<_> = self.context.early.drain(..).collect();
         for (_, node, follow_up) in early.into_iter().filter(|(_, node, _)| *node == away) {
             out.act(follow_up.amend(&node, self.away()));
         }
     }
 
     /// Reports a trace that ended without a promotion, if this node campaigned or aborted a handover.
-    pub(super) fn report_given_up(
+    pub(super) fn report_aborted(
         &mut self,
         cx: &Context,
         out: &mut Out,
@@ -363,10 +358,10 @@ impl Reports {
         how: String,
     ) {
         let worth = |trace: &FailoverTrace| {
-            trace.stood.is_some() || trace.handover.as_ref().is_some_and(|handover| handover.given_up)
+            trace.campaigned.is_some() || trace.handover.as_ref().is_some_and(|handover| handover.given_up)
         };
         let Some(trace) = trace.filter(worth) else { return };
-        let old_primary = self.trace_context.primary.clone().or_else(|| trace.primary_by_others.clone());
+        let old_primary = self.context.primary.clone().or_else(|| trace.primary_by_others.clone());
         let mut todo = Vec::new();
         if cx.core.leader().is_none() {
             todo.push("nobody leads: xenoncli status and xenoncli explain show the cause".to_owned());
@@ -376,10 +371,10 @@ impl Reports {
         let ending = Ending { outcome: ReportOutcome::GivenUp, term, old_primary, last_good_unix_ms, todo };
         let mut report = ending.report(trace, cx.core.id(), cx.now, cx.unix_ms);
         report.follow_up.push(format!("given up: {how}"));
-        self.file(out, report);
+        self.store_report(out, report);
     }
 
-    fn file(&mut self, out: &mut Out, report: xenon_api::Report) {
+    fn store_report(&mut self, out: &mut Out, report: xenon_api::Report) {
         let word = match report.head.outcome {
             ReportOutcome::Promoted => "show",
             ReportOutcome::GivenUp => "list",
@@ -392,7 +387,7 @@ impl Reports {
                 // A leader that was only suspended is not promoted again, but it has ended a newer outage.
                 promotion.outage_ms = timing.outage_ms;
             }
-            self.trace_context.reported.clone_from(&report.head.old_primary);
+            self.context.reported.clone_from(&report.head.old_primary);
         }
         out.act(Action::KeepReport(Box::new(report)));
         out.log(EventKind::Election, format!("full report: xenoncli failover {word}"));
@@ -401,14 +396,9 @@ impl Reports {
     /// Starts the next election's trace with the operator's decision and its evidence.
     pub(crate) fn report_decision(&mut self, cx: &Context, out: &mut Out, decision: &Decision) {
         let Decision { plan, lost, by } = decision;
-        let before = out.trace_ends();
-        self.report_given_up(
-            cx,
-            out,
-            before,
-            "an operator forced a quorum without the lost nodes".to_owned(),
-        );
-        out.trace_begins(
+        let before = out.end_trace();
+        self.report_aborted(cx, out, before, "an operator forced a quorum without the lost nodes".to_owned());
+        out.begin_trace(
             CauseCode::Other,
             None,
             &match lost.is_empty() {
@@ -438,16 +428,16 @@ if lost.is_empty() { return; }
 
     /// Returns the last known primary, which may be this node.
     pub(crate) fn primary(&self) -> Option<&NodeId> {
-        self.trace_context.primary.as_ref()
+        self.context.primary.as_ref()
     }
 
     /// L6: this leader gives leadership away.
     pub(crate) fn on_cannot_serve(&mut self, reason: &str, now: Instant) {
-        self.trace_context.cannot_serve = Some((reason.to_owned(), now));
+        self.context.cannot_serve = Some((reason.to_owned(), now));
     }
 }
 
-fn hear_timeout_now(
+fn on_timeout_now(
     cx: &Context,
     out: &mut Out,
     from: &NodeId,
@@ -456,16 +446,16 @@ fn hear_timeout_now(
 ) {
     let said = metadata.cloned().unwrap_or_default();
     let cause = cause_of(from, planned, &said);
-    let gives_way = planned || said.why.is_some();
-    if gives_way {
+    let steps_down = planned || said.why.is_some();
+    if steps_down {
         let code = planned.then_some(CauseCode::Handover).or(said.cause);
         let leader = said.about.as_ref().unwrap_or(from);
-        out.trace_begins(code.unwrap_or_else(|| CauseCode::from_legacy(&cause)), Some(leader), &cause);
+        out.begin_trace(code.unwrap_or_else(|| CauseCode::from_legacy(&cause)), Some(leader), &cause);
     }
     let now = cx.unix_ms;
     let served_unix_ms = said.served_ms_ago.map(|ago| now.saturating_sub(ago));
     out.trace(|trace| {
-        if trace.told.is_some() || trace.stood.is_some() && !gives_way {
+        if trace.campaign_request.is_some() || trace.campaigned.is_some() && !steps_down {
             return;
         }
         match said.served_ms_ago {
@@ -475,7 +465,7 @@ fn hear_timeout_now(
             )),
             _ => trace.evidence(format!("{from} told this node to campaign")),
         }
-        trace.told = Some(Told { planned, by: said.by, served_unix_ms });
+        trace.campaign_request = Some(CampaignRequest { planned, by: said.by, served_unix_ms });
     });
 }
 
@@ -484,7 +474,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn causes_in_words() {
+    fn formats_causes() {
         let from = NodeId::new("a:1");
         let said = |why: Option<&str>, by: Option<&str>| TraceMetadata {
             why: why.map(str::to_owned),

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_has_the_speed_and_the_greatest_of_the_rest() {
+    fn sample_has_rate_and_maxima() {
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
         let mut samples = Samples::new(begin);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_without_answers_is_a_gap_and_another_server_no_leap() {
+    fn handles_gaps_and_replaced_servers() {
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
         let mut samples = Samples::new(begin);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn it_never_grows_beyond_its_bound() {
+    fn history_is_bounded() {
         let begin = Instant::now();
         let mut samples = Samples::new(begin);
         for minute in 0..1_000 {

@@ -26,11 +26,11 @@ pub(crate) struct FailoverTrace {
     pub(super) evidence: Vec<String>,
     pub(super) votes: Vec<ReportVote>,
     /// Who told this node to campaign, and why.
-    pub(super) told: Option<Told>,
+    pub(super) campaign_request: Option<CampaignRequest>,
     /// A handover that this leader has begun, and whether it was given up.
     pub(super) handover: Option<HandedOver>,
     /// The last term in which this node campaigned.
-    pub(super) stood: Option<u64>,
+    pub(super) campaigned: Option<u64>,
     /// The previous primary, according to another node.
     pub(super) primary_by_others: Option<NodeId>,
     /// C6: the operator who forced this election.
@@ -45,7 +45,7 @@ pub(crate) struct FailoverTrace {
 
 /// Who told this node to campaign, and why.
 #[derive(Debug, Clone)]
-pub(crate) struct Told {
+pub(crate) struct CampaignRequest {
     pub(super) planned: bool,
     pub(super) by: Option<String>,
     /// When the old primary last served, milliseconds since 1970 by the clock here.
@@ -75,9 +75,9 @@ impl FailoverTrace {
             phases: Vec::new(),
             evidence: Vec::new(),
             votes: Vec::new(),
-            told: None,
+            campaign_request: None,
             handover: None,
-            stood: None,
+            campaigned: None,
             primary_by_others: None,
             by: None,
             todo: Vec::new(),
@@ -157,15 +157,21 @@ impl Ending {
             ReportOutcome::Promoted => trace.since_ms(now),
             ReportOutcome::GivenUp => trace.since_ms(trace.last),
         };
-        let planned = trace.told.as_ref().is_some_and(|told| told.planned) || trace.handover.is_some();
+        let planned =
+            trace.campaign_request.as_ref().is_some_and(|campaign_request| campaign_request.planned)
+                || trace.handover.is_some();
         let kind = match &old_primary {
             _ if planned => ReportKind::Switchover,
             Some(old) if *old != node => ReportKind::Failover,
             Some(_) | None => ReportKind::Start,
         };
-        let by = trace.told.as_ref().and_then(|told| told.by.clone());
+        let by = trace.campaign_request.as_ref().and_then(|campaign_request| campaign_request.by.clone());
         let by = by.or_else(|| trace.handover.as_ref().and_then(|handover| handover.by.clone())).or(trace.by);
-        let served = trace.told.as_ref().and_then(|told| told.served_unix_ms).or(last_good_unix_ms);
+        let served = trace
+            .campaign_request
+            .as_ref()
+            .and_then(|campaign_request| campaign_request.served_unix_ms)
+            .or(last_good_unix_ms);
         // No outage precedes a cluster's first primary.
         let served = served.filter(|_| old_primary.is_some());
         let open = outcome == ReportOutcome::Promoted;
@@ -273,14 +279,14 @@ mod tests {
     }
 
     #[test]
-    fn a_story_becomes_a_report_whose_phases_sum_up() {
+    fn report_phases_add_up() {
         let begin = Instant::now();
         let at = |ms| begin + Duration::from_millis(ms);
         let mut trace =
             FailoverTrace::begin(begin, 10_000, "leader 127.0.0.1:1 of term 4 is not heard any more");
         trace.phase("frozen", at(3));
         trace.phase("open", at(7));
-        trace.stood = Some(5);
+        trace.campaigned = Some(5);
         trace.vote(vote("127.0.0.1:3", 5, false));
         trace.vote(vote("127.0.0.1:3", 5, true));
         (0..500).for_each(|n| trace.evidence(format!("sentence {}", n % 90)));
@@ -298,11 +304,15 @@ mod tests {
     }
 
     #[test]
-    fn what_kind_it_is() {
-        let kind = |told: Option<bool>, old: Option<&str>| {
+    fn classifies_reports() {
+        let kind = |campaign_request: Option<bool>, old: Option<&str>| {
             let now = Instant::now();
             let mut trace = FailoverTrace::begin(now, 0, "x");
-            trace.told = told.map(|planned| Told { planned, by: Some("a@b".into()), served_unix_ms: None });
+            trace.campaign_request = campaign_request.map(|planned| CampaignRequest {
+                planned,
+                by: Some("a@b".into()),
+                served_unix_ms: None,
+            });
             let report = ending(ReportOutcome::Promoted, old).report(trace, &NodeId::new(ME), now, 0);
             (report.head.kind, report.head.by)
         };

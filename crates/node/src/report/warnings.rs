@@ -21,27 +21,28 @@ pub(crate) enum WarningChange {
 
 /// The active warnings that have been logged.
 #[derive(Debug, Default)]
-pub(crate) struct LastingWarnings {
+pub(crate) struct ActiveWarnings {
     /// The latest message and when it was seen, by code and subject.
-    told: BTreeMap<(Code, String), (String, Instant)>,
+    active: BTreeMap<(Code, String), (String, Instant)>,
 }
 
-impl LastingWarnings {
+impl ActiveWarnings {
     /// Updates the active set and returns the warnings that appeared or cleared.
     pub(crate) fn update(&mut self, now: Instant, warnings: &[Warning]) -> Vec<WarningChange> {
         let key = |warning: &Warning| (warning.code, warning.subject.clone());
-        let (known, new): (Vec<_>, Vec<_>) = warnings.iter().partition(|it| self.told.contains_key(&key(it)));
-        let new = &new[..new.len().min(WARNINGS_MAX.saturating_sub(self.told.len()))];
-        let mut news: Vec<_> = new.iter().map(|it| WarningChange::Begins(it.message.clone())).collect();
-        self.told.extend(known.iter().chain(new).map(|it| (key(it), (it.message.clone(), now))));
-        self.told.retain(|_, (text, seen)| {
+        let (known, new): (Vec<_>, Vec<_>) =
+            warnings.iter().partition(|it| self.active.contains_key(&key(it)));
+        let new = &new[..new.len().min(WARNINGS_MAX.saturating_sub(self.active.len()))];
+        let mut changes: Vec<_> = new.iter().map(|it| WarningChange::Begins(it.message.clone())).collect();
+        self.active.extend(known.iter().chain(new).map(|it| (key(it), (it.message.clone(), now))));
+        self.active.retain(|_, (text, seen)| {
             let lasts = now.saturating_duration_since(*seen) < CLEAR_DELAY;
             if !lasts {
-                news.push(WarningChange::Over(text.clone()));
+                changes.push(WarningChange::Over(text.clone()));
             }
             lasts
         });
-        news
+        changes
     }
 }
 
@@ -51,7 +52,7 @@ mod tests {
 
     #[test]
     fn announces_another_subject_with_the_same_code() {
-        let mut lasting = LastingWarnings::default();
+        let mut lasting = ActiveWarnings::default();
         let now = Instant::now();
         for client in ["dump@db1", "dump@db2"] {
             let warning = Code::WritesLocked.warning(client).about(client);
@@ -60,8 +61,8 @@ mod tests {
     }
 
     #[test]
-    fn told_when_it_begins_and_when_it_is_over_not_in_between() {
-        let mut lasting = LastingWarnings::default();
+    fn logs_only_start_and_end() {
+        let mut lasting = ActiveWarnings::default();
         let begin = Instant::now();
         let mut at = |seconds: u64, warnings: &[&str]| {
             let code = |text| if text == "is full" { Code::DiskFailing } else { Code::ServerUnresponsive };

@@ -14,22 +14,22 @@ const RAISED_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct ConnectionWatch {
-    asking: bool,
+    query_pending: bool,
     asked: Option<Instant>,
 }
 
 impl Server {
     pub(super) fn check_connections(&mut self, cx: &ServerContext, out: &mut Out) {
-        let every = match (kept_out(cx), self.history.room()) {
+        let every = match (refused_replicas(cx), self.history.connection_limit()) {
             (1.., _) => EXHAUSTED_INTERVAL,
             (0, Some(_)) => RAISED_INTERVAL,
             (0, None) => return,
         };
         let is_due = self.connections.asked.is_none_or(|at| cx.now.duration_since(at) >= every);
-        if self.connections.asking || !is_due || self.local.server.is_none() {
+        if self.connections.query_pending || !is_due || self.local.server.is_none() {
             return;
         }
-        self.connections = ConnectionWatch { asking: true, asked: Some(cx.now) };
+        self.connections = ConnectionWatch { query_pending: true, asked: Some(cx.now) };
         out.act(Action::Ask(Question::Connections));
     }
 
@@ -39,30 +39,34 @@ impl Server {
         out: &mut Out,
         result: Result<Connections, SqlError>,
     ) {
-        self.connections.asking = false;
+        self.connections.query_pending = false;
         // The next check retries.
         let Ok(now) = result else { return };
         let others = cx.core.config().map_or(0, |config| config.members.len().saturating_sub(1));
-        let room = Room::of(self.history.room(), now, kept_out(cx), others);
+        let connection_limit = Room::of(self.history.connection_limit(), now, refused_replicas(cx), others);
         // Save first, so that a restarted agent knows the original limit.
-        self.history.set_room(Some(room).filter(|room| !room.is_over()));
+        self.history.set_connection_limit(
+            Some(connection_limit).filter(|connection_limit| !connection_limit.is_over()),
+        );
         self.save_history(out);
-        if room.limit == now.limit {
+        if connection_limit.limit == now.limit {
             return;
         }
-        let text = match room.warning() {
+        let text = match connection_limit.warning() {
             Some(_) => format!(
                 "replicas find no free connection here: max_connections raised from {} to {}",
-                now.limit, room.limit
+                now.limit, connection_limit.limit
             ),
-            None => format!("connections are free again: max_connections is back at {}", room.limit),
+            None => {
+                format!("connections are free again: max_connections is back at {}", connection_limit.limit)
+            }
         };
         out.log(EventKind::Mysqld, text);
-        out.act(Action::SetMaxConnections(room.limit));
+        out.act(Action::SetMaxConnections(connection_limit.limit));
     }
 }
 
 /// Counts the members that cannot replicate from this server because it has no free connection.
-fn kept_out(cx: &ServerContext) -> usize {
+fn refused_replicas(cx: &ServerContext) -> usize {
     cx.core.receiver_errors().into_iter().filter(|errno| is_too_many_connections(*errno)).count()
 }

@@ -26,7 +26,7 @@ impl WatchedDisk {
         Self { target, watch: DiskWatch::default(), next: now, stands_still: false }
     }
 
-    pub(super) fn on_news(&mut self, now: Instant, report: DiskReport) {
+    pub(super) fn on_report(&mut self, now: Instant, report: DiskReport) {
         self.watch.on_report(report);
         self.next = now + if self.watch.is_suspicious() { CONFIRM_INTERVAL } else { ATTEMPT_INTERVAL };
         self.stands_still = false;

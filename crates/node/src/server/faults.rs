@@ -3,7 +3,7 @@
 use super::Server;
 use super::disk::WatchedDisk;
 use super::space_waiters::SpaceWaiters;
-use crate::report::warnings::{LastingWarnings, WarningChange};
+use crate::report::warnings::{ActiveWarnings, WarningChange};
 use crate::{Action, DiskAttempt, Out, Question, ServerContext, Target};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -42,21 +42,21 @@ pub(crate) struct FaultWatch {
     folder: Folder,
     folder_lost: u32,
     /// The time when the server began to reject the agent, and the latest reason.
-    turned_away: Option<(Instant, LockedOut)>,
+    rejected_since: Option<(Instant, LockedOut)>,
     /// Every observation since this time has timed out.
-    blind: Option<Instant>,
+    unobserved: Option<Instant>,
     /// A query for the committing sessions is pending.
-    asking: bool,
+    query_pending: bool,
     /// Replication threads that slept because the disk was full.
     pub(super) space_waiters: SpaceWaiters,
     /// The faults, as they were gathered last.
     pub(super) faults: Faults,
-    warnings: LastingWarnings,
+    warnings: ActiveWarnings,
     /// F3: detects a writable server that should be read-only.
     pub(super) closed: ClosedWatch,
     found_open: Option<Instant>,
     /// The reason why this node keeps leading although it cannot serve.
-    pub(super) stays: Option<String>,
+    pub(super) cannot_hand_over: Option<String>,
 }
 
 impl FaultWatch {
@@ -72,8 +72,8 @@ impl FaultWatch {
     }
 
     /// Returns the warning for a server that answers probes but cannot be observed, which blocks all planning.
-    pub(super) fn blind(&self, now: Instant, error: &str) -> Option<String> {
-        let since = self.blind.filter(|at| now.duration_since(*at) >= UNOBSERVED_TIMEOUT)?;
+    pub(super) fn unobserved(&self, now: Instant, error: &str) -> Option<String> {
+        let since = self.unobserved.filter(|at| now.duration_since(*at) >= UNOBSERVED_TIMEOUT)?;
         Some(format!(
             "mysqld answers, but could not be observed for {} s ({error}), so nothing is changed there; see SHOW \
              PROCESSLIST",
@@ -145,12 +145,12 @@ impl Server {
         }
     }
 
-    pub(crate) fn on_disk(&mut self, cx: &ServerContext, news: DiskAttempt) {
-        let DiskAttempt { folder, report, place, binlog_bytes } = news;
+    pub(crate) fn on_disk(&mut self, cx: &ServerContext, update: DiskAttempt) {
+        let DiskAttempt { folder, report, place, binlog_bytes } = update;
         let watch = &mut self.watch;
         if let Some(disk) = watch.disks.iter_mut().find(|disk| disk.target.folder == folder) {
             watch.space_waiters.on_report(&report);
-            disk.on_news(cx.now, report);
+            disk.on_report(cx.now, report);
         }
         if folder == watch.data {
             // Until mysqld has reported its data directory, a different working directory may be legitimate.
@@ -181,7 +181,7 @@ impl Server {
             ask_paths(out);
         }
         let watch = &mut self.watch;
-        (watch.turned_away, watch.blind) = (None, None);
+        (watch.rejected_since, watch.unobserved) = (None, None);
         watch.commits.on_observation(state, &held, &markers);
         watch.commit_groups.on_observation(now_ms, state);
         watch.applier.on_observation(now_ms, state);
@@ -199,7 +199,7 @@ impl Server {
     pub(super) fn watch_error(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
         match error {
             SqlError::Timeout { .. } => {
-                self.watch.blind.get_or_insert(cx.now);
+                self.watch.unobserved.get_or_insert(cx.now);
                 self.watch.commits.on_missed_observation();
                 self.ask_sessions(out);
             }
@@ -214,8 +214,8 @@ impl Server {
                     SqlError::Unsupported { why, .. } => LockedOut::Unsupported(why.clone()),
                     _ => LockedOut::Refused(answer.to_string()),
                 };
-                let since = self.watch.turned_away.take().map_or(cx.now, |(since, _)| since);
-                self.watch.turned_away = Some((since, why));
+                let since = self.watch.rejected_since.take().map_or(cx.now, |(since, _)| since);
+                self.watch.rejected_since = Some((since, why));
             }
         }
     }
@@ -228,10 +228,10 @@ impl Server {
     }
 
     fn ask_sessions(&mut self, out: &mut Out) {
-        if self.watch.asking || !self.watch.commits.wants_sessions() {
+        if self.watch.query_pending || !self.watch.commits.wants_sessions() {
             return;
         }
-        self.watch.asking = true;
+        self.watch.query_pending = true;
         out.act(Action::Ask(Question::Committing));
     }
 
@@ -242,7 +242,7 @@ impl Server {
         began: Instant,
         found: &Committing,
     ) {
-        self.watch.asking = false;
+        self.watch.query_pending = false;
         if began >= self.local.started {
             self.watch.commits.on_sessions(&found.sessions);
             self.locks.on_locked_out(cx.now, &self.local, out, found.locked_out);
@@ -254,7 +254,7 @@ impl Server {
         let watch = &mut self.watch;
         watch.commits = Commits::default();
         watch.commit_groups.on_process_change();
-        (watch.turned_away, watch.blind) = (None, None);
+        (watch.rejected_since, watch.unobserved) = (None, None);
         watch.paths_known = false;
         watch.folder = Folder::Unknown;
         watch.folder_lost = 0;
@@ -296,7 +296,7 @@ impl Server {
             commits_stranded: watch.commit_groups.are_stranded(now_ms),
             released_commits: watch.commit_groups.recently_released(now_ms),
             locked_out: watch
-                .turned_away
+                .rejected_since
                 .as_ref()
                 .filter(|(since, _)| now - *since >= LOCKED_OUT_TIMEOUT)
                 .map(|(_, why)| why.clone()),
@@ -316,7 +316,7 @@ impl Server {
     /// L6: steps down because of a fault. Without a successor, the node keeps the lease so that reads continue.
     #[must_use]
     pub(crate) fn hand_over_for_faults(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        self.watch.stays = None;
+        self.watch.cannot_hand_over = None;
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
         // Restart the applier before judging it, because the cause of its error may be fixed.
         let was_tried = self.local.threads_retry.is_some_and(|at| at > cx.now);
@@ -326,35 +326,35 @@ impl Server {
             self.watch.faults.applier.as_ref().filter(|_| {
                 promoting && stands && !self.is_repairing(cx) && self.harmless_here(cx).is_empty()
             });
-        let hopeless = broken.map(|error| format!("it cannot apply its relay log: {error}"));
+        let fatal = broken.map(|error| format!("it cannot apply its relay log: {error}"));
         // A primary that was restarted for a copy stays, because the node that copies could not vote for it again.
         let is_new =
             promoting && !self.history.was_promoted_in(cx.core.record().term) && !self.is_repairing(cx);
-        let hopeless = hopeless.or_else(|| {
+        let fatal = fatal.or_else(|| {
             xenon_plan::xa::undecided_reason(&self.local.server().filter(|_| is_new)?.undecided_xa)
         });
         // C6: an operator can allow a repair only while no node leads.
-        let awaits_operator = hopeless.is_some() && self.needed_repair(cx).is_some();
-        let reason = self.watch.faults.cannot_serve().or(hopeless)?;
+        let awaits_operator = fatal.is_some() && self.needed_repair(cx).is_some();
+        let reason = self.watch.faults.cannot_serve().or(fatal)?;
         if !cx.core.has_successor() && !awaits_operator {
-            self.watch.stays =
+            self.watch.cannot_hand_over =
                 Some(format!("{reason}; this node still leads, because no other member can take over"));
             return None;
         }
         let term = cx.core.record().term;
-        self.local.note_failure(cx.now);
-        out.trace_begins(CauseCode::Other, None, &reason);
+        self.local.record_failure(cx.now);
+        out.begin_trace(CauseCode::Other, None, &reason);
         Some(Event::CannotServe { term, reason })
     }
 
     /// Logs each warning when it appears and when it clears.
-    pub(crate) fn tell_warnings(&mut self, cx: &ServerContext, out: &mut Out) {
+    pub(crate) fn log_warnings(&mut self, cx: &ServerContext, out: &mut Out) {
         if cx.in_maintenance && !cx.leads() {
             // Warnings that outlast maintenance are logged when it ends.
             return;
         }
-        for news in self.watch.warnings.update(cx.now, &self.local.warnings) {
-            match news {
+        for update in self.watch.warnings.update(cx.now, &self.local.warnings) {
+            match update {
                 WarningChange::Begins(text) => out.log(EventKind::Warning, text),
                 WarningChange::Over(text) => {
                     out.log_coded(
@@ -368,7 +368,7 @@ impl Server {
     }
 
     /// W4: clears the directory fault after the data directory was replaced.
-    pub(crate) fn data_is_back(&mut self) {
+    pub(crate) fn on_data_replaced(&mut self) {
         self.watch.folder = Folder::Unknown;
         self.watch.folder_lost = 0;
         self.watch.faults.folder = Folder::Unknown;

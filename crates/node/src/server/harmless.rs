@@ -25,13 +25,13 @@ const PRIMARY_FIRST_WINDOW: Duration = Duration::from_secs(10);
 
 /// The classification of local transactions by whether they change rows.
 #[derive(Default)]
-pub(crate) struct Harmless {
+pub(crate) struct HarmlessTransactions {
     found: GtidSet,
     /// Transactions that do change rows.
     others: GtidSet,
     /// The candidate that asked for a vote last.
     candidate: Option<Candidate>,
-    taken_over: TakenOver,
+    pre_cluster: PreClusterState,
     /// Transactions for which candidates were refused, and which are not read yet.
     asked: GtidSet,
     /// MariaDB: the transactions that an operation may have removed since the last observation.
@@ -40,9 +40,9 @@ pub(crate) struct Harmless {
     refused_tail: GtidSet,
     own: Option<Own>,
     /// The number of pending scans of recent transactions. Reports to the election core wait for them.
-    reads_soon: u32,
+    recent_scans: u32,
     /// The whole log is being read.
-    reads_all: bool,
+    full_scan_running: bool,
     retry_at: Option<Instant>,
     /// A frozen position that is withheld from the election core until its new transactions are classified.
     frozen: Option<(Ticket, GtidSet)>,
@@ -56,7 +56,7 @@ struct Candidate {
 
 /// The state of a replica that was already replicating before the cluster's first election.
 #[derive(Default)]
-struct TakenOver {
+struct PreClusterState {
     /// The `server_uuid` of its source.
     source: Option<Uuid>,
     /// The server's own transactions from before the first election.
@@ -78,7 +78,7 @@ struct Own {
     ends: Option<(BinlogPosition, BinlogPosition)>,
 }
 
-impl Harmless {
+impl HarmlessTransactions {
     /// The harmless transactions, for the core.
     pub(super) fn known(&self) -> GtidSet {
         match self.found.intervals().count() > INTERVALS_MAX {
@@ -88,8 +88,8 @@ impl Harmless {
     }
 
     /// Returns whether observations must wait for a scan of recent transactions, which takes at most half a second.
-    pub(super) fn is_reading_soon(&self) -> bool {
-        self.reads_soon > 0
+    pub(super) fn is_scanning_recent(&self) -> bool {
+        self.recent_scans > 0
     }
 
     /// Notes that an operation is about to remove these transactions from the binary log.
@@ -114,7 +114,7 @@ impl Harmless {
     }
 
     /// Returns the server's own new transactions in `executed`, and the binlog position to scan from.
-    fn grown(&self, executed: &GtidSet) -> Option<(GtidSet, BinlogPosition)> {
+    fn new_local_writes(&self, executed: &GtidSet) -> Option<(GtidSet, BinlogPosition)> {
         let own = self.own.as_ref().filter(|own| own.closed)?;
         let new = self.unknown(&executed.only_uuid(&own.uuid).subtract(&own.gtids));
         let (from, _) = own.ends.clone()?;
@@ -142,7 +142,7 @@ impl Server {
             // C6: their rows reach the other members with the rebuild.
             return self.writes_in_applied_term().unwrap_or_else(|| self.written_as_replica());
         }
-        let known = self.known_to_the_last();
+        let known = self.confirmed_harmless();
         if let Some((_, leader)) = cx.core.followed() {
             let lacked = known.subtract(&leader.received);
             // The leader may not have reported its own latest transactions, such as its marker.
@@ -153,7 +153,7 @@ impl Server {
 
     /// Returns the harmless set. MariaDB reports only each server's last sequence number, so there a server's
     /// transactions count only if the last one is known to be harmless.
-    fn known_to_the_last(&self) -> GtidSet {
+    fn confirmed_harmless(&self) -> GtidSet {
         let known = self.harmless.known();
         let Some(server) = self.local.server().filter(|server| server.takes_in_order) else { return known };
         let is_whole = |uuid: &Uuid| known.last_number(uuid) >= server.executed.last_number(uuid);
@@ -178,25 +178,26 @@ impl Server {
     }
 
     /// Notes from whom the server replicates before its cluster has a leader.
-    pub(crate) fn note_source(&mut self, cx: &ServerContext, state: &ServerState) {
+    pub(crate) fn record_source(&mut self, cx: &ServerContext, state: &ServerState) {
         if cx.core.config().is_none_or(|config| config.id.term == 0) {
-            self.harmless.taken_over.source = source(state).or(self.harmless.taken_over.source);
-            self.harmless.taken_over.own = state.executed.only_uuid(&state.server_uuid);
+            self.harmless.pre_cluster.source = source(state).or(self.harmless.pre_cluster.source);
+            self.harmless.pre_cluster.own = state.executed.only_uuid(&state.server_uuid);
         }
     }
 
     /// Classifies the new local transactions in each raw observation.
     pub(super) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
-        self.note_source(cx, state);
+        self.record_source(cx, state);
         if state.takes_in_order {
             let reused = self.harmless.drop_stale_verdicts(&state.executed);
             if !reused.is_empty() {
                 self.read_binlog(out, reused, Search::Everywhere, Reading::Soon);
             }
         }
-        let grown = self.harmless.grown(&state.executed).filter(|_| state.super_read_only);
+        let new_local_writes =
+            self.harmless.new_local_writes(&state.executed).filter(|_| state.super_read_only);
         self.harmless.note(state);
-        if let Some((new, from)) = grown {
+        if let Some((new, from)) = new_local_writes {
             self.read_binlog(out, new, Search::Since(from), Reading::Soon);
         }
     }
@@ -212,11 +213,12 @@ impl Server {
     ) -> Option<Event> {
         if let Ok(received) = &result {
             // A dead server is not observed.
-            let grown = self.harmless.grown(received).filter(|_| self.local.server.is_none());
-            if let Some((new, from)) = grown {
+            let new_local_writes =
+                self.harmless.new_local_writes(received).filter(|_| self.local.server.is_none());
+            if let Some((new, from)) = new_local_writes {
                 self.read_binlog(out, new, Search::Since(from), Reading::Soon);
             }
-            if self.harmless.is_reading_soon() {
+            if self.harmless.is_scanning_recent() {
                 self.harmless.frozen = Some((ticket, received.clone()));
                 return None;
             }
@@ -226,13 +228,13 @@ impl Server {
 
     /// V3: queues a scan of the transactions that a refused candidate lacks. If they are harmless, they do not block
     /// the next vote.
-    pub(crate) fn judge_what_is_lacked(&mut self, to: &NodeId, message: &Message) {
+    pub(crate) fn classify_after_refusal(&mut self, to: &NodeId, message: &Message) {
         let Message::VoteReply { refusal: Some(Refusal::Behind { mine, .. }), .. } = message else { return };
         let harmless = &mut self.harmless;
         let Some(candidate) = harmless.candidate.take_if(|candidate| candidate.id == *to) else { return };
         let lacked = candidate.position.lacks(mine);
-        if candidate.server_uuid.is_some() && candidate.server_uuid == harmless.taken_over.source {
-            harmless.taken_over.lacked.union_with(&lacked);
+        if candidate.server_uuid.is_some() && candidate.server_uuid == harmless.pre_cluster.source {
+            harmless.pre_cluster.lacked.union_with(&lacked);
         }
         harmless.asked.union_with(&harmless.unknown(&lacked));
         harmless.retry_at = None;
@@ -248,12 +250,12 @@ impl Server {
     /// F2: accepts local transactions that predate the cluster and that the original primary never had. This works
     /// under any leader, because this agent may have started last.
     fn accept_own_history(&mut self, cx: &ServerContext, out: &mut Out) {
-        let taken_over = &mut self.harmless.taken_over;
-        if taken_over.source.is_some() && cx.core.followed().is_some() {
-            taken_over.lacked.union_with(&cx.core.unexplained().intersect(&taken_over.own));
+        let pre_cluster = &mut self.harmless.pre_cluster;
+        if pre_cluster.source.is_some() && cx.core.followed().is_some() {
+            pre_cluster.lacked.union_with(&cx.core.unexplained().intersect(&pre_cluster.own));
         }
-        let (Some(server), TakenOver { lacked, set_up, .. }) =
-            (&self.local.server, &self.harmless.taken_over)
+        let (Some(server), PreClusterState { lacked, set_up, .. }) =
+            (&self.local.server, &self.harmless.pre_cluster)
         else {
             return;
         };
@@ -281,18 +283,17 @@ impl Server {
         self.track_binlog_reset(cx);
         if let Some(tail) = self
             .refused_tail(cx)
-            .filter(|tail| *tail != self.harmless.refused_tail && !self.harmless.reads_all)
+            .filter(|tail| *tail != self.harmless.refused_tail && !self.harmless.full_scan_running)
         {
             self.harmless.asked.union_with(&tail);
             (self.harmless.refused_tail, self.harmless.retry_at) = (tail, None);
         }
         // After an agent restart, local transactions that block the relay log may be unclassified.
-        let in_the_way =
-            if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
-        if self.harmless.reads_all || cx.leads() && in_the_way.is_empty() {
+        let blocking = if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
+        if self.harmless.full_scan_running || cx.leads() && blocking.is_empty() {
             return;
         }
-        let unexplained = cx.core.unexplained().union(&in_the_way);
+        let unexplained = cx.core.unexplained().union(&blocking);
         if unexplained.is_empty() && self.harmless.asked.is_empty()
             || self.harmless.retry_at.is_some_and(|at| at > cx.now)
         {
@@ -311,15 +312,15 @@ impl Server {
     fn read_binlog(&mut self, out: &mut Out, wanted: GtidSet, search: Search, reading: Reading) {
         let Some(places) = self.logs.places().cloned() else { return };
         match reading {
-            Reading::Soon => self.harmless.reads_soon += 1,
-            Reading::Thorough => self.harmless.reads_all = true,
+            Reading::Soon => self.harmless.recent_scans += 1,
+            Reading::Thorough => self.harmless.full_scan_running = true,
         }
         out.act(Action::Judge { reading, places: Box::new(places), wanted, search });
     }
 
     /// Records a scan result. Returns whether all scans that the election core waits for have finished.
     #[must_use]
-    pub(crate) fn on_judged(
+    pub(crate) fn on_classified(
         &mut self,
         cx: &ServerContext,
         out: &mut Out,
@@ -328,14 +329,14 @@ impl Server {
     ) -> bool {
         let harmless = &mut self.harmless;
         match reading {
-            Reading::Soon => harmless.reads_soon = harmless.reads_soon.saturating_sub(1),
-            Reading::Thorough => harmless.reads_all = false,
+            Reading::Soon => harmless.recent_scans = harmless.recent_scans.saturating_sub(1),
+            Reading::Thorough => harmless.full_scan_running = false,
         }
         match judged {
             Ok(Judged { harmless: found, others, set_up }) => {
                 harmless.found.union_with(&found);
                 harmless.others.union_with(&others);
-                harmless.taken_over.set_up.union_with(&set_up);
+                harmless.pre_cluster.set_up.union_with(&set_up);
                 self.accept_own_history(cx, out);
             }
             // The transactions count as errant then, and the status names them.
@@ -348,7 +349,7 @@ impl Server {
             harmless.asked = GtidSet::new();
             harmless.retry_at = Some(cx.now + RETRY_INTERVAL);
         }
-        !harmless.is_reading_soon()
+        !harmless.is_scanning_recent()
     }
 
     /// Returns the frozen position that was withheld during the scan.
@@ -357,7 +358,7 @@ impl Server {
         Some(Event::Frozen { ticket, result: Ok(received) })
     }
 
-    pub(crate) fn note_candidate(&mut self, id: &NodeId, position: &Position, server_uuid: Option<Uuid>) {
+    pub(crate) fn record_candidate(&mut self, id: &NodeId, position: &Position, server_uuid: Option<Uuid>) {
         self.harmless.candidate = Some(Candidate { id: id.clone(), position: position.clone(), server_uuid });
     }
 }

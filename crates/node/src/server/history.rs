@@ -5,7 +5,7 @@
 //! can become true. A fact that permits one may be saved late.
 
 use super::Server;
-use crate::{Action, NoteFile, Out, Question};
+use crate::{Action, Note, NoteFile, Out, Question};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
@@ -17,7 +17,7 @@ pub(crate) const SHUT_DOWN: &str =
     "its orderly shutdown had begun, which acknowledges waiting commits by itself";
 
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-struct Note {
+struct SavedHistory {
     /// Identifies the start of mysqld (`Mysqld::start_id`).
     start: String,
     #[serde(rename = "life")]
@@ -33,10 +33,10 @@ struct Note {
     kept_closed: bool,
     /// The run of mysqld before the current one.
     #[serde(default)]
-    before: Option<Before>,
+    before: Option<PreviousRun>,
     /// `max_connections` was raised, and is to be put back.
-    #[serde(default)]
-    room: Option<Room>,
+    #[serde(default, rename = "room")]
+    connection_limit: Option<Room>,
     /// Kept across runs, because removing the unsafe setting does not restore the missing rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     holes: Option<Holes>,
@@ -52,7 +52,7 @@ struct Holes {
 
 /// S3: a finished run of mysqld.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Before {
+struct PreviousRun {
     #[serde(rename = "life")]
     history: RunHistory,
     /// The run ended by a shutdown; `None` while that is not known.
@@ -61,16 +61,17 @@ struct Before {
 }
 
 /// The current history and the version last submitted for saving.
-pub(crate) struct HistoryNote {
-    note: Note,
-    sent: Note,
+pub(crate) struct HistoryFile {
+    note: SavedHistory,
+    sent: SavedHistory,
 }
 
-impl HistoryNote {
+impl HistoryFile {
     /// Loads the saved history. A corrupt or incompatible file counts as empty.
-    pub(super) fn new(noted: Option<Vec<u8>>) -> HistoryNote {
-        let note: Note = noted.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
-        HistoryNote { sent: note.clone(), note }
+    pub(super) fn new(saved: Option<Vec<u8>>) -> HistoryFile {
+        let note: SavedHistory =
+            saved.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
+        HistoryFile { sent: note.clone(), note }
     }
 
     /// `None` when nothing is known of the mysqld that died last.
@@ -92,12 +93,12 @@ impl HistoryNote {
     }
 
     /// The `max_connections` that the agent has set, if it has.
-    pub(super) fn room(&self) -> Option<Room> {
-        self.note.room
+    pub(super) fn connection_limit(&self) -> Option<Room> {
+        self.note.connection_limit
     }
 
-    pub(super) fn set_room(&mut self, room: Option<Room>) {
-        self.note.room = room;
+    pub(super) fn set_connection_limit(&mut self, connection_limit: Option<Room>) {
+        self.note.connection_limit = connection_limit;
     }
 
     /// An agent has observed this server.
@@ -111,12 +112,12 @@ impl HistoryNote {
     }
 
     /// Begins a new run if the process has changed. `is_ours` is set if this agent started it.
-    pub(super) fn begins(&mut self, start: String, boot: Option<String>, is_ours: bool) {
+    pub(super) fn begin_run(&mut self, start: String, boot: Option<String>, is_ours: bool) {
         if self.note.start != start {
             let history = RunHistory { boot, ..RunHistory::default() };
             let before = self.run_before();
             let holes = self.note.holes.take();
-            self.note = Note {
+            self.note = SavedHistory {
                 start,
                 history,
                 kept_closed: is_ours,
@@ -124,19 +125,19 @@ impl HistoryNote {
                 holes,
                 promoted_in: self.note.promoted_in,
                 first_followed: self.note.first_followed,
-                ..Note::default()
+                ..SavedHistory::default()
             };
         }
     }
 
     /// Ends the current run, because mysqld is about to start or may have been started externally.
-    pub(super) fn is_over(&mut self) {
-        self.note = Note {
+    pub(super) fn end_run(&mut self) {
+        self.note = SavedHistory {
             before: self.run_before(),
             holes: self.note.holes.take(),
             promoted_in: self.note.promoted_in,
             first_followed: self.note.first_followed,
-            ..Note::default()
+            ..SavedHistory::default()
         };
     }
 
@@ -146,23 +147,23 @@ impl HistoryNote {
     }
 
     /// Returns the predecessor of the next run. A run that was never observed did nothing and is skipped.
-    fn run_before(&self) -> Option<Before> {
-        let Note { start, history, before, .. } = &self.note;
+    fn run_before(&self) -> Option<PreviousRun> {
+        let SavedHistory { start, history, before, .. } = &self.note;
         let is_known = !start.is_empty() && (history.commits.is_some() || history.synced);
-        let last = || Before { history: history.clone(), has_shut_down: None };
+        let last = || PreviousRun { history: history.clone(), has_shut_down: None };
         if is_known { Some(last()) } else { before.clone() }
     }
 
     /// S3: returns the previous run if its binary log must still be checked for a clean shutdown.
-    fn wants_to_know_the_end(&self) -> Option<&RunHistory> {
+    fn unchecked_previous_run(&self) -> Option<&RunHistory> {
         let before = self.note.before.as_ref().filter(|before| before.has_shut_down.is_none())?;
         lost_rows(&before.history, self.note.history.boot.as_deref()).map(|_| &before.history)
     }
 
     /// S3: returns whether the server survived a host restart without loss, and why its tables may lack rows that its
     /// GTID set includes. A rebuilt server has a new `server_uuid` and lacks nothing.
-    pub(super) fn what_the_end_took(&self, server_uuid: Uuid) -> (bool, Option<String>) {
-        let Some(Before { history, has_shut_down }) = &self.note.before else { return (false, None) };
+    pub(super) fn crash_losses(&self, server_uuid: Uuid) -> (bool, Option<String>) {
+        let Some(PreviousRun { history, has_shut_down }) = &self.note.before else { return (false, None) };
         let boot = self.note.history.boot.as_deref();
         let is_crash = *has_shut_down == Some(false) && history.server_uuid == Some(server_uuid);
         (history.synced && history.boot.as_deref() != boot, lost_rows(history, boot).filter(|_| is_crash))
@@ -210,14 +211,14 @@ impl HistoryNote {
 
 impl Server {
     /// Returns a reason not to campaign while the server may lack rows despite a complete GTID set.
-    pub(super) fn unknown_end(&self) -> Option<String> {
-        let is_unknown = self.history.wants_to_know_the_end().is_some();
+    pub(super) fn shutdown_check_pending(&self) -> Option<String> {
+        let is_unknown = self.history.unchecked_previous_run().is_some();
         is_unknown.then(|| "it is not known yet how its mysqld ended".to_owned())
     }
 
     /// Asks whether the previous run ended with a clean shutdown.
-    pub(super) fn ask_how_it_ended(&self, out: &mut Out) {
-        let Some(history) = self.history.wants_to_know_the_end() else { return };
+    pub(super) fn check_last_shutdown(&self, out: &mut Out) {
+        let Some(history) = self.history.unchecked_previous_run() else { return };
         let (binlog, places) = (history.binlog_file.clone(), self.logs.places().cloned().map(Box::new));
         let start = self.history.note.start.clone();
         out.act(Action::Ask(Question::HowItEnded { start, binlog, places }));
@@ -225,13 +226,13 @@ impl Server {
 
     /// Returns whether the election core needs a new view.
     #[must_use]
-    pub(crate) fn on_how_it_ended(&mut self, start: &str, has_shut_down: bool) -> bool {
+    pub(crate) fn on_last_shutdown(&mut self, start: &str, has_shut_down: bool) -> bool {
         let before = self.history.note.before.as_mut().filter(|_| self.history.note.start == start);
         before.map(|before| before.has_shut_down = Some(has_shut_down)).is_some()
     }
 
     /// Records a role change before any step for the new role runs.
-    pub(super) fn note_role(&mut self, current_term: u64) {
+    pub(super) fn record_role(&mut self, current_term: u64) {
         if matches!(self.local.role, DesiredRole::Replica { .. }) {
             self.history.note.first_followed.get_or_insert(current_term);
         }
@@ -245,7 +246,7 @@ impl Server {
     }
 
     /// Updates the history from an observation.
-    pub(super) fn note_run(&mut self, state: &ServerState, may_repair_data: bool) {
+    pub(super) fn record_observation(&mut self, state: &ServerState, may_repair_data: bool) {
         let history = &mut self.history.note.history;
         history.synced = state.synced;
         history.commits = Some(state.commits);
@@ -296,7 +297,7 @@ impl Server {
 
     /// L2: records a promotion. Everything before the marker is now acknowledged, and later commits wait as the role
     /// requires. That does not hold when a term is resumed (T3).
-    pub(super) fn note_promoted(&mut self, promoted: u64) {
+    pub(super) fn record_promotion(&mut self, promoted: u64) {
         let first = self.history.note.promoted_in < promoted;
         self.history.note.promoted_in = promoted;
         if let DesiredRole::Primary { only_while_connected: false, acknowledgements: 1.., .. } =
@@ -315,7 +316,7 @@ impl Server {
         let urgent = self.history.is_urgent();
         let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
         self.history.sent = self.history.note.clone();
-        let note = crate::Note::new(NoteFile::RunHistory, text);
+        let note = Note::new(NoteFile::RunHistory, text);
         // An urgent save delays the remaining actions of this turn until it is on disk or times out.
         out.act(Action::Note(if urgent { note.awaited() } else { note }));
     }
@@ -327,38 +328,38 @@ mod tests {
 
     #[test]
     fn a_server_counts_as_a_replica_only_with_evidence() {
-        let mut history = HistoryNote::new(None);
+        let mut history = HistoryFile::new(None);
         assert!(!history.was_replica_in(3));
         history.note.first_followed = Some(4);
-        history.is_over();
+        history.end_run();
         assert_eq!([3, 4].map(|term| history.was_replica_in(term)), [false, true]);
         history.note.promoted_in = 5;
-        history.begins("2".to_owned(), None, true);
+        history.begin_run("2".to_owned(), None, true);
         assert_eq!([5, 6].map(|term| history.was_replica_in(term)), [false, true]);
     }
 
     #[test]
-    fn another_process_is_another_life_and_a_damaged_note_tells_nothing() {
-        let mut note = HistoryNote::new(None);
+    fn new_process_or_corrupt_file_resets_history() {
+        let mut note = HistoryFile::new(None);
         assert!(note.known().is_none(), "nothing was noted");
-        note.begins("1".to_owned(), None, true);
+        note.begin_run("1".to_owned(), None, true);
         note.leads(7);
         note.degrade("the first reason");
         note.degrade("a later one");
-        note.set_room(Some(Room { usual: 151, limit: 155, was: 151 }));
+        note.set_connection_limit(Some(Room { usual: 151, limit: 155, was: 151 }));
         assert!(note.is_urgent(), "it speaks against a rewind");
-        note.begins("1".to_owned(), None, false);
+        note.begin_run("1".to_owned(), None, false);
         assert_eq!(note.primary_in(), Some(7), "the same process");
         assert_eq!(note.known().and_then(|history| history.degraded.as_deref()), Some("the first reason"));
 
-        let again = HistoryNote::new(Some(serde_json::to_vec(&note.note).expect("text")));
+        let again = HistoryFile::new(Some(serde_json::to_vec(&note.note).expect("text")));
         assert!(again.note == note.note && !again.is_urgent(), "as the next agent finds it");
 
-        note.begins("2".to_owned(), None, false);
-        assert!(note.primary_in().is_none() && !note.was_kept_closed() && note.room().is_none());
+        note.begin_run("2".to_owned(), None, false);
+        assert!(note.primary_in().is_none() && !note.was_kept_closed() && note.connection_limit().is_none());
         assert!(note.known().is_some_and(|history| history.degraded.is_none()));
         assert!(
-            HistoryNote::new(Some(b"{\"start\":\"1\",".to_vec())).known().is_none(),
+            HistoryFile::new(Some(b"{\"start\":\"1\",".to_vec())).known().is_none(),
             "half a note is none"
         );
     }

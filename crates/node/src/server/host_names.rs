@@ -8,7 +8,7 @@ use xenon_plan::observation::SourceAddress;
 
 impl Server {
     /// Returns the context that plan steps need.
-    pub(super) fn surroundings(&mut self, cx: &ServerContext) -> Surroundings {
+    pub(super) fn step_context(&mut self, cx: &ServerContext) -> Surroundings {
         Surroundings {
             drain: self.local.drain_left(cx.now),
             members: cx.peers.account_members(cx.core),

@@ -32,12 +32,12 @@ pub(crate) struct Local {
     /// The last observation failed because the server rejected the agent's account.
     pub(super) access_denied: bool,
     /// The view that the core got last.
-    pub(super) shown: Option<LocalView>,
+    pub(super) published: Option<LocalView>,
     /// When the server was observed last.
     pub(super) observed_at: Option<Instant>,
     /// Withholds views from the election core until an observation confirms the fence or the new acknowledgement count.
     /// The position may grow until then (F2, C1).
-    pub(super) untold: bool,
+    pub(super) view_withheld: bool,
     /// The last observation predates the last change. Only fencing is planned until the next one, because an outdated
     /// plan could discard relay logs (S3).
     pub(super) stale: bool,
@@ -50,7 +50,7 @@ pub(crate) struct Local {
     /// The ticket of the freeze that was asked for last.
     pub(super) freeze_ticket: Ticket,
     /// The earliest time to search for the process again.
-    pub(super) find_again: Option<Instant>,
+    pub(super) find_at: Option<Instant>,
     pub(super) started: Instant,
     /// mysqld has answered since it started.
     pub(super) has_answered: bool,
@@ -64,7 +64,7 @@ pub(crate) struct Local {
     /// W2: until this time, each vote refused because of this server's transactions delays its start again.
     pub(super) hold_until: Option<Instant>,
     /// W2: a rescue may have left a replication channel that is still applying.
-    pub(super) rescue_left: bool,
+    pub(super) rescue_channel_left: bool,
     pub(super) restarts: RestartPolicy,
     pub(super) mysqld_error: String,
     /// How often mysqld has exited, within how many milliseconds, without an answer since.
@@ -84,7 +84,7 @@ pub(crate) struct Local {
     /// Requests an observation at the end of this turn, or after the running operation, which would invalidate it.
     pub(super) observe_soon: bool,
     /// The time of an extra observation. A connecting receiver is polled often because a handover may wait for it.
-    pub(super) observe_again: Option<Instant>,
+    pub(super) observe_at: Option<Instant>,
     pub(super) drain_timed_out: bool,
     /// D4: this agent enabled `offline_mode`. Assumed if the mode is already on when the agent starts.
     pub(super) offline_is_ours: bool,
@@ -100,7 +100,7 @@ pub(crate) struct Local {
     pub(super) threads_retry: Option<Instant>,
     /// The term and reason of the last failed promotion.
     pub(super) not_promoted: Option<(u64, String)>,
-    pub(super) marker: MarkerPatience,
+    pub(super) marker: MarkerBackoff,
     /// The term for which this server was found promoted.
     pub(super) promoted: Option<u64>,
     /// mysqld died as the primary, and its exit status is not known yet.
@@ -114,7 +114,7 @@ pub(crate) struct Local {
     pub(super) doing: Vec<String>,
     pub(super) warnings: Vec<Warning>,
     /// Another member's server has the `server_uuid` of this one.
-    pub(super) twin: DuplicateUuid,
+    pub(super) duplicate_uuid: DuplicateUuid,
     /// When the server last answered as the primary.
     pub(super) served: Option<Instant>,
     /// The position that the last freeze has read.
@@ -160,23 +160,23 @@ pub(crate) struct Running {
 /// L2: the back-off for marker acknowledgements. A leader steps down if its marker is not acknowledged. If it is
 /// re-elected, it waits longer each time, because a replica may have much to receive before the marker.
 #[derive(Debug, Default)]
-pub(super) struct MarkerPatience {
+pub(super) struct MarkerBackoff {
     /// The number of terms abandoned this way since a primary was last writable.
-    given_up: u32,
+    failed_terms: u32,
     /// The extra waits left in this term.
     left: u32,
 }
 
-impl MarkerPatience {
+impl MarkerBackoff {
     /// Sets the number of extra waits for a new term.
     pub(super) fn begin(&mut self) {
-        self.left = self.given_up.min(MARKER_WAITS_MAX);
+        self.left = self.failed_terms.min(MARKER_WAITS_MAX);
     }
 
     /// Returns whether to wait again after the acknowledgement timed out.
-    pub(super) fn waits_on(&mut self) -> bool {
+    pub(super) fn wait_again(&mut self) -> bool {
         if self.left == 0 {
-            self.given_up += 1;
+            self.failed_terms += 1;
             return false;
         }
         self.left -= 1;
@@ -203,16 +203,16 @@ impl Local {
             server: server.map(Arc::new),
             observe_error: String::new(),
             access_denied: false,
-            shown: None,
+            published: None,
             observed_at: None,
-            untold: false,
+            view_withheld: false,
             stale: false,
             stuck_since: now,
             changed: now,
             health,
             process: ProcessState::Absent,
             freeze_ticket: Ticket::default(),
-            find_again: None,
+            find_at: None,
             started: now,
             starts: 0,
             monitor,
@@ -221,7 +221,7 @@ impl Local {
             has_answered: false,
             start_held: None,
             hold_until: None,
-            rescue_left: true,
+            rescue_channel_left: true,
             restarts: RestartPolicy::default(),
             mysqld_error: String::new(),
             crash_loop: None,
@@ -235,7 +235,7 @@ impl Local {
             handing_over: None,
             clients_first: None,
             observe_soon: false,
-            observe_again: None,
+            observe_at: None,
             drain_timed_out: false,
             offline_is_ours: true,
             failures: 0,
@@ -245,7 +245,7 @@ impl Local {
             retry_at: None,
             threads_retry: None,
             not_promoted: None,
-            marker: MarkerPatience::default(),
+            marker: MarkerBackoff::default(),
             promoted: None,
             primary_died: false,
             was_primary: primary,
@@ -253,7 +253,7 @@ impl Local {
             restart: None,
             doing: Vec::new(),
             warnings: Vec::new(),
-            twin: DuplicateUuid::default(),
+            duplicate_uuid: DuplicateUuid::default(),
             served: None,
             frozen: None,
         }
@@ -281,7 +281,7 @@ impl Local {
     }
 
     /// Notes that the server died or hung as the primary.
-    pub(super) fn note_failure(&mut self, now: Instant) {
+    pub(super) fn record_failure(&mut self, now: Instant) {
         self.failed_at.push_front(now);
         self.failed_at.truncate(FAILURES_MAX);
     }
@@ -292,7 +292,7 @@ impl Local {
         let held = self.start_held.filter(|_| start.is_some_and(|at| at <= now) || self.start_at.is_some());
         let needed = self.start_if_needed_at.filter(|_| start.is_some());
         let sessions = self.handing_over.map(|at| at + SESSIONS_GRACE);
-        [start, needed, held, self.retry_at, sessions, self.observe_again, self.clients_first]
+        [start, needed, held, self.retry_at, sessions, self.observe_at, self.clients_first]
             .into_iter()
             .flatten()
             .filter(|at| *at > now)
@@ -337,7 +337,7 @@ impl Local {
 
     /// Removes a finished step from the status.
     pub(super) fn show_done(&mut self, planned: &Planned) {
-        if self.doing.first().is_some_and(|shown| *shown == sentence(planned)) {
+        if self.doing.first().is_some_and(|published| *published == sentence(planned)) {
             self.doing.remove(0);
         }
     }

@@ -14,10 +14,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(crate) struct LockWatch {
-    held_up: BlockerWatch,
+    blockers: BlockerWatch,
     /// A promotion, of this node or of its leader, waits for this server.
     delays_promotion: bool,
-    asking: bool,
+    query_pending: bool,
     asked: Option<Instant>,
     /// The warning about blocked writes. It is valid while the executed set equals the stored set.
     all_writes: Option<(GtidSet, Warning)>,
@@ -27,7 +27,8 @@ impl LockWatch {
     /// When the locks are to be examined next.
     pub(super) fn wake_at(&self, local: &Local) -> Option<Instant> {
         let since = self.asked.map_or(local.stuck_since, |at| at.max(local.stuck_since));
-        (self.delays_promotion && local.server.is_some() && !self.asking).then(|| since + CHECK_INTERVAL)
+        (self.delays_promotion && local.server.is_some() && !self.query_pending)
+            .then(|| since + CHECK_INTERVAL)
     }
 
     /// Ends the sessions that hold up a promotion. At any other time, clients of a replica may lock what they like.
@@ -36,7 +37,7 @@ impl LockWatch {
         self.delays_promotion =
             local.is_promoting() && !depends_on_copy(cx, local) || must_apply_before_acknowledging(cx, local);
         if !self.delays_promotion {
-            self.held_up = BlockerWatch::default();
+            self.blockers = BlockerWatch::default();
         } else if self.wake_at(local).is_some_and(|at| at <= now) {
             self.ask(now, out);
         }
@@ -46,18 +47,18 @@ impl LockWatch {
     pub(super) fn on_locked_out(&mut self, now: Instant, local: &Local, out: &mut Out, locked_out: bool) {
         if !locked_out {
             self.all_writes = None;
-        } else if local.promoted.is_some() && !self.asking {
+        } else if local.promoted.is_some() && !self.query_pending {
             self.ask(now, out);
         }
     }
 
     fn ask(&mut self, now: Instant, out: &mut Out) {
-        (self.asking, self.asked) = (true, Some(now));
+        (self.query_pending, self.asked) = (true, Some(now));
         out.act(Action::Ask(Question::Locks));
     }
 
     pub(super) fn on_locks(&mut self, local: &Local, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
-        self.asking = false;
+        self.query_pending = false;
         // The query fails without the performance schema.
         let waits = result.unwrap_or_default();
         if !self.delays_promotion {
@@ -65,16 +66,16 @@ impl LockWatch {
             self.all_writes = executed.zip(holds_all_writes(&waits));
             return;
         }
-        let in_the_way = self.held_up.on_observation(&waits);
-        if in_the_way.is_empty() {
+        let blocking = self.blockers.on_observation(&waits);
+        if blocking.is_empty() {
             return;
         }
-        for told in in_the_way.iter().map(|session| &session.told).filter(|told| !told.is_empty()) {
+        for told in blocking.iter().map(|session| &session.told).filter(|told| !told.is_empty()) {
             out.log(EventKind::Warning, told.clone());
         }
-        let is_news = in_the_way.iter().any(|session| !session.told.is_empty());
-        let sessions = in_the_way.iter().map(|session| session.session).collect();
-        out.act(Action::EndSessions { sessions, for_promotion: is_news });
+        let is_new = blocking.iter().any(|session| !session.told.is_empty());
+        let sessions = blocking.iter().map(|session| session.session).collect();
+        out.act(Action::EndSessions { sessions, for_promotion: is_new });
     }
 
     /// Returns a warning if a session blocks all writes on the primary.
@@ -100,7 +101,7 @@ fn must_apply_before_acknowledging(cx: &ServerContext, local: &Local) -> bool {
 }
 
 /// Formats the warning for a blocking session that the agent has no privilege to kill.
-pub(crate) fn not_ended(why: &str) -> String {
+pub(crate) fn kill_failed_warning(why: &str) -> String {
     format!(
         "a promotion waits for a session on this node that the agent may not kill: {why}. Kill it by hand, and GRANT \
          SYSTEM_USER, CONNECTION_ADMIN ON *.* TO the account of mysql.admin"

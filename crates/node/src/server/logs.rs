@@ -22,8 +22,8 @@ impl Logs {
     }
 
     /// Loads the saved paths. A corrupt or incompatible file is ignored, which leaves a dead server's position unknown.
-    pub(super) fn new(noted: Option<Vec<u8>>) -> Logs {
-        Logs { places: noted.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
+    pub(super) fn new(saved: Option<Vec<u8>>) -> Logs {
+        Logs { places: saved.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
     }
 
     /// The paths may have changed: they are asked for soon.
@@ -62,7 +62,7 @@ impl Server {
     }
 
     /// I4: the dead server was given another `server_uuid`.
-    pub(crate) fn on_renamed(&mut self, out: &mut Out, server_uuid: Uuid) {
+    pub(crate) fn on_uuid_changed(&mut self, out: &mut Out, server_uuid: Uuid) {
         if let Some(places) = self.logs.places() {
             self.on_logs(out, LogPaths { server_uuid: Some(server_uuid), ..places.clone() });
         }

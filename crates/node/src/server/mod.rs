@@ -15,19 +15,19 @@ mod logs;
 mod non_members;
 pub(crate) mod observation;
 pub(crate) mod process;
+mod reconcile;
 mod repair;
 mod requests;
 mod space_waiters;
 mod startup;
 pub(crate) mod steps;
 pub(crate) mod tail;
-mod work;
 
 use crate::{Mysqld, Out, ServerContext};
 use connections::ConnectionWatch;
 use faults::FaultWatch;
-use harmless::Harmless;
-use history::HistoryNote;
+use harmless::HarmlessTransactions;
+use history::HistoryFile;
 use local::Local;
 use locks::LockWatch;
 use logs::Logs;
@@ -46,8 +46,8 @@ use xenon_plan::{AcknowledgingList, Danger, DesiredRole, Faults, LockWait, LogPa
 pub(crate) struct Server {
     local: Local,
     logs: Logs,
-    history: HistoryNote,
-    harmless: Harmless,
+    history: HistoryFile,
+    harmless: HarmlessTransactions,
     pending_reset: Option<binlog_reset::PendingReset>,
     watch: FaultWatch,
     startup: Startup,
@@ -72,8 +72,8 @@ impl Server {
         Server {
             local: Local::new(now, config.timers().probe_misses, monitor, state, primary),
             logs: Logs::new(logs),
-            history: HistoryNote::new(history),
-            harmless: Harmless::default(),
+            history: HistoryFile::new(history),
+            harmless: HarmlessTransactions::default(),
             pending_reset: None,
             watch: FaultWatch::default(),
             startup: Startup::new(now),
@@ -92,7 +92,7 @@ impl Server {
     }
 
     /// Runs the periodic queries that are due. Called in every turn, after planning.
-    pub(crate) fn ask_what_is_due(&mut self, cx: &ServerContext, out: &mut Out) {
+    pub(crate) fn run_due_queries(&mut self, cx: &ServerContext, out: &mut Out) {
         self.check_connections(cx, out);
         self.locks.check(cx, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.watch.faults.disk, out);
@@ -106,7 +106,7 @@ impl Server {
         self.watch.space_waiters.on_woken(out, result);
     }
 
-    pub(crate) fn on_closed_start(&mut self, out: &mut Out, result: Result<Vec<ToPersist>, SqlError>) {
+    pub(crate) fn on_startup_persisted(&mut self, out: &mut Out, result: Result<Vec<ToPersist>, SqlError>) {
         self.startup.on_answer(out, result);
     }
 
@@ -243,7 +243,7 @@ impl Server {
         self.logs.places()
     }
 
-    pub(crate) fn history(&self) -> &HistoryNote {
+    pub(crate) fn history(&self) -> &HistoryFile {
         &self.history
     }
 

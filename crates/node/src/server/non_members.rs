@@ -10,7 +10,7 @@ use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, Desired
 #[derive(Default)]
 pub(crate) struct NonMemberWatch {
     watch: NonMembers,
-    asking: bool,
+    query_pending: bool,
     /// Commits cannot wait for more than one acknowledgement (MariaDB).
     waits_for_one: bool,
 }
@@ -48,10 +48,10 @@ impl NonMemberWatch {
             return;
         }
         self.waits_for_one = state.waits_for_one;
-        if self.asking || !self.watch.wants_list(cx.now_ms(), state) {
+        if self.query_pending || !self.watch.wants_list(cx.now_ms(), state) {
             return;
         }
-        self.asking = true;
+        self.query_pending = true;
         out.act(Action::Ask(Question::Acknowledging));
     }
 
@@ -64,7 +64,7 @@ impl NonMemberWatch {
         began: Instant,
         result: Result<AcknowledgingList, SqlError>,
     ) -> bool {
-        self.asking = false;
+        self.query_pending = false;
         let Ok(mut list) = result else { return false };
         if began < local.started || !local.role_is_primary() {
             return false;

@@ -87,27 +87,27 @@ impl Server {
     }
 
     /// An observation has succeeded.
-    pub(crate) fn on_answering(&mut self, cx: &ServerContext, out: &mut Out) {
+    pub(crate) fn on_observation_ok(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.observe_error.clear();
         self.local.access_denied = false;
-        let due = self.local.find_again.is_none_or(|at| at <= cx.now);
+        let due = self.local.find_at.is_none_or(|at| at <= cx.now);
         if self.local.process == ProcessState::Absent && due {
             self.find_mysqld(out);
         }
     }
 
     /// An observation has failed.
-    pub(crate) fn on_not_observed(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
+    pub(crate) fn on_observation_error(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
         self.local.observe_error = error.to_string();
         self.local.access_denied = matches!(error, SqlError::AccessDenied { .. });
         self.watch_error(cx, out, error);
-        if !self.is_still_as_seen(error) {
+        if !self.keeps_last_observation(error) {
             self.local.server = None;
         }
     }
 
     /// Returns whether the last observation stays valid after this error.
-    fn is_still_as_seen(&self, error: &SqlError) -> bool {
+    fn keeps_last_observation(&self, error: &SqlError) -> bool {
         // A slow server is still the server that was seen, and so is one with too many clients.
         if matches!(error, SqlError::Timeout { .. } | SqlError::TooManyConnections { .. }) {
             return true;
@@ -136,7 +136,7 @@ impl Server {
         }
         self.watch_state(cx, out, state);
         self.non_members.on_observation(cx, &self.local, out, state);
-        self.note_run(state, cx.core.may_repair_data());
+        self.record_observation(state, cx.core.may_repair_data());
     }
 
     /// Stores an examined observation. Returns the term in which it shows the server as promoted.
@@ -156,7 +156,7 @@ impl Server {
         };
         let leader = cx.core.followed();
         let leader = leader.and_then(|(id, info)| Some((id.as_str(), info.server_uuid?)));
-        self.local.twin.note(state.server_uuid, leader);
+        self.local.duplicate_uuid.note(state.server_uuid, leader);
         if state.super_read_only {
             self.local.closing_since = None;
             self.local.drain_timed_out = false;
@@ -175,7 +175,7 @@ impl Server {
             && state.replication.as_ref().is_some_and(|it| it.applier_running);
         let soon =
             (connecting || is_on_trial) && cx.now.duration_since(self.local.changed) < FAST_POLL_WINDOW;
-        self.local.observe_again = soon.then(|| cx.now + FAST_POLL_INTERVAL);
+        self.local.observe_at = soon.then(|| cx.now + FAST_POLL_INTERVAL);
         self.await_lagging_leader(cx, &state);
         let leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
         let history = leader.map(|(_, leader)| (cx.core.record().term, &leader.received));
@@ -183,13 +183,13 @@ impl Server {
         self.local.stale = false;
         self.local.server = Some(Arc::new(state));
         self.local.observed_at = Some(cx.now);
-        if self.local.untold {
+        if self.local.view_withheld {
             // This observation began after the role change. Check that the fence or semi-sync setting is in effect.
             let duty = |step: &Step| {
                 matches!(step, Step::CloseWrites | Step::KillMysqld | Step::SemiSyncSourceOn { .. })
             };
             let steps = plan(&self.local.role, &self.seen(cx)).steps;
-            self.local.untold = steps.iter().any(|planned| duty(&planned.step));
+            self.local.view_withheld = steps.iter().any(|planned| duty(&planned.step));
         }
         promoted
     }
@@ -204,21 +204,21 @@ impl Server {
         if state.replication.as_ref().is_some_and(|it| is_ahead_of_source(&it.receiver_error)) {
             self.local.threads_retry = Some(again);
         }
-        self.local.observe_again = self.local.observe_again.or(Some(again).filter(|at| *at > cx.now));
+        self.local.observe_at = self.local.observe_at.or(Some(again).filter(|at| *at > cx.now));
     }
 
     /// Returns the event that reports a view to the election core, unless the view must be withheld.
     #[must_use]
-    pub(crate) fn show(&mut self, view: LocalView) -> Option<Event> {
-        if self.local.untold && self.local.server.is_some() || self.harmless.is_reading_soon() {
+    pub(crate) fn publish(&mut self, view: LocalView) -> Option<Event> {
+        if self.local.view_withheld && self.local.server.is_some() || self.harmless.is_scanning_recent() {
             return None;
         }
-        self.local.shown = Some(view.clone());
+        self.local.published = Some(view.clone());
         Some(Event::Observed(Box::new(view)))
     }
 
-    pub(crate) fn has_shown(&self, view: &LocalView) -> bool {
-        self.local.shown.as_ref() == Some(view)
+    pub(crate) fn has_published(&self, view: &LocalView) -> bool {
+        self.local.published.as_ref() == Some(view)
     }
 
     /// Builds the election core's view of the server.
@@ -235,15 +235,15 @@ impl Server {
             let non_members = self.non_members.extra();
             server.acknowledging_clients = server.acknowledging_clients.saturating_sub(non_members);
             server.waits_for = server.waits_for.map(|count| count.saturating_sub(non_members));
-            let (synced, lost_rows) = self.history.what_the_end_took(server.server_uuid);
+            let (synced, lost_rows) = self.history.crash_losses(server.server_uuid);
             let holes = self.local.server().and_then(|state| self.history.holes(state));
             (server.synced, server.lost_rows) = (synced, lost_rows.or(server.lost_rows.take()).or(holes));
         }
         LocalView {
             server,
             unfit: configured_unfit(cx.config)
-                .or_else(|| self.unknown_end())
-                .or_else(|| self.local.twin.unfit())
+                .or_else(|| self.shutdown_check_pending())
+                .or_else(|| self.local.duplicate_uuid.unfit())
                 .or_else(|| unfit(&seen))
                 .or_else(|| self.lets_its_source_lead(cx)),
             source_host: cx.config.replication_host().to_owned(),
@@ -257,7 +257,7 @@ impl Server {
 
     /// Requests the scheduled observation if it is due.
     pub(crate) fn on_time(&mut self, cx: &ServerContext) {
-        self.local.observe_soon |= self.local.observe_again.take_if(|at| *at <= cx.now).is_some();
+        self.local.observe_soon |= self.local.observe_at.take_if(|at| *at <= cx.now).is_some();
     }
 
     /// Marks the last observation as outdated and requests a new one.

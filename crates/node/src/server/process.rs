@@ -53,8 +53,8 @@ impl Server {
         let probe_interval_ms = cx.config.timers().probe_interval_ms.max(1);
         let silences = u32::try_from(SILENT_TIMEOUT.as_millis()).unwrap_or(u32::MAX)
             / u32::try_from(probe_interval_ms).unwrap_or(1);
-        self.history.begins(mysqld.start_id.clone(), cx.agent.boot.clone(), mysqld_is_ours);
-        self.ask_how_it_ended(out);
+        self.history.begin_run(mysqld.start_id.clone(), cx.agent.boot.clone(), mysqld_is_ours);
+        self.check_last_shutdown(out);
         let local = &mut self.local;
         local.process = ProcessState::Running(mysqld);
         self.logs.expire();
@@ -96,7 +96,7 @@ impl Server {
     /// Schedules another search for the process. Until then, only probes detect its exit.
     pub(crate) fn on_not_found(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.end_transit();
-        self.local.find_again = Some(cx.now + FIND_INTERVAL);
+        self.local.find_at = Some(cx.now + FIND_INTERVAL);
         // The server has answered, so probes count from now on.
         self.local.health.on_start();
         ask_paths(out);
@@ -130,9 +130,9 @@ impl Server {
             return;
         }
         if self.local.role_is_primary() {
-            out.trace_begins(CauseCode::Mysqld, None, "mysqld has died");
+            out.begin_trace(CauseCode::Mysqld, None, "mysqld has died");
             self.local.primary_died = true;
-            self.local.note_failure(cx.now);
+            self.local.record_failure(cx.now);
         }
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) has died or is ending"));
         let local = &mut self.local;
@@ -158,7 +158,7 @@ impl Server {
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) is gone: {text}"));
         if std::mem::take(&mut self.local.primary_died) {
             let what = format!("mysqld of {} had ended: {text}", cx.core.id());
-            out.tell_leader(FollowUp { what, ..FollowUp::default() });
+            out.queue_follow_up(FollowUp { what, ..FollowUp::default() });
         }
         let is_corrupt = !self.local.has_answered && text.contains(INNODB_CORRUPTION);
         self.local.corrupt_starts = if is_corrupt { self.local.corrupt_starts.saturating_add(1) } else { 0 };
@@ -294,7 +294,7 @@ impl Server {
             }
             (_, Verdict::Hung) => {
                 if self.local.role_is_primary() {
-                    self.local.note_failure(cx.now);
+                    self.local.record_failure(cx.now);
                 }
                 out.log(EventKind::Warning, format!("mysqld hangs: {detail}"));
             }

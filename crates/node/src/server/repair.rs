@@ -30,7 +30,7 @@ impl Server {
             return None;
         };
         let other_cause = configured_unfit(cx.config)
-            .or_else(|| self.local.twin.unfit())
+            .or_else(|| self.local.duplicate_uuid.unfit())
             .or_else(|| unfit(&Seen { may_repair_data: true, ..self.seen(cx) }));
         (other_cause.is_none() && lacks_rows(server).is_none()).then_some(effect)
     }

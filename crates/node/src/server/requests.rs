@@ -4,7 +4,7 @@ use super::Server;
 use super::local::ProcessState;
 use crate::out::done;
 use crate::server::local::Restart;
-use crate::{Action, Asker, Caller, CoreRequest, Out, ServerContext};
+use crate::{Action, Caller, CoreRequest, Out, ReplyTo, ServerContext};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Request as Ask, State};
 
@@ -50,7 +50,7 @@ impl Server {
             self.local.monitor = false;
             done("mysqld does not run; the monitor is off, so it stays down")
         } else if cx.core.state() == State::Leader {
-            return Some((Ask::HandOver { target: None }, Asker::Shutdown(caller)));
+            return Some((Ask::HandOver { target: None }, ReplyTo::Shutdown(caller)));
         } else {
             self.terminate_mysqld(out)
         };

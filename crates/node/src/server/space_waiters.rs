@@ -22,9 +22,9 @@ pub(crate) struct SpaceWaiters {
     /// A disk has been full since the last series of attempts ended.
     was_full: bool,
     /// The latest disk report shows free space. Waking a thread is useless until then.
-    has_room: bool,
-    nobody: u32,
-    asking: bool,
+    has_free_space: bool,
+    empty_checks: u32,
+    query_pending: bool,
     asked: Option<Instant>,
 }
 
@@ -32,33 +32,35 @@ impl SpaceWaiters {
     /// One unconfirmed report is enough, because a thread sleeps at its first failed write.
     pub(super) fn on_report(&mut self, report: &DiskReport) {
         if report.is_full() {
-            (self.was_full, self.nobody) = (true, 0);
+            (self.was_full, self.empty_checks) = (true, 0);
         }
     }
 
     /// Says whether to try now; a yes counts as an attempt.
     pub(super) fn may_be_woken(&mut self, now: Instant, disk: &Disk) -> bool {
-        self.has_room = disk.is_quick();
+        self.has_free_space = disk.is_quick();
         let due = self.asked.is_none_or(|at| now - at >= WAKE_INTERVAL);
-        let wakes = self.was_full && self.has_room && due && !self.asking;
+        let wakes = self.was_full && self.has_free_space && due && !self.query_pending;
         if wakes {
-            (self.asking, self.asked) = (true, Some(now));
+            (self.query_pending, self.asked) = (true, Some(now));
         }
         wakes
     }
 
     fn on_answer(&mut self, woken: Option<usize>) {
-        self.asking = false;
+        self.query_pending = false;
         match woken {
-            Some(0) => self.nobody += 1,
-            _ => self.nobody = 0,
+            Some(0) => self.empty_checks += 1,
+            _ => self.empty_checks = 0,
         }
-        self.was_full &= self.nobody < EMPTY_CHECKS_MAX;
+        self.was_full &= self.empty_checks < EMPTY_CHECKS_MAX;
     }
 
     /// When the next attempt is due.
     pub(super) fn wake_at(&self) -> Option<Instant> {
-        self.asked.filter(|_| self.was_full && self.has_room && !self.asking).map(|at| at + WAKE_INTERVAL)
+        self.asked
+            .filter(|_| self.was_full && self.has_free_space && !self.query_pending)
+            .map(|at| at + WAKE_INTERVAL)
     }
 
     pub(super) fn on_woken(&mut self, out: &mut Out, result: Result<usize, SqlError>) {
@@ -84,7 +86,7 @@ mod tests {
     use xenon_plan::disk::Written;
 
     #[test]
-    fn tried_when_there_is_room_until_nobody_sleeps_any_more() {
+    fn wakes_threads_once_space_is_free() {
         let report = |written| DiskReport { written, free_bytes: None, total_bytes: 0, read_only: false };
         let mut space_waiters = SpaceWaiters::default();
         let begin = Instant::now();

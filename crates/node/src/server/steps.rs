@@ -2,7 +2,7 @@
 
 use super::Server;
 use super::donor::depends_on_copy;
-use super::local::{CLIENTS_FIRST_WINDOW, MarkerPatience};
+use super::local::{CLIENTS_FIRST_WINDOW, MarkerBackoff};
 use crate::{Done, OperationOutcome, Out, ServerContext, StepOutcome, StepReport};
 use std::time::Duration;
 use xenon_api::EventKind;
@@ -19,7 +19,7 @@ const PROMOTION_ATTEMPTS_MAX: u32 = 4;
 const THREAD_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The consequence of a step for the rest of the node.
-pub(crate) enum AfterStep {
+pub(crate) enum StepEffect {
     MoveAddress {
         up: bool,
         why: String,
@@ -41,11 +41,11 @@ impl Server {
         }
         self.local.promoted = Some(term);
         self.local.not_promoted = None;
-        self.local.marker = MarkerPatience::default();
+        self.local.marker = MarkerBackoff::default();
         self.local.clients_first = Some(cx.now + CLIENTS_FIRST_WINDOW);
         self.local.was_primary = true;
         self.local.failures = 0;
-        self.note_promoted(term);
+        self.record_promotion(term);
         self.startup.observe_early(cx.now);
         true
     }
@@ -56,7 +56,7 @@ impl Server {
         cx: &ServerContext,
         out: &mut Out,
         report: StepReport,
-    ) -> Option<AfterStep> {
+    ) -> Option<StepEffect> {
         if self.local.op.as_ref().is_none_or(|running| running.id != report.op) {
             return None;
         }
@@ -67,15 +67,15 @@ impl Server {
                 if !matches!(outcome, StepOutcome::NotYet) {
                     self.local.show_done(&planned);
                 }
-                self.note_step(cx, out, &planned.step, &planned.why, ms, outcome)
+                self.on_step_done(cx, out, &planned.step, &planned.why, ms, outcome)
             }
             Err(why) => {
-                self.on_step_failed(cx, out, &planned.step, &why).map(Box::new).map(AfterStep::CannotServe)
+                self.on_step_failed(cx, out, &planned.step, &why).map(Box::new).map(StepEffect::CannotServe)
             }
         }
     }
 
-    fn note_step(
+    fn on_step_done(
         &mut self,
         cx: &ServerContext,
         out: &mut Out,
@@ -83,13 +83,13 @@ impl Server {
         why: &str,
         ms: f64,
         outcome: StepOutcome,
-    ) -> Option<AfterStep> {
+    ) -> Option<StepEffect> {
         let is_done = matches!(outcome, StepOutcome::Done(_));
         let what = match outcome {
             StepOutcome::ForTheLoop => {
                 match step {
                     Step::AddressUp | Step::AddressDown => {
-                        return Some(AfterStep::MoveAddress {
+                        return Some(StepEffect::MoveAddress {
                             up: *step == Step::AddressUp,
                             why: why.to_owned(),
                         });
@@ -185,7 +185,7 @@ impl Server {
                 }
                 // Its plan wrote the marker before, saw it executed, or needs none yet (T1).
                 if let DesiredRole::Primary { term, .. } = self.local.role {
-                    return Some(AfterStep::Opened { term });
+                    return Some(StepEffect::Opened { term });
                 }
             }
             _ => {}
@@ -227,7 +227,7 @@ impl Server {
             // The locks of the copy can make any step time out.
             return None;
         }
-        if promoting && matches!(step, Step::WriteMarker { .. }) && self.local.marker.waits_on() {
+        if promoting && matches!(step, Step::WriteMarker { .. }) && self.local.marker.wait_again() {
             return None;
         }
         if promoting
@@ -245,7 +245,7 @@ impl Server {
     pub(super) fn not_promoted(&mut self, cx: &ServerContext) -> Option<String> {
         if cx.core.followed().is_some_and(|(_, leader)| leader.open) {
             self.local.not_promoted = None;
-            self.local.marker = MarkerPatience::default();
+            self.local.marker = MarkerBackoff::default();
         }
         let (term, why) = self.local.not_promoted.as_ref()?;
         Some(format!("elected in term {term}, this node could not be promoted: {why}"))
@@ -259,7 +259,7 @@ impl Server {
         }
         self.local.changed = cx.now;
         if done.cleared {
-            self.local.rescue_left = false;
+            self.local.rescue_channel_left = false;
         }
         true
     }
@@ -324,7 +324,7 @@ impl Server {
     pub(crate) fn await_observation(&mut self, cx: &ServerContext) {
         self.local.stale = true;
         match self.local.clients_first {
-            Some(until) if until > cx.now => self.local.observe_again = Some(until),
+            Some(until) if until > cx.now => self.local.observe_at = Some(until),
             _ => self.local.observe_soon = true,
         }
     }

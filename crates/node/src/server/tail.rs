@@ -29,7 +29,7 @@ impl Server {
         if cx.rebuild_holds_mysqld {
             return Err("the data of its server is being replaced".to_owned());
         }
-        if cx.is_cutting {
+        if cx.is_truncating {
             return Err("the tail of its binlog is being cut off".to_owned());
         }
         if self.local.is_in_transit() && !self.local.is_running() {
@@ -67,7 +67,7 @@ impl Server {
     }
 
     /// W2: delays the start after refusing a vote, because the candidate cannot fetch logs from a starting server.
-    pub(crate) fn hold_for_asker(&mut self, cx: &ServerContext, message: &Message) {
+    pub(crate) fn hold_for_candidate(&mut self, cx: &ServerContext, message: &Message) {
         let Message::VoteReply { refusal: Some(Refusal::Behind { dead: true, .. }), .. } = message else {
             return;
         };

@@ -1,6 +1,6 @@
 //! Under load, a switchover first throttles commits until its target has caught up. Writes then close only briefly.
 
-use super::{RETRY_INTERVAL, Switchover, Wanted};
+use super::{RETRY_INTERVAL, Switchover, SwitchoverRequest};
 use crate::Context;
 use crate::flow::Flow;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use xenon_plan::flow::Pace;
 impl Switchover {
     /// Returns the node for which flow control should drain the backlog.
     pub(crate) fn catching_up(&self) -> Option<&NodeId> {
-        self.wanted.as_ref()?.catching_up.as_ref()
+        self.pending.as_ref()?.catching_up.as_ref()
     }
 }
 
-impl Wanted {
+impl SwitchoverRequest {
     /// Starts or continues the catch-up where throttling helps. Returns whether the switchover should wait for it.
     pub(super) fn catch_up(&mut self, cx: &Context, flow: &Flow) -> bool {
         let has_begun = self.catching_up.take().is_some();

@@ -1,7 +1,7 @@
 //! `raft disable` on the leader: hands over first, and disables the node once it replicates from the new leader.
 
 use super::Switchover;
-use crate::{Asker, Caller, Context, CoreRequest, Out};
+use crate::{Caller, Context, CoreRequest, Out, ReplyTo};
 use std::time::{Duration, Instant};
 use xenon_api::Reply;
 use xenon_election::{Request as Ask, State};
@@ -55,7 +55,7 @@ impl Switchover {
 
     /// Called in every turn.
     #[must_use]
-    pub(crate) fn go_on_disabling(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
+    pub(crate) fn advance_disable(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
         let Some(disabling) = &mut self.disabling else { return None };
         let leads = cx.core.state() == State::Leader;
         let is_late = cx.now >= disabling.until;
@@ -67,7 +67,7 @@ impl Switchover {
         if !leads && !writable && (follows || is_late) {
             let caller = disabling.caller;
             self.disabling = None;
-            return Some((Ask::Disable, Asker::Caller(caller)));
+            return Some((Ask::Disable, ReplyTo::Caller(caller)));
         }
         if is_late {
             let refused = Reply::refused(
@@ -87,7 +87,7 @@ impl Switchover {
             return None;
         }
         disabling.next = cx.now + POLL_INTERVAL;
-        (leads && !disabling.begun).then_some((Ask::HandOver { target: None }, Asker::Disable))
+        (leads && !disabling.begun).then_some((Ask::HandOver { target: None }, ReplyTo::Disable))
     }
 
     /// The core's answer to the handover.

@@ -10,7 +10,7 @@ mod scheduled_switchover;
 pub(crate) mod stop;
 
 use crate::flow::Flow;
-use crate::{Action, Asker, Caller, Context, CoreRequest, Out, Preflight};
+use crate::{Action, Caller, Context, CoreRequest, Out, Preflight, ReplyTo};
 use activity::xa_blocker;
 use disable::Disabling;
 use pause::{PauseEnd, Pausing};
@@ -33,7 +33,7 @@ const STALE_STATUS_WINDOW: Duration = Duration::from_millis(1_500);
 const WAIT_MAX: Duration = Duration::from_secs(3600);
 
 /// A pending switchover request.
-pub(crate) struct Wanted {
+pub(crate) struct SwitchoverRequest {
     target: Option<NodeId>,
     dry_run: bool,
     /// The term of the request. An election cancels it, because the new leader may already be the desired one.
@@ -49,16 +49,16 @@ pub(crate) struct Wanted {
     prepared_xa: Option<BTreeSet<String>>,
 }
 
-impl Wanted {
+impl SwitchoverRequest {
     pub(crate) fn new(
         cx: &Context,
         target: Option<NodeId>,
         dry_run: bool,
         wait_ms: u64,
         reply: Caller,
-    ) -> Wanted {
+    ) -> SwitchoverRequest {
         let until = cx.now + Duration::from_millis(wait_ms).min(WAIT_MAX);
-        Wanted {
+        SwitchoverRequest {
             target,
             dry_run,
             term: cx.core.record().term,
@@ -75,7 +75,7 @@ impl Wanted {
 /// The state of planned handovers and pauses.
 pub(crate) struct Switchover {
     /// T1: a switchover that waits for its blockers.
-    wanted: Option<Wanted>,
+    pending: Option<SwitchoverRequest>,
     /// The switchover that is to begin later.
     scheduled: ScheduledSwitchover,
     pausing: Option<Pausing>,
@@ -89,7 +89,7 @@ impl Switchover {
     /// Loads the saved schedule and the end of a pause.
     pub(crate) fn new(scheduled: Result<Option<Vec<u8>>, String>, pause_end: Option<Vec<u8>>) -> Switchover {
         Switchover {
-            wanted: None,
+            pending: None,
             scheduled: ScheduledSwitchover::new(scheduled),
             pausing: None,
             pause_end: PauseEnd::new(pause_end),
@@ -120,10 +120,16 @@ impl Switchover {
     }
 
     /// Starts the preflight check. The caller is answered when the handover begins or is refused.
-    pub(crate) fn begin(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>, wanted: Wanted) {
-        if self.wanted.as_ref().is_some_and(|other| !out.has_left(other.reply)) {
+    pub(crate) fn begin(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        duties: Option<&Duties>,
+        pending: SwitchoverRequest,
+    ) {
+        if self.pending.as_ref().is_some_and(|other| !out.has_disconnected(other.reply)) {
             out.answer(
-                wanted.reply,
+                pending.reply,
                 Reply::Refused(Refusal::transient(
                     "another switchover is waiting for its blockers to clear",
                     "wait until it has begun or given up",
@@ -131,26 +137,26 @@ impl Switchover {
             );
             return;
         }
-        self.wanted = Some(wanted);
+        self.pending = Some(pending);
         self.list_blockers(cx, out, duties, Duration::ZERO);
     }
 
     /// Requests a preflight check after `pause`.
     fn list_blockers(&self, cx: &Context, out: &mut Out, duties: Option<&Duties>, pause: Duration) {
-        let wanted = self.wanted.as_ref();
-        let target = wanted.and_then(|wanted| server_to_follow(cx, wanted.target.as_ref()));
+        let pending = self.pending.as_ref();
+        let target = pending.and_then(|pending| server_to_follow(cx, pending.target.as_ref()));
         // The target's binlog history matters only to external binlog readers.
         let has_readers = duties.is_some_and(|duties| !duties.readers.is_empty());
-        let history = wanted
-            .filter(|wanted| wanted.dry_run && has_readers)
-            .and_then(|wanted| Some(cx.core.plan_handover(wanted.target.as_ref()).ok()?.target));
-        let dry_run_ports = wanted.filter(|wanted| wanted.dry_run).map(|_| drain::reachable_ports(cx));
+        let history = pending
+            .filter(|pending| pending.dry_run && has_readers)
+            .and_then(|pending| Some(cx.core.plan_handover(pending.target.as_ref()).ok()?.target));
+        let dry_run_ports = pending.filter(|pending| pending.dry_run).map(|_| drain::reachable_ports(cx));
         out.act(Action::ListBlockers { pause, target, history, dry_run_ports });
     }
 
     /// Handles a preflight result by starting, postponing or refusing the switchover.
     #[must_use]
-    pub(crate) fn on_work(
+    pub(crate) fn on_preflight(
         &mut self,
         cx: &Context,
         out: &mut Out,
@@ -158,16 +164,16 @@ impl Switchover {
         flow: &Flow,
         Preflight { work, login, purged, activity }: Preflight,
     ) -> Option<CoreRequest> {
-        let Some(mut wanted) = self.wanted.take_if(|wanted| wanted.preparing.is_none()) else {
-            return self.on_work_while_stopping(cx, work);
+        let Some(mut pending) = self.pending.take_if(|pending| pending.preparing.is_none()) else {
+            return self.on_preflight_while_stopping(cx, work);
         };
-        if out.has_left(wanted.reply) {
+        if out.has_disconnected(pending.reply) {
             // The caller has left and does not expect a switchover later.
             return None;
         }
-        if cx.core.record().term != wanted.term {
+        if cx.core.record().term != pending.term {
             out.answer(
-                wanted.reply,
+                pending.reply,
                 Reply::refused(
                     "there was an election while the switchover waited for its blockers to clear",
                     "check the current leader with xenoncli status, and repeat the switchover if still needed",
@@ -175,44 +181,44 @@ impl Switchover {
             );
             return None;
         }
-        let prepared_xa = wanted.prepared_xa.get_or_insert_with(|| activity.prepared_xa.clone());
+        let prepared_xa = pending.prepared_xa.get_or_insert_with(|| activity.prepared_xa.clone());
         prepared_xa.retain(|xid| activity.prepared_xa.contains(xid));
         let unfinished_xa = xa_blocker(prepared_xa);
-        let mut in_the_way = Vec::new();
+        let mut blocking = Vec::new();
         let is_clear = login.is_none() && work.as_ref().is_ok_and(|work| blockers(work).is_empty());
-        if wanted.dry_run || !is_clear || !may_pass(cx, wanted.target.as_ref()) {
-            wanted.catching_up = None;
-        } else if wanted.catch_up(cx, flow) {
-            self.wanted = Some(wanted);
+        if pending.dry_run || !is_clear || !blocker_can_clear(cx, pending.target.as_ref()) {
+            pending.catching_up = None;
+        } else if pending.catch_up(cx, flow) {
+            self.pending = Some(pending);
             self.list_blockers(cx, out, duties, RETRY_INTERVAL);
             return None;
         }
-        let would_throttle = wanted.dry_run && wanted.drainable(cx, flow, false).is_some();
-        let plan = cx.core.plan_handover(wanted.target.as_ref());
+        let would_throttle = pending.dry_run && pending.drainable(cx, flow, false).is_some();
+        let plan = cx.core.plan_handover(pending.target.as_ref());
         match plan.map(|plan| HandoverPlan { behind: plan.behind.filter(|_| !would_throttle), ..plan }) {
-            Err(no) if !may_pass(cx, wanted.target.as_ref()) => {
-                out.answer(wanted.reply, Reply::Refused(told(no)));
+            Err(no) if !blocker_can_clear(cx, pending.target.as_ref()) => {
+                out.answer(pending.reply, Reply::Refused(refusal_of(no)));
                 return None;
             }
-            Err(no) => in_the_way.push(told(no)),
+            Err(no) => blocking.push(refusal_of(no)),
             // Waiting does not resolve a version mismatch.
-            Ok(HandoverPlan { too_old: Some(no), .. }) if !wanted.dry_run => {
-                out.answer(wanted.reply, Reply::Refused(told(no)));
+            Ok(HandoverPlan { too_old: Some(no), .. }) if !pending.dry_run => {
+                out.answer(pending.reply, Reply::Refused(refusal_of(no)));
                 return None;
             }
             // Lag, an account that is being repaired and a prepared XA transaction usually pass within moments.
             Ok(plan)
                 if (plan.behind.is_some() || login.is_some() || unfinished_xa.is_some())
-                    && cx.now.duration_since(wanted.asked) < STALE_STATUS_WINDOW =>
+                    && cx.now.duration_since(pending.asked) < STALE_STATUS_WINDOW =>
             {
-                self.wanted = Some(wanted);
+                self.pending = Some(pending);
                 self.list_blockers(cx, out, duties, RETRY_INTERVAL);
                 return None;
             }
-            Ok(plan) if wanted.dry_run => {
+            Ok(plan) if pending.dry_run => {
                 let known = plan.too_old.iter().chain(&plan.behind);
-                let mut found: Vec<Refusal> = known.cloned().map(told).collect();
-                found.extend(login.map(|error| could_not_follow(cx, &plan.target, &error)));
+                let mut found: Vec<Refusal> = known.cloned().map(refusal_of).collect();
+                found.extend(login.map(|error| refuse_failed_login(cx, &plan.target, &error)));
                 found.extend(blockers_of(work));
                 found.extend(unfinished_xa);
                 let own = cx.server.observed().map(|server| &server.purged);
@@ -223,7 +229,7 @@ impl Switchover {
                     .extend(would_throttle.then(|| {
                         format!("commits are throttled first, until {} has caught up", plan.target)
                     }));
-                notes.extend(is_upgraded_last(cx, &plan));
+                notes.extend(upgrade_advice(cx, &plan));
                 notes.extend(plan.left_behind.iter().map(|id| {
                     format!(
                         "{id} may need a rebuild afterwards: the binary logs of {} lack transactions that it may \
@@ -232,7 +238,7 @@ impl Switchover {
                     )
                 }));
                 out.answer(
-                    wanted.reply,
+                    pending.reply,
                     Reply::Ok(Response::Switchover(SwitchoverPlan {
                         target: plan.target.clone(),
                         steps: steps_of(cx, &plan),
@@ -243,27 +249,27 @@ impl Switchover {
                 return None;
             }
             Ok(plan) => {
-                in_the_way.extend(login.map(|error| could_not_follow(cx, &plan.target, &error)));
-                in_the_way.extend(plan.behind.map(told));
-                in_the_way.extend(blockers_of(work));
-                in_the_way.extend(unfinished_xa);
+                blocking.extend(login.map(|error| refuse_failed_login(cx, &plan.target, &error)));
+                blocking.extend(plan.behind.map(refusal_of));
+                blocking.extend(blockers_of(work));
+                blocking.extend(unfinished_xa);
             }
         }
-        if in_the_way.is_empty() {
-            let target = self.wanted.insert(wanted).target.clone();
-            return Some((Ask::HandOver { target }, Asker::Switchover));
+        if blocking.is_empty() {
+            let target = self.pending.insert(pending).target.clone();
+            return Some((Ask::HandOver { target }, ReplyTo::Switchover));
         }
-        if cx.now + RETRY_INTERVAL < wanted.until && !wanted.dry_run {
-            self.wanted = Some(wanted);
+        if cx.now + RETRY_INTERVAL < pending.until && !pending.dry_run {
+            self.pending = Some(pending);
             self.list_blockers(cx, out, duties, RETRY_INTERVAL);
             return None;
         }
-        let mut found = in_the_way.into_iter();
+        let mut found = blocking.into_iter();
         let mut first = found.next()?;
         for more in found {
             first.what = format!("{}; {}", first.what, more.what);
         }
-        out.answer(wanted.reply, Reply::Refused(first));
+        out.answer(pending.reply, Reply::Refused(first));
         None
     }
 }
@@ -276,14 +282,14 @@ fn server_to_follow(cx: &Context, target: Option<&NodeId>) -> Option<(String, u1
 }
 
 /// Returns whether a blocker can clear by itself, unlike an invalid target or a pause.
-fn may_pass(cx: &Context, target: Option<&NodeId>) -> bool {
+fn blocker_can_clear(cx: &Context, target: Option<&NodeId>) -> bool {
     let config = cx.core.config();
     let is_another = |target: &NodeId| target != cx.core.id() && config.is_some_and(|c| c.is_voter(target));
     cx.core.state() == State::Leader && !cx.core.is_paused() && target.is_none_or(is_another)
 }
 
 /// Refuses because the old primary could not replicate from the target. With two nodes, all commits would hang.
-fn could_not_follow(cx: &Context, target: &NodeId, error: &SqlError) -> Refusal {
+fn refuse_failed_login(cx: &Context, target: &NodeId, error: &SqlError) -> Refusal {
     let hint = match error {
         SqlError::AccessDenied { .. } | SqlError::Server { .. } => format!(
             "the agent of {target} repairs the account within seconds; if not, see why: xenoncli status"
@@ -318,7 +324,7 @@ fn blockers_of(work: Result<Vec<Work>, SqlError>) -> Vec<Refusal> {
 }
 
 /// Returns upgrade advice if this server is too old to replicate from the target.
-fn is_upgraded_last(cx: &Context, plan: &HandoverPlan) -> Option<String> {
+fn upgrade_advice(cx: &Context, plan: &HandoverPlan) -> Option<String> {
     let own = cx.server.observed().and_then(|server| Series::of(&server.version))?;
     let next = plan.series.filter(|next| own.is_too_old_for(*next))?;
     let me = cx.core.id();
@@ -360,6 +366,6 @@ fn steps_of(cx: &Context, plan: &HandoverPlan) -> Vec<String> {
     steps
 }
 
-fn told(no: Refused) -> Refusal {
+fn refusal_of(no: Refused) -> Refusal {
     no.into()
 }

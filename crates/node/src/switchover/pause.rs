@@ -8,7 +8,7 @@
 
 use super::Switchover;
 use crate::maintenance::until;
-use crate::{Action, Asker, Caller, Context, CoreRequest, NoteFile, Out};
+use crate::{Action, Caller, Context, CoreRequest, Note, NoteFile, Out, ReplyTo};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Reply, Response};
@@ -29,7 +29,7 @@ pub(crate) struct Pausing {
 
 /// The persisted end of a timed pause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Note {
+struct SavedPauseEnd {
     /// The term of the leader that keeps it.
     term: Term,
     until_unix_ms: u64,
@@ -37,14 +37,14 @@ struct Note {
 
 /// When the pause ends by itself, if it does.
 pub(crate) struct PauseEnd {
-    note: Option<Note>,
+    note: Option<SavedPauseEnd>,
     next_try: Option<Instant>,
 }
 
 impl PauseEnd {
     /// Loads the saved end time.
-    pub(super) fn new(noted: Option<Vec<u8>>) -> PauseEnd {
-        PauseEnd { note: noted.and_then(|text| serde_json::from_slice(&text).ok()), next_try: None }
+    pub(super) fn new(saved: Option<Vec<u8>>) -> PauseEnd {
+        PauseEnd { note: saved.and_then(|text| serde_json::from_slice(&text).ok()), next_try: None }
     }
 
     /// Milliseconds since 1970.
@@ -71,7 +71,7 @@ impl Switchover {
         let Reply::Ok(response) = &mut answer else {
             return out.answer(reply, answer);
         };
-        let note = until.map(|until_unix_ms| Note { term: cx.core.record().term, until_unix_ms });
+        let note = until.map(|until_unix_ms| SavedPauseEnd { term: cx.core.record().term, until_unix_ms });
         self.set_pause_end(out, note);
         if let (Some(until), Response::Done { message }) = (until, response) {
             message
@@ -104,8 +104,8 @@ impl Switchover {
 
     /// Requests a resume when a timed pause has expired. Runs in every turn.
     #[must_use]
-    pub(crate) fn keep_pause_end(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
-        let Note { term, until_unix_ms } = self.pause_end.note.clone()?;
+    pub(crate) fn check_pause_end(&mut self, cx: &Context, out: &mut Out) -> Option<CoreRequest> {
+        let SavedPauseEnd { term, until_unix_ms } = self.pause_end.note.clone()?;
         let leads = cx.core.state() == State::Leader;
         let is_over = cx.core.record().term != term || leads && !cx.core.is_paused();
         if is_over {
@@ -116,7 +116,7 @@ impl Switchover {
         let is_due = until_unix_ms <= cx.unix_ms && self.pause_end.next_try.is_none_or(|at| at <= cx.now);
         if is_due && cx.core.is_confirmed_leader() {
             self.pause_end.next_try = Some(cx.now + RESUME_RETRY_INTERVAL);
-            return Some((Ask::Resume, Asker::PauseEnd));
+            return Some((Ask::Resume, ReplyTo::PauseEnd));
         }
         None
     }
@@ -129,7 +129,7 @@ impl Switchover {
         }
     }
 
-    fn set_pause_end(&mut self, out: &mut Out, note: Option<Note>) {
+    fn set_pause_end(&mut self, out: &mut Out, note: Option<SavedPauseEnd>) {
         self.pause_end.next_try = None;
         if self.pause_end.note == note {
             return;
@@ -137,13 +137,13 @@ impl Switchover {
         let text = note.as_ref().map(|note| serde_json::to_vec(note).unwrap_or_default());
         self.pause_end.note = note;
         out.act(Action::Note(match text {
-            Some(text) => crate::Note::new(NoteFile::PauseEnd, text),
-            None => crate::Note::removed(NoteFile::PauseEnd),
+            Some(text) => Note::new(NoteFile::PauseEnd, text),
+            None => Note::removed(NoteFile::PauseEnd),
         }));
     }
 }
 
 /// Why a pause cannot end at this time.
-pub(crate) fn cannot_end_then(cx: &Context, until_unix_ms: u64) -> Option<Reply> {
+pub(crate) fn refuse_pause_end(cx: &Context, until_unix_ms: u64) -> Option<Reply> {
     cx.refuse_time(until_unix_ms, Maintenance::DAYS_MAX, "give a later time", "choose a shorter pause")
 }

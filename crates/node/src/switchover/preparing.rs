@@ -1,7 +1,7 @@
 //! Delays the answer to a waiting switchover until writes are being stopped. A handover that aborts earlier has not
 //! affected clients, so it is retried as after any other blocker.
 
-use super::{RETRY_INTERVAL, Switchover, told};
+use super::{RETRY_INTERVAL, Switchover, refusal_of};
 use crate::{Context, Out};
 use std::time::Duration;
 use xenon_api::{Refusal, Reply};
@@ -21,39 +21,39 @@ pub(super) struct Preparing {
 impl Switchover {
     /// The core's answer to the handover.
     pub(crate) fn on_handover_to_switch(&mut self, cx: &Context, out: &mut Out, answer: Reply) {
-        let Some(mut wanted) = self.wanted.take() else { return };
-        let may_wait = wanted.until > wanted.asked;
+        let Some(mut pending) = self.pending.take() else { return };
+        let may_wait = pending.until > pending.asked;
         match (cx.core.preparing_for(), &answer) {
             (Some(target), Reply::Ok(_)) if may_wait => {
-                wanted.preparing = Some(Preparing { target: target.clone(), answer });
-                self.wanted = Some(wanted);
+                pending.preparing = Some(Preparing { target: target.clone(), answer });
+                self.pending = Some(pending);
             }
-            _ => out.answer(wanted.reply, answer),
+            _ => out.answer(pending.reply, answer),
         }
     }
 
     /// Answers or retries when the preparation ends. It needs no timer, because heartbeats cause frequent turns.
     pub(crate) fn watch_preparation(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
-        let Some(wanted) = &mut self.wanted else { return };
-        if cx.core.preparing_for().is_some() && cx.now < wanted.until + ANSWER_GRACE {
+        let Some(pending) = &mut self.pending else { return };
+        if cx.core.preparing_for().is_some() && cx.now < pending.until + ANSWER_GRACE {
             return;
         }
-        let Some(Preparing { target, answer }) = wanted.preparing.take() else { return };
-        let is_given_up = !cx.core.is_handing_over();
-        if is_given_up && cx.now + RETRY_INTERVAL < wanted.until {
+        let Some(Preparing { target, answer }) = pending.preparing.take() else { return };
+        let is_aborted = !cx.core.is_handing_over();
+        if is_aborted && cx.now + RETRY_INTERVAL < pending.until {
             return self.list_blockers(cx, out, duties, RETRY_INTERVAL);
         }
         out.answer(
-            wanted.reply,
-            if is_given_up { Reply::Refused(why_given_up(cx, &target)) } else { answer },
+            pending.reply,
+            if is_aborted { Reply::Refused(abort_reason(cx, &target)) } else { answer },
         );
-        self.wanted = None;
+        self.pending = None;
     }
 }
 
-fn why_given_up(cx: &Context, target: &NodeId) -> Refusal {
+fn abort_reason(cx: &Context, target: &NodeId) -> Refusal {
     match cx.core.plan_handover(Some(target)).map(|plan| plan.behind) {
-        Err(no) | Ok(Some(no)) => told(no),
+        Err(no) | Ok(Some(no)) => refusal_of(no),
         Ok(None) => Refusal::new(
             format!("the handover to {target} was given up before writes were closed"),
             "see why: xenoncli events",

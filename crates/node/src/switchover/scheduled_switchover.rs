@@ -2,10 +2,10 @@
 //!
 //! The schedule survives an agent restart but not an election, because the new primary may already be the desired one.
 
-use super::{Switchover, WAIT_MAX, Wanted};
+use super::{Switchover, SwitchoverRequest, WAIT_MAX};
 use crate::clock::millis;
 use crate::out::done;
-use crate::{Action, Caller, Context, NoteFile, Out};
+use crate::{Action, Caller, Context, Note, NoteFile, Out};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Refusal, Reply, Request};
@@ -21,7 +21,7 @@ const FAILURE_WARNING_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
 /// The persisted schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-struct Note {
+struct SavedSchedule {
     /// The term of the leadership under which it was scheduled.
     term: Term,
     /// `None` if nothing is scheduled.
@@ -29,7 +29,7 @@ struct Note {
 }
 
 /// The state of a switchover whose time has come.
-enum UnderWay {
+enum Progress {
     /// The request is waiting for its blockers to clear.
     Asked,
     /// Leadership is being handed over.
@@ -38,8 +38,8 @@ enum UnderWay {
 
 /// The scheduled switchover, if there is one, and what became of the last one.
 pub(crate) struct ScheduledSwitchover {
-    note: Note,
-    under_way: Option<UnderWay>,
+    note: SavedSchedule,
+    progress: Option<Progress>,
     /// The reason and time of the last failure.
     failed: Option<(String, Instant)>,
     /// The error from loading the saved schedule.
@@ -67,16 +67,22 @@ enum Due {
     /// Its time has passed.
     Missed,
     /// The agent exited during the switchover.
-    CutShort,
+    Interrupted,
 }
 
 /// Decides from the wall clock (`now_ms`, Unix time). A switchover never starts twice, even if the clock is set back.
-fn due(note: &Note, planned: &PlannedSwitchover, now_ms: u64, standing: Standing, term: Term) -> Due {
+fn due(
+    note: &SavedSchedule,
+    planned: &PlannedSwitchover,
+    now_ms: u64,
+    standing: Standing,
+    term: Term,
+) -> Due {
     if note.term != term || standing == Standing::Gone {
         return Due::Over;
     }
     if planned.begun {
-        return Due::CutShort;
+        return Due::Interrupted;
     }
     if now_ms < planned.at_unix_ms {
         return Due::Wait;
@@ -92,8 +98,8 @@ fn due(note: &Note, planned: &PlannedSwitchover, now_ms: u64, standing: Standing
 
 impl ScheduledSwitchover {
     /// Loads the saved schedule. `Err` is the error from reading the file.
-    pub(super) fn new(noted: Result<Option<Vec<u8>>, String>) -> ScheduledSwitchover {
-        let (note, damaged) = match noted.map(|text| text.map(|text| serde_json::from_slice(&text))) {
+    pub(super) fn new(saved: Result<Option<Vec<u8>>, String>) -> ScheduledSwitchover {
+        let (note, damaged) = match saved.map(|text| text.map(|text| serde_json::from_slice(&text))) {
             Ok(None) => (None, None),
             Ok(Some(Ok(note))) => (Some(note), None),
             Ok(Some(Err(error))) => (None, Some(error.to_string())),
@@ -104,7 +110,7 @@ impl ScheduledSwitchover {
                 "a scheduled switchover may be lost: its state file cannot be read ({why}); schedule it again"
             )
         });
-        ScheduledSwitchover { note: note.unwrap_or_default(), under_way: None, failed: None, damaged }
+        ScheduledSwitchover { note: note.unwrap_or_default(), progress: None, failed: None, damaged }
     }
 
     pub(crate) fn planned(&self) -> Option<&PlannedSwitchover> {
@@ -121,22 +127,22 @@ impl ScheduledSwitchover {
 
 impl Switchover {
     /// Stores the schedule and returns the file to write.
-    fn set_scheduled_switchover(&mut self, note: Note) -> crate::Note {
+    fn set_scheduled_switchover(&mut self, note: SavedSchedule) -> Note {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.scheduled.note = note;
         // An outdated file would start a cancelled switchover.
-        crate::Note::new(NoteFile::Planned, text)
+        Note::new(NoteFile::Planned, text)
     }
 
     /// Forgets the scheduled switchover, which is over one way or the other.
-    fn clear_scheduled_switchover(&mut self, out: &mut Out) -> crate::Note {
+    fn clear_scheduled_switchover(&mut self, out: &mut Out) -> Note {
         // Cancel the pending request too, or it would start when its blockers clear.
-        if let Some(wanted) = self.wanted.take_if(|wanted| wanted.reply == Caller::SCHEDULED_SWITCHOVER) {
-            out.answer(wanted.reply, Reply::refused("it is no longer scheduled", "schedule it again"));
+        if let Some(pending) = self.pending.take_if(|pending| pending.reply == Caller::SCHEDULED_SWITCHOVER) {
+            out.answer(pending.reply, Reply::refused("it is no longer scheduled", "schedule it again"));
         }
-        self.scheduled.under_way = None;
-        self.scheduled.note = Note::default();
-        crate::Note::removed(NoteFile::Planned)
+        self.scheduled.progress = None;
+        self.scheduled.note = SavedSchedule::default();
+        Note::removed(NoteFile::Planned)
     }
 
     /// Validates and saves a schedule. Client activity is checked only at the scheduled time.
@@ -163,14 +169,14 @@ impl Switchover {
             message = format!("{message} (blocked now: {behind})");
         }
         self.scheduled.failed = None;
-        let note =
-            self.set_scheduled_switchover(Note { term: cx.core.record().term, planned: Some(planned) });
+        let note = self
+            .set_scheduled_switchover(SavedSchedule { term: cx.core.record().term, planned: Some(planned) });
         let if_not = "it is forgotten when this agent is restarted before then";
         out.act(Action::Note(note.answering(reply, message, if_not)));
     }
 
     /// Validates a schedule. Returns any current blocker that may clear in time.
-    fn may_plan(&self, cx: &Context, wanted: &PlannedSwitchover) -> Result<Option<String>, Reply> {
+    fn may_plan(&self, cx: &Context, pending: &PlannedSwitchover) -> Result<Option<String>, Reply> {
         if let Some(planned) = self.scheduled.planned() {
             return Err(Reply::refused(
                 format!("a switchover is already scheduled: {planned}"),
@@ -178,10 +184,10 @@ impl Switchover {
             ));
         }
         let (if_past, if_far) = ("give a later time, or none to do it now", "choose an earlier time");
-        if let Some(no) = cx.refuse_time(wanted.at_unix_ms, PlannedSwitchover::DAYS_MAX, if_past, if_far) {
+        if let Some(no) = cx.refuse_time(pending.at_unix_ms, PlannedSwitchover::DAYS_MAX, if_past, if_far) {
             return Err(no);
         }
-        match cx.core.plan_handover(wanted.target.as_ref()) {
+        match cx.core.plan_handover(pending.target.as_ref()) {
             // An outdated server may be upgraded in time. If not, the switchover is refused then.
             Ok(plan) => Ok(plan.too_old.or(plan.behind).map(|blocker| blocker.what)),
             Err(no) => Err(Reply::Refused(no.into())),
@@ -197,7 +203,7 @@ impl Switchover {
             };
             return out.answer(reply, answer);
         };
-        if self.scheduled.under_way.is_some() && cx.core.is_handing_over() {
+        if self.scheduled.progress.is_some() && cx.core.is_handing_over() {
             let hint = "wait until it has ended; to have the old primary back, switch over once more";
             out.answer(
                 reply,
@@ -212,7 +218,7 @@ impl Switchover {
     }
 
     /// Advances the schedule. It needs no timer, because heartbeats cause several turns a second.
-    pub(crate) fn keep_scheduled_switchover(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
+    pub(crate) fn check_schedule(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
         if let Some(damaged) = self.scheduled.damaged.take() {
             out.log(EventKind::Warning, damaged);
         }
@@ -222,25 +228,25 @@ impl Switchover {
             self.scheduled.failed = None;
         }
         let Some(planned) = self.scheduled.planned().cloned() else { return };
-        if let Some(under_way) = self.scheduled.under_way.take() {
-            return self.go_on_with_appointed(cx, out, &planned, under_way, standing, term);
+        if let Some(progress) = self.scheduled.progress.take() {
+            return self.advance_scheduled(cx, out, &planned, progress, standing, term);
         }
         match due(&self.scheduled.note, &planned, cx.unix_ms, standing, term) {
             Due::Wait => {}
-            Due::Begin => self.begin_appointed(cx, out, duties, planned),
-            Due::Over => self.drop_appointed(out, &planned),
-            Due::Missed => self.fail_appointed(cx, out, format!(
+            Due::Begin => self.begin_scheduled(cx, out, duties, planned),
+            Due::Over => self.drop_scheduled(out, &planned),
+            Due::Missed => self.fail_scheduled(cx, out, format!(
                 "{planned} was missed: this agent was down at that time, or its node was not the primary; if it is \
                  still wanted: xenoncli cluster switchover"
             )),
-            Due::CutShort => self.fail_appointed(cx, out, format!(
+            Due::Interrupted => self.fail_scheduled(cx, out, format!(
                 "{planned} was interrupted when this agent stopped, and this node still leads; if it is still \
                  wanted: xenoncli cluster switchover"
             )),
         }
     }
 
-    fn begin_appointed(
+    fn begin_scheduled(
         &mut self,
         cx: &Context,
         out: &mut Out,
@@ -253,44 +259,47 @@ impl Switchover {
         let call = Call { version: PROTOCOL_VERSION, who: planned.by.clone(), request };
         planned.begun = true;
         // Do not wait for the write: the disk may hang, and an election invalidates the file anyway.
-        let note =
-            self.set_scheduled_switchover(Note { term: self.scheduled.note.term, planned: Some(planned) });
+        let note = self.set_scheduled_switchover(SavedSchedule {
+            term: self.scheduled.note.term,
+            planned: Some(planned),
+        });
         out.act(Action::Note(note));
         out.take_answer(Caller::SCHEDULED_SWITCHOVER);
         out.audit(&call, Caller::SCHEDULED_SWITCHOVER);
-        self.scheduled.under_way = Some(UnderWay::Asked);
-        let wanted = Wanted::new(cx, target, false, wait_ms.max(WAIT_MIN_MS), Caller::SCHEDULED_SWITCHOVER);
-        self.begin(cx, out, duties, wanted);
+        self.scheduled.progress = Some(Progress::Asked);
+        let pending =
+            SwitchoverRequest::new(cx, target, false, wait_ms.max(WAIT_MIN_MS), Caller::SCHEDULED_SWITCHOVER);
+        self.begin(cx, out, duties, pending);
     }
 
-    fn go_on_with_appointed(
+    fn advance_scheduled(
         &mut self,
         cx: &Context,
         out: &mut Out,
         planned: &PlannedSwitchover,
-        under_way: UnderWay,
+        progress: Progress,
         standing: Standing,
         term: Term,
     ) {
         let is_over = self.scheduled.note.term != term || standing == Standing::Gone;
-        match under_way {
-            UnderWay::Asked => match out.take_answer(Caller::SCHEDULED_SWITCHOVER) {
-                Some(Reply::Ok(_)) => self.scheduled.under_way = Some(UnderWay::HandingOver),
+        match progress {
+            Progress::Asked => match out.take_answer(Caller::SCHEDULED_SWITCHOVER) {
+                Some(Reply::Ok(_)) => self.scheduled.progress = Some(Progress::HandingOver),
                 Some(Reply::Refused(no)) => {
-                    self.fail_appointed(cx, out, format!("{planned} was refused: {no}"))
+                    self.fail_scheduled(cx, out, format!("{planned} was refused: {no}"))
                 }
-                None if is_over && self.wanted.is_some() => self.drop_appointed(out, planned),
-                None => self.scheduled.under_way = Some(UnderWay::Asked),
+                None if is_over && self.pending.is_some() => self.drop_scheduled(out, planned),
+                None => self.scheduled.progress = Some(Progress::Asked),
             },
             // The switchover report records the result.
-            UnderWay::HandingOver if is_over => {
+            Progress::HandingOver if is_over => {
                 let note = self.clear_scheduled_switchover(out);
                 out.act(Action::Note(note));
             }
-            UnderWay::HandingOver if cx.core.is_handing_over() || standing != Standing::Serves => {
-                self.scheduled.under_way = Some(UnderWay::HandingOver);
+            Progress::HandingOver if cx.core.is_handing_over() || standing != Standing::Serves => {
+                self.scheduled.progress = Some(Progress::HandingOver);
             }
-            UnderWay::HandingOver => self.fail_appointed(
+            Progress::HandingOver => self.fail_scheduled(
                 cx,
                 out,
                 format!("{planned} was given up, and this node still leads; why: xenoncli events"),
@@ -298,7 +307,7 @@ impl Switchover {
         }
     }
 
-    fn drop_appointed(&mut self, out: &mut Out, planned: &PlannedSwitchover) {
+    fn drop_scheduled(&mut self, out: &mut Out, planned: &PlannedSwitchover) {
         let note = self.clear_scheduled_switchover(out);
         out.act(Action::Note(note));
         let why = "leadership has changed since it was scheduled";
@@ -306,7 +315,7 @@ impl Switchover {
         out.log(EventKind::Operator, text);
     }
 
-    fn fail_appointed(&mut self, cx: &Context, out: &mut Out, why: String) {
+    fn fail_scheduled(&mut self, cx: &Context, out: &mut Out, why: String) {
         let note = self.clear_scheduled_switchover(out);
         out.act(Action::Note(note));
         out.log(EventKind::Warning, why.clone());
@@ -333,7 +342,7 @@ mod tests {
 
     const AT: u64 = 1_796_000_000_000;
 
-    fn note(begun: bool) -> Note {
+    fn note(begun: bool) -> SavedSchedule {
         let planned = PlannedSwitchover {
             at_unix_ms: AT,
             at: "a date".to_owned(),
@@ -342,7 +351,7 @@ mod tests {
             by: "root@db1".to_owned(),
             begun,
         };
-        Note { term: 7, planned: Some(planned) }
+        SavedSchedule { term: 7, planned: Some(planned) }
     }
 
     fn due_at(now_ms: u64, standing: Standing, term: Term) -> Due {
@@ -372,17 +381,17 @@ mod tests {
     }
 
     #[test]
-    fn what_has_begun_does_not_begin_again_wherever_the_clock_is_set() {
+    fn never_starts_twice() {
         let note = note(true);
         let planned = note.planned.as_ref().expect("planned");
         for now_ms in [0, AT - 86_400_000, AT, AT + 1, AT + 86_400_000] {
-            assert_eq!(due(&note, planned, now_ms, Standing::Serves, 7), Due::CutShort);
+            assert_eq!(due(&note, planned, now_ms, Standing::Serves, 7), Due::Interrupted);
             assert_eq!(due(&note, planned, now_ms, Standing::Gone, 8), Due::Over);
         }
     }
 
     #[test]
-    fn the_next_agent_finds_it_and_a_damaged_one_is_told() {
+    fn loads_schedule_and_reports_corruption() {
         let nothing = ScheduledSwitchover::new(Ok(None));
         assert!(nothing.planned().is_none() && nothing.damaged.is_none());
         let text = serde_json::to_vec(&note(false)).expect("text");

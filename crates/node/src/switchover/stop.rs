@@ -1,7 +1,7 @@
 //! SIGTERM: a leader hands over before its agent ends, and its server is left following whoever leads then.
 
 use super::Switchover;
-use crate::{Asker, Context, CoreRequest, Out};
+use crate::{Context, CoreRequest, Out, ReplyTo};
 use std::time::{Duration, Instant};
 use xenon_api::{CauseCode, EventKind, Reply};
 use xenon_election::{Event, Request as Ask, State};
@@ -18,7 +18,7 @@ const AFTER_KILL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Between two attempts, and between two checks of what blocks them.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-const HAND_OVER: CoreRequest = (Ask::HandOver { target: None }, Asker::Stop);
+const HAND_OVER: CoreRequest = (Ask::HandOver { target: None }, ReplyTo::Stop);
 const TOO_LATE: &str = "that has taken too long";
 
 /// A stop under way.
@@ -43,12 +43,12 @@ impl Stopping {
 }
 
 /// The next action for a stopping leader.
-pub(crate) enum ToStop {
+pub(crate) enum StopAction {
     HandOver(CoreRequest),
     /// These steps are to be run at the server.
-    ClearTheWay(Vec<Planned>),
+    KillSessions(Vec<Planned>),
     /// Report to the election core that this leader cannot serve.
-    GiveUp(Event),
+    StepDown(Event),
 }
 
 impl Switchover {
@@ -74,12 +74,12 @@ impl Switchover {
 
     /// Hands leadership over as soon as that is possible. Called in every turn.
     #[must_use]
-    pub(crate) fn go_on_stopping(
+    pub(crate) fn advance_stop(
         &mut self,
         cx: &Context,
         out: &mut Out,
         duties: Option<&Duties>,
-    ) -> Option<ToStop> {
+    ) -> Option<StopAction> {
         let now = cx.now;
         let leads = cx.core.state() == State::Leader && !cx.core.is_handing_over();
         let stopping = self.stopping.as_mut().filter(|_| leads)?;
@@ -89,14 +89,14 @@ impl Switchover {
                 self.leave_open(cx, out, TOO_LATE);
                 return None;
             }
-            return if may_be_cleared { self.clear_the_way(now) } else { Some(give_up_leading(cx, out)) };
+            return if may_be_cleared { self.kill_blocking_sessions(now) } else { Some(step_down(cx, out)) };
         }
         if now < stopping.next || cx.server.has_operation() {
             return None;
         }
         stopping.next = now + RETRY_INTERVAL;
         if !stopping.begun {
-            return Some(ToStop::HandOver(HAND_OVER));
+            return Some(StopAction::HandOver(HAND_OVER));
         }
         if let Some(LockedOut::Refused(_) | LockedOut::Unsupported(_)) = &cx.server.faults().locked_out {
             // T3: if the agent is restarted with the right password, it resumes leading without affecting clients.
@@ -110,7 +110,7 @@ impl Switchover {
 
     /// Retries a failed handover if no client blocks it any more.
     #[must_use]
-    pub(super) fn on_work_while_stopping(
+    pub(super) fn on_preflight_while_stopping(
         &self,
         cx: &Context,
         work: Result<Vec<Work>, SqlError>,
@@ -145,12 +145,12 @@ impl Switchover {
 
     /// Kills client sessions, whose long statements would be lost anyway. Doing so before an election avoids
     /// unacknowledged commits, which would require killing mysqld (D3).
-    fn clear_the_way(&mut self, now: Instant) -> Option<ToStop> {
+    fn kill_blocking_sessions(&mut self, now: Instant) -> Option<StopAction> {
         let stopping = self.stopping.as_mut()?;
         (stopping.wait_until, stopping.next) = (now + AFTER_KILL_TIMEOUT, now);
         (stopping.begun, stopping.cleared) = (false, true);
         let why = "the agent is asked to stop, and their statements block the handover".to_owned();
-        Some(ToStop::ClearTheWay(vec![Planned { step: Step::KillSessions, why }]))
+        Some(StopAction::KillSessions(vec![Planned { step: Step::KillSessions, why }]))
     }
 
     fn leave_open(&mut self, cx: &Context, out: &mut Out, why: &str) {
@@ -174,9 +174,9 @@ fn would_be_replaced(cx: &Context) -> bool {
 
 /// Steps down, so that the server is fenced (D1 to D3) and another node campaigns (T2). Simply exiting would leave it
 /// writable, with commits that no replica acknowledges.
-fn give_up_leading(cx: &Context, out: &mut Out) -> ToStop {
+fn step_down(cx: &Context, out: &mut Out) -> StopAction {
     let reason = format!("the agent is asked to stop, and still leads: {TOO_LATE}");
-    out.trace_begins(CauseCode::Other, None, &reason);
+    out.begin_trace(CauseCode::Other, None, &reason);
     let term = cx.core.record().term;
-    ToStop::GiveUp(Event::CannotServe { term, reason })
+    StopAction::StepDown(Event::CannotServe { term, reason })
 }

@@ -7,8 +7,8 @@ mod plan;
 
 use crate::clock::millis;
 use crate::members::Members;
-use crate::{Action, Asker, Caller, Context, CoreRequest, Out, SurvivorAnswer, SurvivorQuestion};
-use plan::Left;
+use crate::{Action, Caller, Context, CoreRequest, Out, ReplyTo, SurvivorAnswer, SurvivorQuestion};
+use plan::MemberReplies;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::{
@@ -198,7 +198,7 @@ pub(crate) fn on_survivors(
     let SurvivorQuestion { mut lost, dry_run, by, caller } = question;
     let config = cx.core.record().config.clone()?;
     let repair = own.repair.is_some();
-    let left = Left::of(&config, cx.core.id(), own, answers);
+    let left = MemberReplies::of(&config, cx.core.id(), own, answers);
     let term =
         left.last_term().saturating_add(if lost.is_empty() { TERMS_AHEAD_OF_ALL } else { TERMS_AHEAD });
     let plan = match left.plan((!dry_run).then_some(cx.core.id())) {
@@ -227,7 +227,7 @@ pub(crate) fn on_survivors(
     }
     Some((
         Decision { lost: names(&lost), plan, by },
-        (Ask::ForceMajority { lost, term, repair }, Asker::Caller(caller)),
+        (Ask::ForceMajority { lost, term, repair }, ReplyTo::Caller(caller)),
     ))
 }
 

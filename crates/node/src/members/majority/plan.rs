@@ -11,7 +11,7 @@ use xenon_gtid::GtidSet;
 use xenon_plan::brief;
 
 /// The members' replies, split into survivors and lost members.
-pub(super) struct Left<'a> {
+pub(super) struct MemberReplies<'a> {
     config: &'a GroupConfig,
     me: &'a NodeId,
     facts: BTreeMap<NodeId, SurvivorFacts>,
@@ -20,15 +20,15 @@ pub(super) struct Left<'a> {
     older: Option<NodeId>,
 }
 
-impl<'a> Left<'a> {
+impl<'a> MemberReplies<'a> {
     pub(super) fn of(
         config: &'a GroupConfig,
         me: &'a NodeId,
         own: SurvivorFacts,
         answers: BTreeMap<NodeId, SurvivorAnswer>,
-    ) -> Left<'a> {
+    ) -> MemberReplies<'a> {
         let facts = BTreeMap::from([(me.clone(), own)]);
-        let mut left = Left { config, me, facts, lost: BTreeMap::new(), older: None };
+        let mut left = MemberReplies { config, me, facts, lost: BTreeMap::new(), older: None };
         for (id, answer) in answers {
             match answer {
                 SurvivorAnswer::Facts(facts) if facts.cluster.is_none_or(|its| its == config.cluster) => {
@@ -373,10 +373,10 @@ mod tests {
             };
             (id.clone(), answer)
         });
-        Left::of(&config, &me, own, answers.collect()).plan(wanted.then_some(&me))
+        MemberReplies::of(&config, &me, own, answers.collect()).plan(wanted.then_some(&me))
     }
 
-    fn told(plan: &Result<MajorityPlan, Refusal>) -> String {
+    fn describe(plan: &Result<MajorityPlan, Refusal>) -> String {
         let plan = match plan {
             Ok(plan) => plan,
             Err(refusal) => return refusal.to_string(),
@@ -387,10 +387,10 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_has_the_most_goes_on_and_what_is_missing_is_named() {
+    fn chooses_most_recent_survivor_and_lists_losses() {
         let left = [(4, replica(5)), (5, replica(7))];
         assert_eq!(
-            told(&asked(5, 4, &left, false)),
+            describe(&asked(5, 4, &left, false)),
             format!(
                 "keep n5\n\
                  n1: does not answer; last seen 12 min ago\n\
@@ -403,7 +403,7 @@ mod tests {
             )
         );
         assert_eq!(
-            told(&asked(5, 4, &left, true)),
+            describe(&asked(5, 4, &left, true)),
             "n5 has more recent data than n4, which lacks 2 of its transaction(s); try: choose n5 instead"
         );
         assert_eq!(asked(5, 5, &left, true).unwrap().lost(), [node(1), node(2), node(3)]);
@@ -417,34 +417,34 @@ mod tests {
             ..replica(has)
         };
         let chosen = SurvivorFacts { repair: Some("rows are overwritten".to_owned()), ..broken(7) };
-        let beside = |other| told(&asked(5, 5, &[(4, other), (5, chosen.clone())], true));
+        let beside = |other| describe(&asked(5, 5, &[(4, other), (5, chosen.clone())], true));
         assert!(beside(broken(5)).starts_with("keep n5"));
         assert!(beside(SurvivorFacts { members: None, ..broken(5) }).contains("the agent of n4 is too old"));
     }
 
     #[test]
-    fn of_a_primary_that_is_left_nothing_is_lost() {
+    fn surviving_primary_loses_nothing() {
         let own = LastPrimary { node: node(1), received: Some(committed(9)) };
         let plan = asked(3, 1, &[(1, SurvivorFacts { primary: Some(own), ..replica(9) })], true);
         assert!(plan.unwrap().losses.concat().starts_with("nothing, unless"));
     }
 
     #[test]
-    fn while_a_leader_can_be_elected_it_is_refused() {
+    fn refuses_while_election_is_possible() {
         let doubt = || SurvivorFacts { is_in_doubt: true, ..replica(5) };
         let hears = SurvivorFacts { leader: Some(node(1)), ..replica(5) };
         let newer = SurvivorFacts { config: ConfigId { term: 4, version: 2 }, ..replica(5) };
         let foreign = SurvivorFacts { cluster: Some(Uuid([1; 16])), ..replica(5) };
         let off = SurvivorFacts { is_disabled: true, ..replica(5) };
-        for (left, words) in [
+        for (left, expected) in [
             (vec![(2, replica(5)), (3, replica(5))], "2 of 3 voters answer, and 2 are enough"),
             (vec![(1, doubt()), (2, doubt()), (3, doubt())], "3 of 3 voters answer"),
             (vec![(2, replica(5)), (3, hears)], "n1 leads, and n3 hears it"),
             (vec![(2, replica(5)), (3, newer)], "n3 knows a newer list of members"),
             (vec![(2, replica(5)), (3, off)], "n3 answers, and takes no part"),
         ] {
-            let refused = told(&asked(3, 2, &left, false));
-            assert!(refused.starts_with(words), "{refused}");
+            let refused = describe(&asked(3, 2, &left, false));
+            assert!(refused.starts_with(expected), "{refused}");
         }
         // S3: with a possible loss, an election needs all three votes.
         assert!(asked(3, 2, &[(2, doubt()), (3, replica(5))], false).is_ok());
@@ -452,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn whose_data_stays_is_not_guessed() {
+    fn refuses_ambiguous_choice() {
         let other = format!("{PRIMARY}:1-4:6").parse().unwrap();
         let parted =
             SurvivorFacts { position: Some(Position::of(&other, &CLUSTER, &GtidSet::new())), ..replica(5) };
@@ -460,13 +460,13 @@ mod tests {
         let silent = SurvivorFacts { position: None, unfit: starts, ..replica(5) };
         let torn = SurvivorFacts { incomplete: Some("the host lost power".to_owned()), ..replica(7) };
         let unfit = SurvivorFacts { unfit: Some("its applier has stopped".to_owned()), ..replica(7) };
-        for (other, words) in [
+        for (other, expected) in [
             (parted, "each of n4, n5 has transactions that another one lacks"),
             (silent, "the GTID set of n5 is unknown: its mysqld is still starting"),
             (unfit, "n5 has the most recent data, but cannot be the primary: its applier has stopped"),
         ] {
-            let refused = told(&asked(5, 4, &[(4, replica(5)), (5, other)], false));
-            assert!(refused.starts_with(words), "{refused}");
+            let refused = describe(&asked(5, 4, &[(4, replica(5)), (5, other)], false));
+            assert!(refused.starts_with(expected), "{refused}");
         }
         let alone = asked(5, 5, &[(5, torn)], true).unwrap();
         assert!(alone.losses.concat().contains("never add one of them with its old data"));
@@ -481,7 +481,7 @@ mod tests {
         };
         let plan = asked(3, 1, &[(1, torn(5)), (2, torn(7)), (3, torn(6))], false).unwrap();
         assert_eq!((plan.lost(), plan.keep), (Vec::new(), node(2)));
-        let refused = told(&asked(3, 2, &[(2, torn(7)), (3, replica(7))], true));
+        let refused = describe(&asked(3, 2, &[(2, torn(7)), (3, replica(7))], true));
         assert!(refused.ends_with("choose n3 instead"), "{refused}");
     }
 

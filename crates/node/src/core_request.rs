@@ -4,11 +4,11 @@ use crate::Caller;
 use xenon_election::Request as Ask;
 
 /// A request and the recipient of its answer.
-pub(crate) type CoreRequest = (Ask, Asker);
+pub(crate) type CoreRequest = (Ask, ReplyTo);
 
 /// The recipient of the election core's answer.
 #[derive(Debug)]
-pub(crate) enum Asker {
+pub(crate) enum ReplyTo {
     /// A caller who gets the answer directly.
     Caller(Caller),
     /// A caller who is answered when the pause takes effect, and the pause's optional end time.

@@ -143,7 +143,7 @@ impl Server {
         }
         let local = &mut self.local;
         if matches!(role, DesiredRole::Primary { .. } | DesiredRole::Fenced { .. }) {
-            local.untold = true;
+            local.view_withheld = true;
             local.changed = cx.now;
         }
         if matches!(role, DesiredRole::Primary { .. }) {
@@ -172,7 +172,7 @@ impl Server {
         }
         local.role = role;
         self.watch_process(out);
-        self.note_role(cx.core.record().term);
+        self.record_role(cx.core.record().term);
         let now = cx.now;
         let clients_first = self.local.clients_first.filter(|until| *until > now);
         if matches!(self.local.role, DesiredRole::Primary { .. } | DesiredRole::Fenced { .. })
@@ -181,7 +181,7 @@ impl Server {
             self.local.observe_soon = true;
         } else {
             // This observation is not urgent, and a new primary on the same host needs the disk and CPU more.
-            self.local.observe_again = clients_first.or(Some(now + OBSERVE_AFTER_ROLE_DELAY));
+            self.local.observe_at = clients_first.or(Some(now + OBSERVE_AFTER_ROLE_DELAY));
         }
     }
 
@@ -236,8 +236,8 @@ impl Server {
         self.local.observe_soon &= self.local.stale && matches!(kind, Kind::Quiesce | Kind::CatchUp);
         self.local.last_op += 1;
         let id = self.local.last_op;
-        self.local.rescue_left |= kind == Kind::Rescue;
-        let clear = self.local.rescue_left && op.conflicts_with_rescue();
+        self.local.rescue_channel_left |= kind == Kind::Rescue;
+        let clear = self.local.rescue_channel_left && op.conflicts_with_rescue();
         out.act(Action::Operate { id, op: Box::new(op), clear });
         self.local.op = Some(Running { id, kind, spare });
     }
@@ -250,7 +250,7 @@ impl Server {
         ticket: Ticket,
         spare: Option<Uuid>,
     ) -> Result<(), String> {
-        if cx.is_cutting {
+        if cx.is_truncating {
             return Err("the tail of its binlog is being cut off".to_owned());
         }
         let op = match freezable(&self.seen(cx)) {
@@ -270,8 +270,8 @@ impl Server {
 
     /// Runs steps outside a plan.
     pub(crate) fn start_steps(&mut self, cx: &ServerContext, out: &mut Out, steps: Vec<Planned>) {
-        let around = self.surroundings(cx);
-        self.start_op(cx, out, Op::Steps(steps, around));
+        let context = self.step_context(cx);
+        self.start_op(cx, out, Op::Steps(steps, context));
     }
 
     /// S3: returns whether the server can follow its leader only by discarding relay logs that it cannot apply.
@@ -336,22 +336,23 @@ impl Server {
         if self.local.health.verdict() == Verdict::Serving {
             warnings.extend(
                 self.watch
-                    .blind(now, &self.local.observe_error)
+                    .unobserved(now, &self.local.observe_error)
                     .map(|text| Code::ObservationFailing.warning(text)),
             );
         }
         warnings.extend(self.not_promoted(cx).map(|text| Code::PromotionFailed.warning(text)));
         warnings
             .extend(self.local.account.warnings().iter().map(|text| Code::ReplicationAccount.warning(text)));
-        warnings.extend(self.watch.stays.clone().map(|text| Code::PrimaryCannotServe.warning(text)));
+        warnings
+            .extend(self.watch.cannot_hand_over.clone().map(|text| Code::PrimaryCannotServe.warning(text)));
         warnings.extend(self.crash_loop(cx.now, cx.core).map(|text| Code::CrashLoop.warning(text)));
         warnings.extend(self.watch.found_open(now).map(|text| Code::FoundWritable.warning(text)));
         warnings.extend(self.startup.warning(cx.config).map(|text| Code::MayStartWritable.warning(text)));
         warnings.extend(self.non_members.warning());
         warnings.extend(
             self.history
-                .room()
-                .and_then(|room| room.warning())
+                .connection_limit()
+                .and_then(|connection_limit| connection_limit.warning())
                 .map(|text| Code::ConnectionsExhausted.warning(text)),
         );
         warnings.extend(self.locks.warning(&self.local));
@@ -370,7 +371,7 @@ impl Server {
             // Process steps need no SQL session.
             Some(Step::StartMysqld) => {
                 // Save before mysqld starts, because the last run's history does not apply to the next.
-                self.history.is_over();
+                self.history.end_run();
                 self.save_history(out);
                 self.start_mysqld(cx, out);
             }
@@ -386,7 +387,7 @@ impl Server {
     #[must_use]
     pub(crate) fn hand_over_for_health(&self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
         let reason = self.local.health.cannot_serve().filter(|_| !self.is_restarting_for_copy())?;
-        out.trace_begins(CauseCode::Mysqld, None, reason);
+        out.begin_trace(CauseCode::Mysqld, None, reason);
         Some(Event::CannotServe { term: cx.core.record().term, reason: reason.to_owned() })
     }
 
@@ -411,7 +412,7 @@ impl Server {
     }
 
     /// Shows recovery work on a dead server in the status.
-    pub(crate) fn show_work(&mut self, what: impl Into<String>) {
+    pub(crate) fn show_activity(&mut self, what: impl Into<String>) {
         self.local.doing = vec![what.into()];
     }
 

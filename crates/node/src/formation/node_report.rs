@@ -4,22 +4,22 @@ use xenon_api::{Answered, CheckUp, FormationFacts, Level, NodeStatus, Refusal, S
 use xenon_plan::formation::Server;
 
 /// The findings of [`compare_nodes`] that prevent replication, and therefore membership.
-const MISFITS: [&str; 4] = ["server-ids", "server-uuids", "server-families", "table-names"];
+const BLOCKING_CHECKS: [&str; 4] = ["server-ids", "server-uuids", "server-families", "table-names"];
 
-pub(super) struct Seen {
+pub(super) struct NodeReport {
     pub(super) status: NodeStatus,
     /// `None` for an older agent.
     pub(super) facts: Option<FormationFacts>,
 }
 
-impl Seen {
+impl NodeReport {
     /// Returns whether the node is in its own member list. A removed node still has that list.
     pub(super) fn is_member(&self) -> bool {
         self.status.members.iter().any(|member| member.id == self.status.id)
     }
 
     /// Returns whether the node's cluster never had a leader, and so may be dissolved.
-    pub(super) fn is_free(&self) -> bool {
+    pub(super) fn can_disband(&self) -> bool {
         self.facts.as_ref().is_some_and(|facts| facts.never_led)
     }
 
@@ -29,7 +29,7 @@ impl Seen {
     }
 
     /// Checks that the server's settings allow it to replicate and, unless it is idle, to lead.
-    pub(super) fn is_able(&self, idle: bool) -> Result<(), Refusal> {
+    pub(super) fn check_settings(&self, idle: bool) -> Result<(), Refusal> {
         let Some(facts) = &self.facts else { return Ok(()) };
         let never = match facts.never_leads.as_ref().filter(|_| !idle && !facts.wish.idle) {
             Some(why) => Some(("lead", why)),
@@ -78,7 +78,7 @@ impl Seen {
 }
 
 /// Returns a refusal if the servers cannot replicate from each other.
-pub(super) fn misfits(seen: &[Seen]) -> Option<Refusal> {
+pub(super) fn incompatibility(seen: &[NodeReport]) -> Option<Refusal> {
     let answers: Vec<Answered> = seen
         .iter()
         .filter_map(|node| {
@@ -90,6 +90,6 @@ pub(super) fn misfits(seen: &[Seen]) -> Option<Refusal> {
         .collect();
     let found = compare_nodes(&answers)
         .into_iter()
-        .find(|finding| finding.level == Level::Error && MISFITS.contains(&finding.check.as_str()))?;
+        .find(|finding| finding.level == Level::Error && BLOCKING_CHECKS.contains(&finding.check.as_str()))?;
     Some(Refusal::new(format!("{}. Nothing was changed", found.text), found.hint))
 }

@@ -32,7 +32,7 @@ const NAMES_SHOWN: usize = 3;
 
 /// Tracks the data that this server lacks despite a complete GTID set.
 #[derive(Default)]
-pub(crate) struct Gaps {
+pub(crate) struct MissingDataWatch {
     /// The server that is compared; a rebuilt one has another `server_uuid`.
     server: Option<Uuid>,
     /// The comparison is still to be made.
@@ -48,9 +48,9 @@ pub(crate) struct Gaps {
     /// Comparisons without tables.
     incomplete: u32,
     /// Comparisons in which something was missing.
-    restless: u32,
+    unstable: u32,
     next: Option<Instant>,
-    asking: bool,
+    query_pending: bool,
     /// The server had all GTIDs when the comparison began, so a missing name is not replication lag.
     compares_names: bool,
     pub(super) unlogged: Unlogged,
@@ -58,7 +58,7 @@ pub(crate) struct Gaps {
     missing: BTreeMap<String, u32>,
 }
 
-impl Gaps {
+impl MissingDataWatch {
     fn lacked(&self) -> impl Iterator<Item = &str> {
         self.missing.iter().filter(|(_, times)| **times >= CONFIRMATIONS).map(|(name, _)| name.as_str())
     }
@@ -92,13 +92,18 @@ impl Gaps {
         let Some(server) = cx.server.observed() else { return };
         if self.server != Some(server.server_uuid) {
             let (due, is_newcomer) = (self.lacks_something(), self.is_newcomer);
-            *self = Gaps { server: Some(server.server_uuid), due, is_newcomer, ..Gaps::default() };
+            *self = MissingDataWatch {
+                server: Some(server.server_uuid),
+                due,
+                is_newcomer,
+                ..MissingDataWatch::default()
+            };
         }
         if self.unlogged.observe(cx)
-            && !self.asking
+            && !self.query_pending
             && let Some((leader, _)) = cx.core.followed()
         {
-            (self.asking, self.compares_names) = (true, false);
+            (self.query_pending, self.compares_names) = (true, false);
             out.act(Action::CompareData { leader: leader.clone() });
         }
         let state = cx.core.state();
@@ -108,14 +113,14 @@ impl Gaps {
         let audit_at = *self.audit_at.get_or_insert(cx.now + AUDIT_DELAY);
         if !self.due && audit_at <= cx.now && matches!(state, State::Follower | State::Idle) {
             (self.due, self.is_newcomer) = (true, false);
-            (self.silent, self.incomplete, self.restless) = (0, 0, 0);
+            (self.silent, self.incomplete, self.unstable) = (0, 0, 0);
         }
         // Replication filters omit data deliberately.
         let is_filtered = server.replication.as_ref().is_some_and(|it| !it.left_out.is_empty());
         if !self.due || is_filtered {
             return;
         }
-        if self.asking {
+        if self.query_pending {
             return;
         }
         let Some((leader, info)) = cx.core.followed().filter(|(_, info)| info.open) else { return };
@@ -124,13 +129,13 @@ impl Gaps {
             return;
         }
         let leader = leader.clone();
-        (self.asking, self.compares_names) = (true, true);
+        (self.query_pending, self.compares_names) = (true, true);
         out.act(Action::CompareData { leader });
     }
 
     /// Handles a comparison result. `None` means that one of the servers did not answer.
     pub(crate) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
-        self.asking = false;
+        self.query_pending = false;
         if let Some(found) = found.as_ref().filter(|found| !found.purged.is_empty()) {
             self.next = Some(now + CHECK_INTERVAL);
             return self.unlogged.on_leader_purged(&found.purged);
@@ -168,8 +173,8 @@ impl Gaps {
         let times = |name: &String| before.get(name).map_or(1, |times| times.saturating_add(1));
         self.missing = found.names.into_iter().map(|name| (name.clone(), times(&name))).collect();
         if !self.missing.is_empty() {
-            self.restless += 1;
-            let ends = self.restless >= UNSTABLE_MAX && !self.lacks_something();
+            self.unstable += 1;
+            let ends = self.unstable >= UNSTABLE_MAX && !self.lacks_something();
             return ends.then_some(None);
         }
         let Some(why) = found.not_compared else { return Some(None) };
@@ -190,49 +195,49 @@ mod tests {
         Lacked { names: names(text), ..Lacked::default() }
     }
 
-    fn need(gaps: &Gaps) -> String {
-        gaps.need().map(|need| need.to_string()).unwrap_or_default()
+    fn need(missing_data: &MissingDataWatch) -> String {
+        missing_data.need().map(|need| need.to_string()).unwrap_or_default()
     }
 
     #[test]
-    fn what_is_missing_again_and_again_is_lacked() {
-        let mut gaps = Gaps { is_newcomer: true, ..Gaps::default() };
-        assert_eq!(gaps.note(lacks("shop.orders shop.new")), None);
-        assert_eq!(gaps.note(lacks("shop.orders")), None);
-        assert_eq!(need(&gaps), "", "it may be on its way");
-        assert_eq!(gaps.note(lacks("shop.new shop.orders")), None);
-        assert!(need(&gaps).ends_with("in shop.orders"), "{}", need(&gaps));
-        assert_eq!(gaps.warning(), None, "it is rebuilt");
-        gaps.is_newcomer = false;
-        assert!(gaps.warning().is_some_and(|warning| warning.contains("in shop.orders: ")));
-        assert_eq!(need(&gaps), "", "a member is not rebuilt unasked");
-        gaps.is_newcomer = true;
+    fn confirms_repeatedly_missing_tables() {
+        let mut missing_data = MissingDataWatch { is_newcomer: true, ..MissingDataWatch::default() };
+        assert_eq!(missing_data.note(lacks("shop.orders shop.new")), None);
+        assert_eq!(missing_data.note(lacks("shop.orders")), None);
+        assert_eq!(need(&missing_data), "", "it may be on its way");
+        assert_eq!(missing_data.note(lacks("shop.new shop.orders")), None);
+        assert!(need(&missing_data).ends_with("in shop.orders"), "{}", need(&missing_data));
+        assert_eq!(missing_data.warning(), None, "it is rebuilt");
+        missing_data.is_newcomer = false;
+        assert!(missing_data.warning().is_some_and(|warning| warning.contains("in shop.orders: ")));
+        assert_eq!(need(&missing_data), "", "a member is not rebuilt unasked");
+        missing_data.is_newcomer = true;
         for _ in 0..UNSTABLE_MAX {
             assert_eq!(
-                gaps.note(lacks("a.a a.b a.c a.d a.e")),
+                missing_data.note(lacks("a.a a.b a.c a.d a.e")),
                 None,
                 "it goes on as long as something is lacked"
             );
         }
-        assert!(need(&gaps).ends_with("in a.a, a.b, a.c and 2 more"), "{}", need(&gaps));
-        assert_eq!(gaps.note(lacks("")), Some(None));
-        assert_eq!(need(&gaps), "");
+        assert!(need(&missing_data).ends_with("in a.a, a.b, a.c and 2 more"), "{}", need(&missing_data));
+        assert_eq!(missing_data.note(lacks("")), Some(None));
+        assert_eq!(need(&missing_data), "");
     }
 
     #[test]
     fn tables_that_come_and_go_are_no_gap() {
-        let mut gaps = Gaps::default();
-        let ends = (1..).find(|number| gaps.note(lacks(&format!("shop.job{number}"))).is_some());
-        assert_eq!((ends, need(&gaps)), (Some(UNSTABLE_MAX), String::new()));
+        let mut missing_data = MissingDataWatch::default();
+        let ends = (1..).find(|number| missing_data.note(lacks(&format!("shop.job{number}"))).is_some());
+        assert_eq!((ends, need(&missing_data)), (Some(UNSTABLE_MAX), String::new()));
     }
 
     #[test]
-    fn what_was_not_compared_is_said_in_the_end() {
-        let mut gaps = Gaps::default();
+    fn reports_incomplete_comparison() {
+        let mut missing_data = MissingDataWatch::default();
         let databases = Lacked { not_compared: Some("too many".to_owned()), ..Lacked::default() };
         for _ in 1..INCOMPLETE_MAX {
-            assert_eq!(gaps.note(databases.clone()), None);
+            assert_eq!(missing_data.note(databases.clone()), None);
         }
-        assert_eq!(gaps.note(databases), Some(Some("too many".to_owned())));
+        assert_eq!(missing_data.note(databases), Some(Some("too many".to_owned())));
     }
 }

@@ -1,8 +1,8 @@
 //! W1, W3: executes a rewind. Quarantines the binlog tail, truncates the binlog and verifies the restarted server.
 
 use super::rewind::Job;
-use super::{ForRecovery, Recovery};
-use crate::rng::Chance;
+use super::{Recovery, RecoveryEffect};
+use crate::rng::Rng;
 use crate::{Action, Context, FollowUp, NotCut, Out, Rewind};
 use std::time::Duration;
 use xenon_api::EventKind;
@@ -21,24 +21,29 @@ const QUARANTINE_DIRS_WARN: usize = 50;
 
 impl Recovery {
     /// W3: quarantines the tail, before anything is changed.
-    pub(super) fn keep(
+    pub(super) fn quarantine_tail(
         &mut self,
         out: &mut Out,
-        chance: &mut Chance,
+        rng: &mut Rng,
         places: LogPaths,
         old: Uuid,
         why: String,
-    ) -> Option<ForRecovery> {
-        self.crash.job = Some(Job::Keeping);
+    ) -> Option<RecoveryEffect> {
+        self.crash.job = Some(Job::Quarantining);
         let new = match mariadb::server_of(&old) {
-            Some((domain, _)) => mariadb::uuid_of(domain, chance.server_id()),
-            None => chance.uuid(),
+            Some((domain, _)) => mariadb::uuid_of(domain, rng.server_id()),
+            None => rng.uuid(),
         };
         out.act(Action::KeepTail { places: Box::new(places), why, old, new });
-        Some(ForRecovery::ShowWork("quarantine the tail of the binlog".to_owned()))
+        Some(RecoveryEffect::ShowActivity("quarantine the tail of the binlog".to_owned()))
     }
 
-    pub(super) fn cut(&mut self, cx: &Context, out: &mut Out, rewind: Box<Rewind>) -> Option<ForRecovery> {
+    pub(super) fn on_quarantined(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        rewind: Box<Rewind>,
+    ) -> Option<RecoveryEffect> {
         // The comparison stays valid even if the term has changed or this node is a candidate, because every later
         // leader has the transactions with which that leader was elected (I2).
         let quarantine = rewind.quarantine.display();
@@ -49,7 +54,7 @@ impl Recovery {
             cx.core.id()
         );
         let quarantined = rewind.gtids.clone();
-        out.tell_leader(FollowUp { what, quarantined, decide: true });
+        out.queue_follow_up(FollowUp { what, quarantined, decide: true });
         let (bytes, folders) = rewind.kept;
         if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_DIRS_WARN {
             out.log(
@@ -64,11 +69,11 @@ impl Recovery {
         }
         self.crash.rewind = Some(rewind);
         self.crash.expected = false;
-        self.go_on_cutting(cx)
+        self.resume_truncation(cx)
     }
 
     /// S3: records the data change before the truncation, also after an agent restart. Called again after the save.
-    pub(super) fn go_on_cutting(&mut self, cx: &Context) -> Option<ForRecovery> {
+    pub(super) fn resume_truncation(&mut self, cx: &Context) -> Option<RecoveryEffect> {
         if self.crash.try_at.is_some_and(|at| at > cx.now) {
             return None;
         }
@@ -82,28 +87,28 @@ impl Recovery {
                 "{} transaction(s) that nobody had acknowledged were cut off this crashed primary's binlog",
                 rewind.gtids.count()
             );
-            return Some(ForRecovery::Cut(Some(Event::DataReplaced {
+            return Some(RecoveryEffect::Cut(Some(Event::DataReplaced {
                 by: Replaced::Rewound { server_uuid },
                 reason,
             })));
         }
-        Some(ForRecovery::Cut(None))
+        Some(RecoveryEffect::Cut(None))
     }
 
     /// Requests the truncation if the saved record has the new `server_uuid`.
     #[must_use]
-    pub(crate) fn cut_tail(&mut self, cx: &Context, out: &mut Out) -> Option<ForRecovery> {
+    pub(crate) fn truncate_binlog(&mut self, cx: &Context, out: &mut Out) -> Option<RecoveryEffect> {
         let server_uuid = self.crash.rewind.as_ref()?.new_server_uuid;
         if cx.core.record().server_uuid != Some(server_uuid) || !cx.core.is_saved() {
-            self.give_up(out, "the agent's record cannot be saved, or this node leads");
+            self.abort_rewind(out, "the agent's record cannot be saved, or this node leads");
             return None;
         }
-        self.crash.job = Some(Job::Cutting);
+        self.crash.job = Some(Job::Truncating);
         out.act(Action::CutTail);
-        Some(ForRecovery::ShowWork("cut the tail off the binlog".to_owned()))
+        Some(RecoveryEffect::ShowActivity("cut the tail off the binlog".to_owned()))
     }
 
-    pub(super) fn on_cut(&mut self, out: &mut Out) -> Option<ForRecovery> {
+    pub(super) fn on_truncated(&mut self, out: &mut Out) -> Option<RecoveryEffect> {
         let Some(rewind) = &mut self.crash.rewind else { return None };
         rewind.cut = true;
         let (uuid, count) = (rewind.new_server_uuid, rewind.gtids.count());
@@ -112,10 +117,10 @@ impl Recovery {
             format!("{count} transaction(s) cut off the binlog; the server gets server_uuid {uuid}"),
         );
         self.clear(out, None);
-        Some(ForRecovery::Renamed(uuid))
+        Some(RecoveryEffect::Renamed(uuid))
     }
 
-    pub(super) fn on_not_cut(&mut self, cx: &Context, out: &mut Out, error: &NotCut) {
+    pub(super) fn on_truncate_failed(&mut self, cx: &Context, out: &mut Out, error: &NotCut) {
         self.crash.tries += 1;
         let why = &error.why;
         if error.may_repeat && self.crash.tries < TRIES_MAX {
@@ -123,11 +128,11 @@ impl Recovery {
             self.crash.try_at = Some(cx.now + RETRY_INTERVAL);
             return;
         }
-        self.give_up(out, why);
+        self.abort_rewind(out, why);
     }
 
     /// Aborts the rewind. Every intermediate state is safe, so mysqld may start.
-    fn give_up(&mut self, out: &mut Out, why: &str) {
+    fn abort_rewind(&mut self, out: &mut Out, why: &str) {
         self.crash.rewind = None;
         out.act(Action::ForgetRewind);
         self.refuse(out, why, HINT);
@@ -160,24 +165,24 @@ impl Recovery {
                         ),
                     );
                 }
-                (false, _) => self.tell_failed(out, format!(
+                (false, _) => self.report_failure(out, format!(
                     "rewind failed: mysqld committed {kept} despite the binlog truncation, so this node stays \
                      INVALID (quarantined in {quarantine}). {HINT}"
                 )),
-                (true, false) => self.tell_failed(out, format!(
+                (true, false) => self.report_failure(out, format!(
                     "rewind failed: {lost} are missing: rebuild this node (xenoncli mysql rebuildme)"
                 )),
             }
         } else {
             let found = state.server_uuid;
-            self.tell_failed(out, format!("rewind aborted: the running server has server_uuid {found}"));
+            self.report_failure(out, format!("rewind aborted: the running server has server_uuid {found}"));
         }
         self.crash.rewind = None;
         out.act(Action::ForgetRewind);
         Some(outcome)
     }
 
-    fn tell_failed(&mut self, out: &mut Out, text: String) {
+    fn report_failure(&mut self, out: &mut Out, text: String) {
         out.log(EventKind::Warning, text.clone());
         self.crash.refused = Some(text);
     }
